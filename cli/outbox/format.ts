@@ -4,7 +4,7 @@ import { withoutControls } from "../output/control-characters.ts";
 import { textOf } from "../output/payload.ts";
 import { formatCount, plural } from "../output/progress.ts";
 
-/** Formats outboxes as a table. */
+/** Formats outboxes as a table, followed by their watched tables. */
 export function describeOutboxes(outboxes: readonly Outbox[]): string {
   const rows = outboxes.map(
     ({ name, relayState, relays, pending, poisoned, oldestPendingTime, lastError }) => [
@@ -17,11 +17,29 @@ export function describeOutboxes(outboxes: readonly Outbox[]): string {
       excerpt(lastError),
     ],
   );
-  return table(
+  const backlogs = table(
     ["OUTBOX ", "RELAY ", "WORKERS", "PENDING", "POISONED", "OLDEST PENDING ", "ERROR "],
     rows,
     "No outboxes. Name them in the server's WEIR_OUTBOXES.",
   );
+  const watches = outboxes.flatMap(({ name, watchedTables }) =>
+    watchedTables.map((watch) => {
+      const { columns, exceptColumns, changesOnly } = watch;
+      const all = exceptColumns.length > 0 ? `all except ${exceptColumns.join(",")}` : "all";
+      const published = `${columns.join(",") || all}${changesOnly ? " (changes only)" : ""}`;
+      return [name, watch.table, watch.source, watch.typePrefix, published, watch.keyColumn, watch.problem];
+    }),
+  );
+  const titles = [
+    "OUTBOX ",
+    "WATCHED TABLE ",
+    "SOURCE ",
+    "TYPE PREFIX ",
+    "COLUMNS ",
+    "KEY COLUMN ",
+    "PROBLEM ",
+  ];
+  return watches.length === 0 ? backlogs : `${backlogs}\n${table(titles, watches, "")}`;
 }
 
 /** Formats entries as a table. */

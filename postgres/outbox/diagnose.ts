@@ -1,5 +1,6 @@
 import pg from "pg";
 
+import { IS_CURRENT_SQL } from "#core/outbox/install-sql.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { type OutboxLocation } from "#runtime/settings/outbox.ts";
@@ -7,6 +8,7 @@ import { type OutboxLocation } from "#runtime/settings/outbox.ts";
 import { inspectConnection } from "../db/connection.ts";
 import { certificateRemedy } from "../db/errors.ts";
 import { OutboxError } from "./database.ts";
+import { listWatchedTables } from "./watches.ts";
 
 const TIMEOUT_MS = 5_000;
 
@@ -18,9 +20,15 @@ const PRIVILEGES: Readonly<Record<string, readonly string[]>> = {
   poisoned: ["select", "insert", "delete"],
 };
 
+const OUTDATED = {
+  message: "Its schema is from an older Weir. It is relayed, but lacks a security fix.",
+  remedy: "Upgrade it: run `weir outbox install URL` as the role that installed it.",
+};
+
 // Reads only the catalog, so that it works without any grant.
 const INSPECT = `
 select quote_ident(current_user) as role, current_setting('transaction_read_only')::bool as "isReadOnly",
+  ${IS_CURRENT_SQL} as "isCurrent",
   (select count(*)::int4 from pg_class where relnamespace = weir.oid and relname = any($1)) as tables,
   array(
     select 'usage on schema weir' where not has_schema_privilege(weir.oid, 'usage')
@@ -39,14 +47,15 @@ from pg_namespace as weir where nspname = 'weir'`;
 interface Inspection {
   readonly role: string;
   readonly isReadOnly: boolean;
+  readonly isCurrent: boolean;
   readonly tables: number;
   /** The missing privileges, each as it is written in a GRANT statement. */
   readonly missing: readonly string[];
 }
 
 /**
- * Checks that each outbox is reachable, installed and writable, and that its pooler suits the settings. Changes nothing
- * and never rejects.
+ * Checks that each outbox is reachable, up to date and writable, that its watches are sound, and that its pooler suits
+ * the settings. Changes nothing and never rejects.
  */
 export function diagnoseOutboxes({ outbox }: Pick<Config, "outbox">): Promise<Finding[]> {
   return Promise.all(outbox.outboxes.map((location) => diagnoseOutbox(location, outbox.listen)));
@@ -68,8 +77,16 @@ async function diagnoseOutbox({ id, url }: OutboxLocation, listen: boolean): Pro
     const { pooling } = await inspectConnection(client, url, TIMEOUT_MS);
     const needed = Object.entries(PRIVILEGES).flatMap(([table, list]) => list.map((each) => [table, each]));
     const values = [needed.map(([table]) => table), needed.map(([, privilege]) => privilege)];
-    const problem = findProblem((await client.query<Inspection>(INSPECT, values)).rows[0]);
+    const [found] = (await client.query<Inspection>(INSPECT, values)).rows;
+    const problem = findProblem(found);
     if (problem !== undefined) return { check, status: "problem", ...problem };
+    if (!found!.isCurrent) return { check, status: "note", ...OUTDATED };
+    const unsound = (await listWatchedTables(client)).filter((watch) => watch.problem !== "");
+    if (unsound.length > 0) {
+      const others = unsound.length > 1 ? ` \`weir outbox list\` shows ${unsound.length - 1} more.` : "";
+      const message = `The watched table ${unsound[0]!.table} needs attention.${others}`;
+      return { check, status: "note", message, remedy: unsound[0]!.problem };
+    }
     if (pooling !== "transaction" || !listen)
       return { check, status: "ok", message: "It is installed, and the relay has its privileges." };
     const message = "Its pooler is in transaction mode, so relays get no notifications and only poll.";

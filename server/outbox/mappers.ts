@@ -9,6 +9,7 @@ import {
 } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { OutboxError } from "#postgres/outbox/database.ts";
 import { type OutboxEntry } from "#postgres/outbox/entries.ts";
+import { type WatchedTable } from "#postgres/outbox/watches.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { type OutboxCheck } from "./outboxes.ts";
 
@@ -19,7 +20,11 @@ const STATE_TIME_FIELDS = {
 } as const;
 
 /** Converts the check of an outbox to its message. */
-export function toOutboxMessage(id: string, check: OutboxCheck): MessageInitShape<typeof OutboxSchema> {
+export function toOutboxMessage(
+  id: string,
+  check: OutboxCheck,
+  watchedTables: WatchedTable[] = [],
+): MessageInitShape<typeof OutboxSchema> {
   const name = formatOutboxName(id);
   if (check instanceof OutboxError)
     return { name, relayState: RelayState.UNAVAILABLE, lastError: check.message };
@@ -29,6 +34,7 @@ export function toOutboxMessage(id: string, check: OutboxCheck): MessageInitShap
     name,
     pending,
     poisoned,
+    watchedTables,
     ...(oldestPendingTime !== undefined && { oldestPendingTime: fromMicros(oldestPendingTime) }),
     relayState: isRunning ? RelayState.RUNNING : relays.length > 0 ? RelayState.FAILING : RelayState.STOPPED,
     lastError: isRunning ? "" : (relays[0]?.error ?? ""),

@@ -18,6 +18,7 @@ import {
   type PoisonedSelection,
   resolvePoisoned,
 } from "#postgres/outbox/entries.ts";
+import { listWatchedTables } from "#postgres/outbox/watches.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { hasScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
@@ -44,7 +45,15 @@ const RETRY_AFTER_MS = 1_000;
 /** Implements weir.admin.v1.OutboxAdminService. */
 export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<typeof OutboxAdminService> {
   const { outboxes, withPermit } = options;
-  const describe = async (db: OutboxDatabase) => toOutboxMessage(db.id, await outboxes.check(db));
+
+  async function describe(db: OutboxDatabase): Promise<ReturnType<typeof toOutboxMessage>> {
+    const check = await outboxes.check(db);
+    if (check instanceof OutboxError) return toOutboxMessage(db.id, check);
+    return db.transaction(listWatchedTables).then(
+      (watchedTables) => toOutboxMessage(db.id, check, watchedTables),
+      (error: OutboxError) => toOutboxMessage(db.id, error),
+    );
+  }
 
   function withOutbox<T>(
     id: string,

@@ -83,14 +83,19 @@ describe("outboxes", () => {
       ]);
     await expect.poll(() => application.count("poisoned")).toBe(2);
 
+    await application.owner.query(`create table orders (id int primary key, status text);
+      select weir.watch_table('orders', '/shop', 'com.acme.order', '{status}'); alter table orders rename status to state`);
+
     const page = await suite.open("outboxes");
     await rows(page, "Outboxes").first().waitFor();
     await screenshot(page, "outboxes");
     await page.getByRole("link", { name: "shop" }).click();
     await expect.poll(() => rows(page, "Entries").count()).toBe(2);
+    await expectText(rows(page, "Watched tables"), "public.orders");
+    await expectText(page, "It no longer has a column that its watch names: status.");
     await review(page, "outbox");
     await rows(page, "Entries").first().getByRole("link").click();
-    await expectText(page, "Rejected 5 times");
+    await expectText(page, "Rejected 1 time");
     await expectText(page, HOSTILE_HTML);
     await screenshot(page, "outbox-entry");
 

@@ -93,6 +93,28 @@ describe("before any worker relays the outbox", () => {
     expect((await cli("outbox", "list")).stdout).toMatch(/outboxes\/shop +stopped +0 +5 +0 +\d{4}-/);
   });
 
+  it("lists the watched tables, with what is wrong", async () => {
+    await shop.owner.query(`create table "Orders" (id int primary key, status text, shop int);
+      create table users (id int primary key, password text) partition by list (id);
+      create table users_1 partition of users default;
+      select weir.watch_table('"Orders"', '/shop', 'grün', '{status}', key_column => 'shop', changes_only => true),
+        weir.watch_table('users', '/users', 'user', except_columns => '{password}');
+      alter table "Orders" drop status`);
+    expect((await admin.outboxes.getOutbox({ name: parent })).outbox?.watchedTables).toMatchObject([
+      {
+        table: 'public."Orders"',
+        typePrefix: "grün",
+        columns: ["status"],
+        keyColumn: "shop",
+        changesOnly: true,
+      },
+      { table: "public.users", columns: [], exceptColumns: ["password"], maxBytes: 1_000_000, problem: "" },
+    ]);
+    const { stdout } = await cli("outbox");
+    expect(stdout).toMatch(/public\."Orders" .* no longer has a column that its watch names: status/);
+    expect(stdout).toMatch(/outboxes\/shop +public\.users +\/users +user +all except password/);
+  });
+
   it("lists pending entries in pages, oldest first", async () => {
     const first = await admin.outboxes.listOutboxEntries({ parent, pageSize: 3 });
     const second = await admin.outboxes.listOutboxEntries({ parent, pageToken: first.nextPageToken });

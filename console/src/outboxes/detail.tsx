@@ -21,13 +21,14 @@ import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
 import { PoisonedActions } from "./entry-actions.tsx";
 import { countsOf, RelayBadge, relayProblemOf } from "./status.tsx";
+import { WatchedTables } from "./watched-tables.tsx";
 
 const TABS = [
   {
     value: "poisoned",
     label: "Poisoned",
     state: OutboxEntryState.POISONED,
-    empty: "An entry is set aside here after its event has been rejected five times.",
+    empty: "An entry is set aside here if its event is invalid, or has been rejected five times.",
   },
   {
     value: "pending",
@@ -70,6 +71,7 @@ export function OutboxDetail({ name }: { readonly name: string }) {
     >
       <Loaded query={query}>{({ outbox }) => outbox && <Figures outbox={outbox} />}</Loaded>
       {query.error?.code !== Code.NotFound && <Entries parent={name} />}
+      <WatchedTables tables={current?.watchedTables ?? []} />
     </DetailPage>
   );
 }

@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/outbox.proto.
  */
 export const file_weir_admin_v1_outbox: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL2FkbWluL3YxL291dGJveC5wcm90bxINd2Vpci5hZG1pbi52MSL7AQoGT3V0Ym94EgwKBG5hbWUYASABKAkSDwoHcGVuZGluZxgCIAEoAxIQCghwb2lzb25lZBgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgtyZWxheV9zdGF0ZRgFIAEoDjIZLndlaXIuYWRtaW4udjEuUmVsYXlTdGF0ZRISCgpsYXN0X2Vycm9yGAYgASgJEg4KBnJlbGF5cxgHIAMoCRIzCg9sYXN0X3JlbGF5X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIu4DCgtPdXRib3hFbnRyeRIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEi4KBXN0YXRlGAMgASgOMh8ud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeVN0YXRlEhAKCGZhaWx1cmVzGAQgASgFEhIKCmxhc3RfZXJyb3IYBSABKAkSDAoEdHlwZRgGIAEoCRIPCgdzdWJqZWN0GAcgASgJEhYKCWRhdGFfc2l6ZRgIIAEoA0gAiAEBEi8KC3JlY29yZF90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI1ChFuZXh0X2F0dGVtcHRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLcG9pc29uX3RpbWUYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjAKDHB1Ymxpc2hfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YDSABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEjQKDnJlY29yZGVkX2V2ZW50GA4gASgLMhwud2Vpci5hZG1pbi52MS5SZWNvcmRlZEV2ZW50QgwKCl9kYXRhX3NpemUitgEKDVJlY29yZGVkRXZlbnQSQAoKYXR0cmlidXRlcxgBIAMoCzIsLndlaXIuYWRtaW4udjEuUmVjb3JkZWRFdmVudC5BdHRyaWJ1dGVzRW50cnkSEQoEZGF0YRgCIAEoDEgAiAEBEhQKDGRhdGFfb21pdHRlZBgDIAEoCBoxCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIHCgVfZGF0YSIVChNMaXN0T3V0Ym94ZXNSZXF1ZXN0Ij8KFExpc3RPdXRib3hlc1Jlc3BvbnNlEicKCG91dGJveGVzGAEgAygLMhUud2Vpci5hZG1pbi52MS5PdXRib3giIAoQR2V0T3V0Ym94UmVxdWVzdBIMCgRuYW1lGAEgASgJIjoKEUdldE91dGJveFJlc3BvbnNlEiUKBm91dGJveBgBIAEoCzIVLndlaXIuYWRtaW4udjEuT3V0Ym94IoEBChhMaXN0T3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEi4KBXN0YXRlGAIgASgOMh8ud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeVN0YXRlEhEKCXBhZ2Vfc2l6ZRgDIAEoBRISCgpwYWdlX3Rva2VuGAQgASgJImEKGUxpc3RPdXRib3hFbnRyaWVzUmVzcG9uc2USKwoHZW50cmllcxgBIAMoCzIaLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnkSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiUKFUdldE91dGJveEVudHJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJIkMKFkdldE91dGJveEVudHJ5UmVzcG9uc2USKQoFZW50cnkYASABKAsyGi53ZWlyLmFkbWluLnYxLk91dGJveEVudHJ5InQKG1JlcXVldWVPdXRib3hFbnRyaWVzUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSDQoFbmFtZXMYAiADKAkSFAoMYWxsX3BvaXNvbmVkGAMgASgIEhQKB2RyeV9ydW4YBCABKAhIAIgBAUIKCghfZHJ5X3J1biJvChxSZXF1ZXVlT3V0Ym94RW50cmllc1Jlc3BvbnNlEisKB2VudHJpZXMYASADKAsyGi53ZWlyLmFkbWluLnYxLk91dGJveEVudHJ5Eg8KB2RyeV9ydW4YAiABKAgSEQoJdHJ1bmNhdGVkGAMgASgIInQKG0Rpc2NhcmRPdXRib3hFbnRyaWVzUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSDQoFbmFtZXMYAiADKAkSFAoMYWxsX3BvaXNvbmVkGAMgASgIEhQKB2RyeV9ydW4YBCABKAhIAIgBAUIKCghfZHJ5X3J1biJvChxEaXNjYXJkT3V0Ym94RW50cmllc1Jlc3BvbnNlEisKB2VudHJpZXMYASADKAsyGi53ZWlyLmFkbWluLnYxLk91dGJveEVudHJ5Eg8KB2RyeV9ydW4YAiABKAgSEQoJdHJ1bmNhdGVkGAMgASgIKpEBCgpSZWxheVN0YXRlEhsKF1JFTEFZX1NUQVRFX1VOU1BFQ0lGSUVEEAASFwoTUkVMQVlfU1RBVEVfUlVOTklORxABEhcKE1JFTEFZX1NUQVRFX0ZBSUxJTkcQAhIXChNSRUxBWV9TVEFURV9TVE9QUEVEEAMSGwoXUkVMQVlfU1RBVEVfVU5BVkFJTEFCTEUQBCqZAQoQT3V0Ym94RW50cnlTdGF0ZRIiCh5PVVRCT1hfRU5UUllfU1RBVEVfVU5TUEVDSUZJRUQQABIeChpPVVRCT1hfRU5UUllfU1RBVEVfUEVORElORxABEiAKHE9VVEJPWF9FTlRSWV9TVEFURV9QVUJMSVNIRUQQAhIfChtPVVRCT1hfRU5UUllfU1RBVEVfUE9JU09ORUQQAzLWBQoST3V0Ym94QWRtaW5TZXJ2aWNlEmoKDExpc3RPdXRib3hlcxIiLndlaXIuYWRtaW4udjEuTGlzdE91dGJveGVzUmVxdWVzdBojLndlaXIuYWRtaW4udjEuTGlzdE91dGJveGVzUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEmEKCUdldE91dGJveBIfLndlaXIuYWRtaW4udjEuR2V0T3V0Ym94UmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0T3V0Ym94UmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEnkKEUxpc3RPdXRib3hFbnRyaWVzEicud2Vpci5hZG1pbi52MS5MaXN0T3V0Ym94RW50cmllc1JlcXVlc3QaKC53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hFbnRyaWVzUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEnAKDkdldE91dGJveEVudHJ5EiQud2Vpci5hZG1pbi52MS5HZXRPdXRib3hFbnRyeVJlcXVlc3QaJS53ZWlyLmFkbWluLnYxLkdldE91dGJveEVudHJ5UmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEoABChRSZXF1ZXVlT3V0Ym94RW50cmllcxIqLndlaXIuYWRtaW4udjEuUmVxdWV1ZU91dGJveEVudHJpZXNSZXF1ZXN0Gisud2Vpci5hZG1pbi52MS5SZXF1ZXVlT3V0Ym94RW50cmllc1Jlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUSgAEKFERpc2NhcmRPdXRib3hFbnRyaWVzEioud2Vpci5hZG1pbi52MS5EaXNjYXJkT3V0Ym94RW50cmllc1JlcXVlc3QaKy53ZWlyLmFkbWluLnYxLkRpc2NhcmRPdXRib3hFbnRyaWVzUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL2FkbWluL3YxL291dGJveC5wcm90bxINd2Vpci5hZG1pbi52MSKwAgoGT3V0Ym94EgwKBG5hbWUYASABKAkSDwoHcGVuZGluZxgCIAEoAxIQCghwb2lzb25lZBgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgtyZWxheV9zdGF0ZRgFIAEoDjIZLndlaXIuYWRtaW4udjEuUmVsYXlTdGF0ZRISCgpsYXN0X2Vycm9yGAYgASgJEg4KBnJlbGF5cxgHIAMoCRIzCg9sYXN0X3JlbGF5X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjMKDndhdGNoZWRfdGFibGVzGAkgAygLMhsud2Vpci5hZG1pbi52MS5XYXRjaGVkVGFibGUiuQEKDFdhdGNoZWRUYWJsZRINCgV0YWJsZRgBIAEoCRIOCgZzb3VyY2UYAiABKAkSEwoLdHlwZV9wcmVmaXgYAyABKAkSDwoHY29sdW1ucxgEIAMoCRIWCg5leGNlcHRfY29sdW1ucxgFIAMoCRISCgprZXlfY29sdW1uGAYgASgJEhQKDGNoYW5nZXNfb25seRgHIAEoCBIRCgltYXhfYnl0ZXMYCCABKAUSDwoHcHJvYmxlbRgJIAEoCSLuAwoLT3V0Ym94RW50cnkSDAoEbmFtZRgBIAEoCRINCgVldmVudBgCIAEoCRIuCgVzdGF0ZRgDIAEoDjIfLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnlTdGF0ZRIQCghmYWlsdXJlcxgEIAEoBRISCgpsYXN0X2Vycm9yGAUgASgJEgwKBHR5cGUYBiABKAkSDwoHc3ViamVjdBgHIAEoCRIWCglkYXRhX3NpemUYCCABKANIAIgBARIvCgtyZWNvcmRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNQoRbmV4dF9hdHRlbXB0X3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC3BvaXNvbl90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCgxwdWJsaXNoX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKCHBvc2l0aW9uGA0gASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhI0Cg5yZWNvcmRlZF9ldmVudBgOIAEoCzIcLndlaXIuYWRtaW4udjEuUmVjb3JkZWRFdmVudEIMCgpfZGF0YV9zaXplIrYBCg1SZWNvcmRlZEV2ZW50EkAKCmF0dHJpYnV0ZXMYASADKAsyLC53ZWlyLmFkbWluLnYxLlJlY29yZGVkRXZlbnQuQXR0cmlidXRlc0VudHJ5EhEKBGRhdGEYAiABKAxIAIgBARIUCgxkYXRhX29taXR0ZWQYAyABKAgaMQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBwoFX2RhdGEiFQoTTGlzdE91dGJveGVzUmVxdWVzdCI/ChRMaXN0T3V0Ym94ZXNSZXNwb25zZRInCghvdXRib3hlcxgBIAMoCzIVLndlaXIuYWRtaW4udjEuT3V0Ym94IiAKEEdldE91dGJveFJlcXVlc3QSDAoEbmFtZRgBIAEoCSI6ChFHZXRPdXRib3hSZXNwb25zZRIlCgZvdXRib3gYASABKAsyFS53ZWlyLmFkbWluLnYxLk91dGJveCKBAQoYTGlzdE91dGJveEVudHJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIuCgVzdGF0ZRgCIAEoDjIfLndlaXIuYWRtaW4udjEuT3V0Ym94RW50cnlTdGF0ZRIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCSJhChlMaXN0T3V0Ym94RW50cmllc1Jlc3BvbnNlEisKB2VudHJpZXMYASADKAsyGi53ZWlyLmFkbWluLnYxLk91dGJveEVudHJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIlChVHZXRPdXRib3hFbnRyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSJDChZHZXRPdXRib3hFbnRyeVJlc3BvbnNlEikKBWVudHJ5GAEgASgLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeSJ0ChtSZXF1ZXVlT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEg0KBW5hbWVzGAIgAygJEhQKDGFsbF9wb2lzb25lZBgDIAEoCBIUCgdkcnlfcnVuGAQgASgISACIAQFCCgoIX2RyeV9ydW4ibwocUmVxdWV1ZU91dGJveEVudHJpZXNSZXNwb25zZRIrCgdlbnRyaWVzGAEgAygLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeRIPCgdkcnlfcnVuGAIgASgIEhEKCXRydW5jYXRlZBgDIAEoCCJ0ChtEaXNjYXJkT3V0Ym94RW50cmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEg0KBW5hbWVzGAIgAygJEhQKDGFsbF9wb2lzb25lZBgDIAEoCBIUCgdkcnlfcnVuGAQgASgISACIAQFCCgoIX2RyeV9ydW4ibwocRGlzY2FyZE91dGJveEVudHJpZXNSZXNwb25zZRIrCgdlbnRyaWVzGAEgAygLMhoud2Vpci5hZG1pbi52MS5PdXRib3hFbnRyeRIPCgdkcnlfcnVuGAIgASgIEhEKCXRydW5jYXRlZBgDIAEoCCqRAQoKUmVsYXlTdGF0ZRIbChdSRUxBWV9TVEFURV9VTlNQRUNJRklFRBAAEhcKE1JFTEFZX1NUQVRFX1JVTk5JTkcQARIXChNSRUxBWV9TVEFURV9GQUlMSU5HEAISFwoTUkVMQVlfU1RBVEVfU1RPUFBFRBADEhsKF1JFTEFZX1NUQVRFX1VOQVZBSUxBQkxFEAQqmQEKEE91dGJveEVudHJ5U3RhdGUSIgoeT1VUQk9YX0VOVFJZX1NUQVRFX1VOU1BFQ0lGSUVEEAASHgoaT1VUQk9YX0VOVFJZX1NUQVRFX1BFTkRJTkcQARIgChxPVVRCT1hfRU5UUllfU1RBVEVfUFVCTElTSEVEEAISHwobT1VUQk9YX0VOVFJZX1NUQVRFX1BPSVNPTkVEEAMy1gUKEk91dGJveEFkbWluU2VydmljZRJqCgxMaXN0T3V0Ym94ZXMSIi53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hlc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RPdXRib3hlc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJhCglHZXRPdXRib3gSHy53ZWlyLmFkbWluLnYxLkdldE91dGJveFJlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldE91dGJveFJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJ5ChFMaXN0T3V0Ym94RW50cmllcxInLndlaXIuYWRtaW4udjEuTGlzdE91dGJveEVudHJpZXNSZXF1ZXN0Gigud2Vpci5hZG1pbi52MS5MaXN0T3V0Ym94RW50cmllc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJwCg5HZXRPdXRib3hFbnRyeRIkLndlaXIuYWRtaW4udjEuR2V0T3V0Ym94RW50cnlSZXF1ZXN0GiUud2Vpci5hZG1pbi52MS5HZXRPdXRib3hFbnRyeVJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBKAAQoUUmVxdWV1ZU91dGJveEVudHJpZXMSKi53ZWlyLmFkbWluLnYxLlJlcXVldWVPdXRib3hFbnRyaWVzUmVxdWVzdBorLndlaXIuYWRtaW4udjEuUmVxdWV1ZU91dGJveEVudHJpZXNSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEoABChREaXNjYXJkT3V0Ym94RW50cmllcxIqLndlaXIuYWRtaW4udjEuRGlzY2FyZE91dGJveEVudHJpZXNSZXF1ZXN0Gisud2Vpci5hZG1pbi52MS5EaXNjYXJkT3V0Ym94RW50cmllc1Jlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGViBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * A transactional outbox in an application's database.
@@ -78,6 +78,13 @@ export type Outbox = Message<"weir.admin.v1.Outbox"> & {
    * @generated from field: google.protobuf.Timestamp last_relay_time = 8;
    */
   lastRelayTime?: Timestamp | undefined;
+
+  /**
+   * The tables whose changes are recorded, in order of name. At most 1,000 are listed.
+   *
+   * @generated from field: repeated weir.admin.v1.WatchedTable watched_tables = 9;
+   */
+  watchedTables: WatchedTable[];
 };
 
 /**
@@ -86,6 +93,83 @@ export type Outbox = Message<"weir.admin.v1.Outbox"> & {
  */
 export const OutboxSchema: GenMessage<Outbox> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_outbox, 0);
+
+/**
+ * A table whose changes are recorded in an outbox, with the arguments that weir.watch_table was called with.
+ *
+ * @generated from message weir.admin.v1.WatchedTable
+ */
+export type WatchedTable = Message<"weir.admin.v1.WatchedTable"> & {
+  /**
+   * The table with its schema, as it is written in SQL.
+   *
+   * @generated from field: string table = 1;
+   */
+  table: string;
+
+  /**
+   * The source of its events.
+   *
+   * @generated from field: string source = 2;
+   */
+  source: string;
+
+  /**
+   * The type of its events, without ".created", ".updated", ".deleted" or ".snapshot".
+   *
+   * @generated from field: string type_prefix = 3;
+   */
+  typePrefix: string;
+
+  /**
+   * The only columns that are published; empty if there is no such list.
+   *
+   * @generated from field: repeated string columns = 4;
+   */
+  columns: string[];
+
+  /**
+   * The columns that are left out.
+   *
+   * @generated from field: repeated string except_columns = 5;
+   */
+  exceptColumns: string[];
+
+  /**
+   * The column whose value is the partition key; empty if each row has its own key.
+   *
+   * @generated from field: string key_column = 6;
+   */
+  keyColumn: string;
+
+  /**
+   * True if an update's event has only the primary key and the columns that changed.
+   *
+   * @generated from field: bool changes_only = 7;
+   */
+  changesOnly: boolean;
+
+  /**
+   * The size in bytes above which an event has only the row's primary key.
+   *
+   * @generated from field: int32 max_bytes = 8;
+   */
+  maxBytes: number;
+
+  /**
+   * What is wrong with the watch, such as a column that is gone; empty if nothing is.
+   *
+   * @generated from field: string problem = 9;
+   */
+  problem: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.WatchedTable.
+ * Use `create(WatchedTableSchema)` to create a new message.
+ */
+export const WatchedTableSchema: GenMessage<WatchedTable> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_outbox, 1);
 
 /**
  * One recorded event in an outbox.
@@ -197,7 +281,7 @@ export type OutboxEntry = Message<"weir.admin.v1.OutboxEntry"> & {
  * Use `create(OutboxEntrySchema)` to create a new message.
  */
 export const OutboxEntrySchema: GenMessage<OutboxEntry> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 1);
+  messageDesc(file_weir_admin_v1_outbox, 2);
 
 /**
  * An event exactly as it was recorded in an outbox. It is not necessarily a valid CloudEvent.
@@ -232,7 +316,7 @@ export type RecordedEvent = Message<"weir.admin.v1.RecordedEvent"> & {
  * Use `create(RecordedEventSchema)` to create a new message.
  */
 export const RecordedEventSchema: GenMessage<RecordedEvent> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 2);
+  messageDesc(file_weir_admin_v1_outbox, 3);
 
 /**
  * The request of ListOutboxes.
@@ -247,7 +331,7 @@ export type ListOutboxesRequest = Message<"weir.admin.v1.ListOutboxesRequest"> &
  * Use `create(ListOutboxesRequestSchema)` to create a new message.
  */
 export const ListOutboxesRequestSchema: GenMessage<ListOutboxesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 3);
+  messageDesc(file_weir_admin_v1_outbox, 4);
 
 /**
  * The response of ListOutboxes.
@@ -268,7 +352,7 @@ export type ListOutboxesResponse = Message<"weir.admin.v1.ListOutboxesResponse">
  * Use `create(ListOutboxesResponseSchema)` to create a new message.
  */
 export const ListOutboxesResponseSchema: GenMessage<ListOutboxesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 4);
+  messageDesc(file_weir_admin_v1_outbox, 5);
 
 /**
  * The request of GetOutbox.
@@ -289,7 +373,7 @@ export type GetOutboxRequest = Message<"weir.admin.v1.GetOutboxRequest"> & {
  * Use `create(GetOutboxRequestSchema)` to create a new message.
  */
 export const GetOutboxRequestSchema: GenMessage<GetOutboxRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 5);
+  messageDesc(file_weir_admin_v1_outbox, 6);
 
 /**
  * The response of GetOutbox.
@@ -310,7 +394,7 @@ export type GetOutboxResponse = Message<"weir.admin.v1.GetOutboxResponse"> & {
  * Use `create(GetOutboxResponseSchema)` to create a new message.
  */
 export const GetOutboxResponseSchema: GenMessage<GetOutboxResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 6);
+  messageDesc(file_weir_admin_v1_outbox, 7);
 
 /**
  * The request of ListOutboxEntries.
@@ -352,7 +436,7 @@ export type ListOutboxEntriesRequest = Message<"weir.admin.v1.ListOutboxEntriesR
  * Use `create(ListOutboxEntriesRequestSchema)` to create a new message.
  */
 export const ListOutboxEntriesRequestSchema: GenMessage<ListOutboxEntriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 7);
+  messageDesc(file_weir_admin_v1_outbox, 8);
 
 /**
  * A page of outbox entries.
@@ -380,7 +464,7 @@ export type ListOutboxEntriesResponse = Message<"weir.admin.v1.ListOutboxEntries
  * Use `create(ListOutboxEntriesResponseSchema)` to create a new message.
  */
 export const ListOutboxEntriesResponseSchema: GenMessage<ListOutboxEntriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 8);
+  messageDesc(file_weir_admin_v1_outbox, 9);
 
 /**
  * The request of GetOutboxEntry.
@@ -401,7 +485,7 @@ export type GetOutboxEntryRequest = Message<"weir.admin.v1.GetOutboxEntryRequest
  * Use `create(GetOutboxEntryRequestSchema)` to create a new message.
  */
 export const GetOutboxEntryRequestSchema: GenMessage<GetOutboxEntryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 9);
+  messageDesc(file_weir_admin_v1_outbox, 10);
 
 /**
  * The response of GetOutboxEntry.
@@ -422,7 +506,7 @@ export type GetOutboxEntryResponse = Message<"weir.admin.v1.GetOutboxEntryRespon
  * Use `create(GetOutboxEntryResponseSchema)` to create a new message.
  */
 export const GetOutboxEntryResponseSchema: GenMessage<GetOutboxEntryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 10);
+  messageDesc(file_weir_admin_v1_outbox, 11);
 
 /**
  * The request of RequeueOutboxEntries.
@@ -464,7 +548,7 @@ export type RequeueOutboxEntriesRequest = Message<"weir.admin.v1.RequeueOutboxEn
  * Use `create(RequeueOutboxEntriesRequestSchema)` to create a new message.
  */
 export const RequeueOutboxEntriesRequestSchema: GenMessage<RequeueOutboxEntriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 11);
+  messageDesc(file_weir_admin_v1_outbox, 12);
 
 /**
  * The response of RequeueOutboxEntries.
@@ -499,7 +583,7 @@ export type RequeueOutboxEntriesResponse = Message<"weir.admin.v1.RequeueOutboxE
  * Use `create(RequeueOutboxEntriesResponseSchema)` to create a new message.
  */
 export const RequeueOutboxEntriesResponseSchema: GenMessage<RequeueOutboxEntriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 12);
+  messageDesc(file_weir_admin_v1_outbox, 13);
 
 /**
  * The request of DiscardOutboxEntries.
@@ -541,7 +625,7 @@ export type DiscardOutboxEntriesRequest = Message<"weir.admin.v1.DiscardOutboxEn
  * Use `create(DiscardOutboxEntriesRequestSchema)` to create a new message.
  */
 export const DiscardOutboxEntriesRequestSchema: GenMessage<DiscardOutboxEntriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 13);
+  messageDesc(file_weir_admin_v1_outbox, 14);
 
 /**
  * The response of DiscardOutboxEntries.
@@ -576,7 +660,7 @@ export type DiscardOutboxEntriesResponse = Message<"weir.admin.v1.DiscardOutboxE
  * Use `create(DiscardOutboxEntriesResponseSchema)` to create a new message.
  */
 export const DiscardOutboxEntriesResponseSchema: GenMessage<DiscardOutboxEntriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_outbox, 14);
+  messageDesc(file_weir_admin_v1_outbox, 15);
 
 /**
  * Whether an outbox is being relayed.
@@ -661,7 +745,8 @@ export const OutboxEntryState = {
   PUBLISHED: 2,
 
   /**
-   * Its event was rejected five times. It blocks nothing, and stays until it is requeued or discarded.
+   * Its event is invalid, or was rejected five times. It blocks nothing, and stays until
+   * it is requeued or discarded.
    *
    * @generated from enum value: OUTBOX_ENTRY_STATE_POISONED = 3;
    */
