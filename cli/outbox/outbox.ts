@@ -2,6 +2,7 @@ import { Option } from "commander";
 
 import { OutboxEntryState } from "../../sdk/admin.ts";
 import { type Context, handle, READ_SCOPE, WRITE_SCOPE } from "../command/admin.ts";
+import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
 import {
@@ -16,6 +17,7 @@ import { UsageError } from "../command/usage-error.ts";
 import { plural } from "../output/progress.ts";
 import { describeEntries, describeEntry, describeOutboxes } from "./format.ts";
 import { install, printSql, uninstall } from "./schema.ts";
+import { snapshot, type SnapshotOptions } from "./snapshot.ts";
 
 interface EntriesOptions {
   readonly state: string;
@@ -48,7 +50,7 @@ const OUTBOX_HELP = "the outbox's id or name";
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Install transactional outboxes, inspect them, and requeue or discard poisoned entries. See docs/outbox.md.",
+      "Install transactional outboxes, inspect them, publish snapshots of tables, and requeue or discard poisoned entries. See docs/outbox.md.",
     )
     .defaultSubcommand("list")
     .helpCommand(false)
@@ -57,7 +59,7 @@ export function define(command: WeirCommand): void {
     command.command(name).description(description);
 
   handle(
-    add("list", "List all outboxes with their backlog (the default)"),
+    add("list", "List all outboxes with their backlog and watched tables (the default)"),
     READ_SCOPE,
     async ({ client, print }) => {
       const { outboxes } = await client.outboxes.listOutboxes({});
@@ -101,6 +103,18 @@ export function define(command: WeirCommand): void {
       { 1: "not found, not poisoned, or not confirmed" },
     );
   }
+  add("snapshot", "Record an event for every existing row of a watched table")
+    .argument("<table>", "the table, as it is written in SQL")
+    .argument("[url]", URL_HELP)
+    .option("--after <position>", "continue from the position that an unfinished run printed")
+    .option(
+      "--chunk-size <rows>",
+      "the rows to lock and record in one transaction",
+      integer(1, 10_000),
+      1_000,
+    )
+    .exitCodes({ ...SCHEMA_EXIT_CODES, 1: "interrupted" })
+    .handler((options: SnapshotOptions, table: string, url?: string) => snapshot(options, table, url));
   add("install", "Install or upgrade the outbox schema in a database")
     .argument("[url]", URL_HELP)
     .exitCodes(SCHEMA_EXIT_CODES)
