@@ -14,7 +14,6 @@ import { createRelay } from "../../workers/outbox/relay.ts";
 import { type BossTuning, describeBoss, startBoss } from "../support/pg-boss.ts";
 import { describeRatio, describeSpread, printRow } from "../support/report.ts";
 import { alternate, describeRates, ratiosOf } from "../support/rounds.ts";
-import { spreadOf } from "../support/statistics.ts";
 import { addPublished, type Application, createApplication, holdBackVacuum, PAYLOAD } from "./application.ts";
 
 // The relay and pg-boss run in this process and share one producer. They write to a topic that nothing consumes.
@@ -151,19 +150,36 @@ export async function compareDrain(platform: Platform, options: DrainOptions): P
     });
   }
 
-  await using _transaction = await holdBackVacuum(small.url, deadRows);
-  const held = await relay(small, defaults);
-  const share = held / spreadOf(rates.defaults).median;
-  const ratio = ratiosOf(rates.large, rates.defaults);
-  printRow({
-    what: `drain rate with ${number(10 * kept)} published entries kept compared with ${number(kept)}`,
-    measured: describeRates(rates.large, "entries"),
-    baseline: describeRates(rates.defaults, "entries"),
-    ratio: describeRatio(ratio),
-    target: "≥ 80 %",
-    isMet: ratio.median >= 0.8,
-    notes: [
-      `with an open transaction that keeps ${number(deadRows)} dead rows from vacuum: ${number(held)} entries/s, ${(share * 100).toFixed(1)} % of the baseline`,
-    ],
+  const held = stack.use(await createApplication(platform, "held"));
+  await addPublished(held.pool, kept);
+  await using _transaction = await holdBackVacuum(held.url, deadRows);
+  await held.pool.query("checkpoint");
+  const beside = await alternate(rounds, {
+    normal: () => relay(small, defaults),
+    held: () => relay(held, defaults),
   });
+  for (const [what, ours, baseline, share] of [
+    [
+      `with ${number(10 * kept)} published entries kept compared with ${number(kept)}`,
+      rates.large,
+      rates.defaults,
+      80,
+    ],
+    [
+      `beside an open transaction that keeps ${number(deadRows)} dead rows from vacuum`,
+      beside.held,
+      beside.normal,
+      50,
+    ],
+  ] as const) {
+    const ratio = ratiosOf(ours, baseline);
+    printRow({
+      what: `drain rate ${what}`,
+      measured: describeRates(ours, "entries"),
+      baseline: describeRates(baseline, "entries"),
+      ratio: describeRatio(ratio),
+      target: `≥ ${share} %`,
+      isMet: ratio.median >= share / 100,
+    });
+  }
 }

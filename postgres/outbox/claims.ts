@@ -1,6 +1,8 @@
 import { type LogPosition } from "#core/event.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { type RecordedEvent } from "#core/outbox/recorded-event.ts";
+import { POSITIONS_SETTING } from "#core/outbox/relay-sql.ts";
+import { BUCKETS } from "#core/outbox/tables-sql.ts";
 
 import { type Tx } from "../db/tx.ts";
 import { EVENT_COLUMNS, MAX_READ_BYTES, textFromUtf8, TIME_TEXT } from "./columns.ts";
@@ -30,6 +32,16 @@ export interface PublishedEntry {
 export interface RejectedEntry {
   readonly entry: ClaimedEntry;
   readonly error: string;
+  /** No limit that can be configured would let it pass. */
+  readonly isPermanent: boolean;
+}
+
+/** What to claim. */
+export interface Claim {
+  readonly firstBucket: number;
+  readonly limit: number;
+  /** For each bucket, the lowest number to look at. */
+  readonly positions?: readonly bigint[];
 }
 
 /** The type of the event that reports a poisoned entry. */
@@ -45,13 +57,28 @@ const CLAIM = `
   select row_id as "rowId", seq, bucket, key_hash as "keyHash", failures, size, ${TIME_TEXT} as time,
     ${["id", "source", "type", "subject", "datacontenttype", "extensions", "data"].map(ifReadable).join(", ")}
   from (select *, sum(size) over (order by seq) - size as bytes_before from weir.claim($1, $2)) claimed
-  where bytes_before < ${MAX_CLAIM_BYTES} order by seq`;
+  where bytes_before < ${MAX_CLAIM_BYTES} order by seq, bucket`;
+
+/**
+ * The SQL for the number under which an entry of `moved` is kept in `table`. After the sequence has fallen behind, its
+ * own number can be in use. The new one is above all others, and no relay of another bucket chooses the same.
+ */
+const freeNumber = (table: string): string => `case
+  when row_number() over (partition by moved.seq) > 1 or (select true from ${table} kept where kept.seq = moved.seq)
+  then (greatest((select max(seq) from ${table}), max(moved.seq) over ()) / ${BUCKETS} + row_number() over (order by moved.seq, bucket))
+    * ${BUCKETS} + bucket
+  else moved.seq end`;
 
 /**
  * Claims up to `limit` entries in sequence order, from the buckets that no other relay holds, starting with
  * `firstBucket`. For each key they are its oldest pending entries. The claim ends with the transaction.
  */
-export async function claimEntries(tx: Tx, firstBucket: number, limit: number): Promise<ClaimedEntry[]> {
+export async function claimEntries(
+  tx: Tx,
+  { firstBucket, limit, positions }: Claim,
+): Promise<ClaimedEntry[]> {
+  if (positions !== undefined)
+    await tx.query({ text: `set local ${POSITIONS_SETTING} = '{${positions.join()}}'` });
   const { rows } = await tx.query<Omit<ClaimedEntry, "event"> & RecordedEvent>({
     text: CLAIM,
     values: [firstBucket, limit],
@@ -62,7 +89,7 @@ export async function claimEntries(tx: Tx, firstBucket: number, limit: number): 
   });
 }
 
-/** Moves entries to weir.published. They must be in sequence order and share a topic. */
+/** Moves entries to weir.published. They must be in the order of their claim, and share a topic. */
 export async function markPublished(tx: Tx, published: readonly PublishedEntry[]): Promise<void> {
   if (published.length === 0) return;
   await tx.query({
@@ -70,9 +97,12 @@ export async function markPublished(tx: Tx, published: readonly PublishedEntry[]
     text: `
       with moved as (delete from weir.outbox where ctid = any ($1::tid[]) returning *)
       insert into weir.published
-        (${EVENT_COLUMNS}, failures, last_error, published_at, kafka_topic, kafka_partition, kafka_offset)
-      select ${EVENT_COLUMNS}, failures, last_error, statement_timestamp(), $2, ($3::int4[])[place], ($4::int8[])[place]
-      from (select *, row_number() over (order by seq) as place from moved) numbered`,
+        (seq, ${EVENT_COLUMNS}, failures, last_error, published_at, kafka_topic, kafka_partition, kafka_offset)
+      select number, ${EVENT_COLUMNS}, failures, last_error, statement_timestamp(), $2,
+        ($3::int4[])[place], ($4::int8[])[place]
+      from (
+        select *, row_number() over (order by seq, bucket) as place, ${freeNumber("weir.published")} as number from moved
+      ) numbered`,
     values: [
       published.map(({ entry }) => entry.rowId),
       published[0]!.position.topic,
@@ -112,8 +142,9 @@ export async function markPoisoned(
     text: `
       with moved as (delete from weir.outbox where ctid = any ($1::tid[]) returning ctid as row_id, *),
       poisoned as (
-        insert into weir.poisoned (${EVENT_COLUMNS}, failures, last_error, poisoned_at)
-        select ${EVENT_COLUMNS}, failures + 1, ${textFromUtf8("f.error")}, statement_timestamp()
+        insert into weir.poisoned (seq, ${EVENT_COLUMNS}, failures, last_error, poisoned_at)
+        select ${freeNumber("weir.poisoned")}, ${EVENT_COLUMNS}, failures + 1,
+          ${textFromUtf8("f.error")}, statement_timestamp()
         from moved join unnest($1::tid[], $2::bytea[]) f (row_id, error) using (row_id)
         returning $3::text || '/entries/' || seq as name, id, source, type, failures, last_error
       )

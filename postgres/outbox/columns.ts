@@ -1,6 +1,6 @@
-/** The columns that weir.outbox, weir.poisoned and weir.published share, apart from `failures` and `last_error`. */
+/** The columns that weir.outbox, weir.poisoned and weir.published share, apart from `seq`, `failures` and `last_error`. */
 export const EVENT_COLUMNS =
-  "seq, key_hash, recorded_at, occurred_at, id_hash, size, bucket, id, source, type, subject, datacontenttype, extensions, data";
+  "key_hash, recorded_at, occurred_at, id_hash, size, bucket, id, source, type, subject, datacontenttype, extensions, data";
 
 /** An entry's time in RFC 3339, without trailing groups of zeros. A time outside its range stays as it is and is rejected. */
 export const TIME_TEXT = `case when occurred_at >= '0001-01-01Z' and occurred_at < '10000-01-01Z'

@@ -1,7 +1,7 @@
 import { type LogPosition } from "#core/event.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 import { type RecordedEvent } from "#core/outbox/recorded-event.ts";
-import { BUCKETS } from "#core/outbox/tables-sql.ts";
+import { ALL_BUCKETS, BUCKETS } from "#core/outbox/tables-sql.ts";
 
 import { type Tx } from "../db/tx.ts";
 import { EVENT_COLUMNS, MAX_READ_BYTES, TIME_TEXT } from "./columns.ts";
@@ -61,8 +61,6 @@ const TABLES = {
 } as const;
 const STATES = Object.keys(TABLES) as EntryState[];
 
-/** The primary key of weir.outbox starts with the bucket. */
-const IN_ANY_BUCKET = `bucket = any ('{${Array.from({ length: BUCKETS }, (_, bucket) => bucket).join()}}'::int2[])`;
 /** The most entries per state that are returned for one event. */
 const MAX_PER_EVENT = 10;
 
@@ -113,9 +111,9 @@ export async function getEntry(
   const more = `, ${TIME_TEXT} as time, left(datacontenttype, 2000) as datacontenttype,
     case when size - coalesce(length(data), 0) <= ${MAX_READ_BYTES} then extensions end as extensions,
     case when length(data) <= $2 then data end as data`;
-  const text = STATES.map((state) => select(state, `where ${IN_ANY_BUCKET} and seq = $1`, more)).join(
-    " union all ",
-  );
+  const text = STATES.map((state) =>
+    select(state, `where bucket = any (${ALL_BUCKETS}) and seq = $1`, more),
+  ).join(" union all ");
   const { rows } = await db.transaction((tx) =>
     tx.query<EntryRow & RecordedEvent>({ text, values: [String(seq), maxDataBytes] }),
   );
@@ -146,7 +144,7 @@ export function resolvePoisoned(
     if (action !== "plan") {
       const discard = "delete from weir.poisoned where seq = any ($1::int8[])";
       const requeue = `with moved as (${discard} returning *)
-        insert into weir.outbox (${EVENT_COLUMNS}, last_error) select ${EVENT_COLUMNS}, last_error from moved`;
+        insert into weir.outbox (seq, ${EVENT_COLUMNS}, last_error) select seq, ${EVENT_COLUMNS}, last_error from moved`;
       const values = [entries.map(({ seq }) => String(seq))];
       await tx.query({ text: action === "requeue" ? requeue : discard, values });
     }

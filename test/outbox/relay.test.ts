@@ -1,18 +1,24 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import { claimEntries } from "#postgres/outbox/claims.ts";
-import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { deleteExpiredEntries } from "#postgres/outbox/retention.ts";
 
 import { retryDelay } from "../../workers/outbox/pass.ts";
 import { type Broker, openBroker } from "../kafka/broker.ts";
 import { startProxy } from "../kafka/proxy.ts";
-import { silentLogger } from "../support/logger.ts";
 import { type Application, begin, createApplication, record } from "./application.ts";
-import { PARTITIONS, readEvents, type RunningRelay, startRelay, type TestRelayOptions } from "./relays.ts";
+import {
+  openDatabase,
+  PARTITIONS,
+  readEvents,
+  type RunningRelay,
+  startRelay,
+  type TestRelayOptions,
+} from "./relays.ts";
 
 const HOUR = 3_600_000;
-const INVALID = { "Not-A-Name": "x" };
+/** Over the default limit, which an operator can raise. */
+const TOO_LONG = { note: "x".repeat(5_000) };
 
 let shop: Application;
 let broker: Broker;
@@ -26,16 +32,6 @@ beforeEach(async () => {
 
 const relay = (options: Partial<TestRelayOptions> = {}): RunningRelay =>
   startRelay({ broker, topic, url: shop.relayUrl, ...options });
-const openDatabase = () =>
-  openOutboxDatabase({
-    id: "shop",
-    url: shop.relayUrl,
-    applicationName: "test",
-    poolSize: 2,
-    connectTimeoutMs: 5_000,
-    timeoutMs: 20_000,
-    log: silentLogger,
-  });
 const expectPublished = (count: number) => expect.poll(() => shop.count("published")).toBe(count);
 const idsInLog = async (subject?: string): Promise<string[]> =>
   (await readEvents(broker, topic))
@@ -107,8 +103,10 @@ describe("publishing", () => {
     await shop.app.query(
       "select weir.record_event_bytes('t', '/shop', repeat('x', 1048576)::bytea) from generate_series(1, 20)",
     );
-    await using db = openDatabase();
-    expect(await db.transaction(async (tx) => (await claimEntries(tx, 0, 200)).length)).toBe(16);
+    await using db = openDatabase(shop.relayUrl);
+    expect(
+      await db.transaction(async (tx) => (await claimEntries(tx, { firstBucket: 0, limit: 200 })).length),
+    ).toBe(16);
   });
 
   it("deletes expired entries in limited batches, and keeps the others", async () => {
@@ -120,7 +118,7 @@ describe("publishing", () => {
     await shop.owner.query(
       "update weir.published set published_at = now() - interval '2 hours' where id::int > 50",
     );
-    await using db = openDatabase();
+    await using db = openDatabase(shop.relayUrl);
     expect(await deleteExpiredEntries(db, HOUR)).toBe(1_000);
     await using _ = relay();
     await expectPublished(50);
@@ -151,10 +149,12 @@ describe("key order", () => {
 
   it("keeps a second relay away from the rest of a claimed key", async () => {
     await importRows(10, "'hot'");
-    await using db = openDatabase();
+    await using db = openDatabase(shop.relayUrl);
     await db.transaction(async (first) => {
-      expect(await claimEntries(first, 0, 3)).toHaveLength(3);
-      expect(await db.transaction((second) => claimEntries(second, 0, 200))).toEqual([]);
+      expect(await claimEntries(first, { firstBucket: 0, limit: 3 })).toHaveLength(3);
+      expect(await db.transaction((second) => claimEntries(second, { firstBucket: 0, limit: 200 }))).toEqual(
+        [],
+      );
     });
   });
 
@@ -162,8 +162,8 @@ describe("key order", () => {
     await importRows(3, "'hot'");
     using other = await begin(shop.owner);
     await other.query("select from weir.outbox where id = '2' for update");
-    await using db = openDatabase();
-    const claimed = await db.transaction((tx) => claimEntries(tx, 0, 200));
+    await using db = openDatabase(shop.relayUrl);
+    const claimed = await db.transaction((tx) => claimEntries(tx, { firstBucket: 0, limit: 200 }));
     expect(claimed.map(({ event }) => event?.id)).toEqual(["1"]);
   });
 });
@@ -196,7 +196,7 @@ describe("rejected entries", () => {
     "select weir.record_event_bytes('t', '/shop', decode(string_agg(md5(n::text), ''), 'hex'), id => 'bad', subject => 'k') from generate_series(1, 20000) n";
 
   it.each([
-    ["Weir", () => record(shop.app, { id: "bad", subject: "k", extensions: INVALID })],
+    ["Weir", () => record(shop.app, { id: "bad", subject: "k", extensions: TOO_LONG })],
     ["Kafka", () => shop.app.query(big)],
   ])("an entry that %s rejects holds back its own key and no other", async (_who, recordBad) => {
     await record(shop.app, { id: "before", subject: "k" });
@@ -213,7 +213,7 @@ describe("rejected entries", () => {
   });
 
   it("poisons an entry at its fifth failure, reports it, and continues with its key", async () => {
-    await record(shop.app, { id: "bad", subject: "k", extensions: INVALID });
+    await record(shop.app, { id: "bad", subject: "k", extensions: TOO_LONG });
     await record(shop.app, { id: "after", subject: "k" });
     await using running = relay();
     await expectPublished(2);
@@ -222,7 +222,7 @@ describe("rejected entries", () => {
         "select id, failures, last_error, poisoned_at < (select min(published_at) from weir.published) as first from weir.poisoned",
       ),
     ).toEqual([
-      { id: "bad", failures: 5, last_error: expect.stringContaining("lower-case letters a–z"), first: true },
+      { id: "bad", failures: 5, last_error: expect.stringContaining("the limit is 4096"), first: true },
     ]);
     const report = (await readEvents(broker, topic)).find(
       ({ event }) => event.type === "weir.outbox.poisoned",
@@ -238,7 +238,7 @@ describe("rejected entries", () => {
     expect(await running.metric("weir_outbox_entries_total", '"poisoned"')).toBe(1);
   });
 
-  it("poisons every kind of invalid event, and never reports a report", async () => {
+  it("poisons every kind of invalid event at its first failure, and never reports a report", async () => {
     const cases = {
       "'t', 'not a uri'": "URI-reference",
       "'t', '/a', id => ''": "id may not be empty",
@@ -252,12 +252,57 @@ describe("rejected entries", () => {
       "'weir.outbox.poisoned', 'not valid'": "URI-reference",
     };
     for (const args of Object.keys(cases)) await shop.app.query(`select weir.record_event(${args})`);
-    await using _ = relay();
+    await record(shop.app, { id: "behind an invalid one", source: "/a" });
+    await using _ = relay({ retryDelayMs: 60_000 });
     await expect.poll(() => shop.count("outbox")).toBe(0);
-    expect(await rows("select last_error from weir.poisoned order by seq")).toEqual(
-      Object.values(cases).map((text) => ({ last_error: expect.stringContaining(text) })),
+    expect(await rows("select failures, last_error from weir.poisoned order by seq")).toEqual(
+      Object.values(cases).map((text) => ({ failures: 1, last_error: expect.stringContaining(text) })),
     );
-    expect(await shop.count("published")).toBe(9);
+    expect(await shop.count("published")).toBe(10);
+  });
+});
+
+describe("a sequence that has fallen behind", () => {
+  const restart = () => shop.owner.query("alter sequence weir.outbox_seq restart");
+  beforeEach(restart);
+
+  it("jams nothing, keeps every entry, and is repaired", async () => {
+    await using running = relay();
+    for (const round of [1, 2]) {
+      await restart();
+      await shop.app.query(
+        `select weir.record_event('t', 'not valid');
+        select weir.record_event('t', '/shop', subject => 'k', id => '${round}-' || n) from generate_series(1, 9) n`,
+      );
+      await expectPublished(10 * round);
+    }
+    expect(await shop.count("poisoned")).toBe(2);
+    expect(await idsInLog("k")).toEqual(
+      [1, 2].flatMap((round) => Array.from({ length: 9 }, (_, n) => `${round}-${n + 1}`)),
+    );
+    expect(await running.metric("weir_outbox_pass_failures")).toBe(0);
+    expect(await rows("select nextval('weir.outbox_seq') > max(seq) as ahead from weir.published")).toEqual([
+      { ahead: true },
+    ]);
+  });
+
+  it("does not fail a write whose number is pending, and keeps its key in order", async () => {
+    await importRows(3, "'k'");
+    await restart();
+    await record(shop.app, { id: "4", subject: "k" });
+    await using _ = relay();
+    await expectPublished(4);
+    expect(await idsInLog()).toEqual(["1", "2", "3", "4"]);
+  });
+
+  it("publishes two pending entries that have the same number", async () => {
+    await importRows(1, "'a'");
+    await restart();
+    await record(shop.app, { id: "2", subject: "b" });
+    expect(await rows("select distinct seq::int from weir.outbox")).toEqual([{ seq: 1 }]);
+    await using _ = relay();
+    await expectPublished(2);
+    expect((await idsInLog()).sort()).toEqual(["1", "2"]);
   });
 });
 

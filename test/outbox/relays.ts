@@ -1,7 +1,7 @@
 import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { decodeRecord } from "#kafka/record.ts";
-import { openOutboxDatabase } from "#postgres/outbox/database.ts";
+import { openOutboxDatabase, type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createRelay, type Relay, type RelayOptions } from "../../workers/outbox/relay.ts";
@@ -22,13 +22,28 @@ export interface TestRelayOptions extends Partial<RelayOptions> {
   readonly url: string;
   /** Brokers to use instead of `broker`'s. */
   readonly brokers?: readonly string[];
+  /** Another version's `createRelay`. */
+  readonly create?: typeof createRelay;
 }
 
 /** The partition count that relays assume. */
 export const PARTITIONS = 3;
 
+/** Opens the outbox "shop" as a relay does. */
+export function openDatabase(url: string): OutboxDatabase {
+  const pool = { applicationName: "weir relay", poolSize: 3, connectTimeoutMs: 5_000, timeoutMs: 20_000 };
+  return openOutboxDatabase({ ...pool, id: "shop", url, log: silentLogger });
+}
+
 /** Starts a relay of the outbox "shop", which runs until it is disposed of. */
-export function startRelay({ broker, topic, url, brokers, ...options }: TestRelayOptions): RunningRelay {
+export function startRelay({
+  broker,
+  topic,
+  url,
+  brokers,
+  create = createRelay,
+  ...options
+}: TestRelayOptions): RunningRelay {
   const stack = new AsyncDisposableStack();
   const log = silentLogger;
   const telemetry = stack.use(createTelemetry(log));
@@ -41,9 +56,8 @@ export function startRelay({ broker, topic, url, brokers, ...options }: TestRela
       telemetry,
     }),
   );
-  const pool = { applicationName: "weir relay", poolSize: 3, connectTimeoutMs: 5_000, timeoutMs: 20_000 };
-  const relay = createRelay({
-    db: stack.use(openOutboxDatabase({ ...pool, id: "shop", url, log })),
+  const relay = create({
+    db: stack.use(openDatabase(url)),
     target: { producer, topic, partitions: PARTITIONS, limits: DEFAULT_LIMITS },
     listenUrl: url,
     workerId: crypto.randomUUID(),

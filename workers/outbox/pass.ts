@@ -1,9 +1,16 @@
 import { formatEntryName } from "#core/outbox/name.ts";
-import { claimEntries, markFailed, markPoisoned, markPublished } from "#postgres/outbox/claims.ts";
+import {
+  claimEntries,
+  markFailed,
+  markPoisoned,
+  markPublished,
+  type RejectedEntry,
+} from "#postgres/outbox/claims.ts";
 import { type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
+import { type ClaimPositions } from "./positions.ts";
 import { publishEntries, type PublishTarget } from "./publish.ts";
 
 /** What a pass works with. */
@@ -24,9 +31,12 @@ export interface PassResult {
   readonly outage: string | undefined;
 }
 
-/** An entry is poisoned when its event has been rejected this often. */
+/** An entry is poisoned when its event has been rejected this often, or at once if it can never be published. */
 const MAX_FAILURES = 5;
 const MAX_RETRY_DELAY_MS = 60_000;
+
+const isLastFailure = ({ entry, isPermanent }: RejectedEntry): boolean =>
+  isPermanent || entry.failures + 1 >= MAX_FAILURES;
 
 /** The delay after the given number of consecutive failures. It doubles each time, up to a minute. */
 export function retryDelay(firstDelayMs: number, failures: number): number {
@@ -41,16 +51,17 @@ export function retryDelay(firstDelayMs: number, failures: number): number {
  */
 export async function runPass(
   { db, target, retryDelayMs, telemetry, log }: PassOptions,
-  claim: { readonly firstBucket: number; readonly limit: number },
+  claim: { readonly firstBucket: number; readonly limit: number; readonly positions: ClaimPositions },
   signal: AbortSignal,
 ): Promise<PassResult> {
   const outbox = db.id;
   const { claimed, published, failed, poisoned, outage } = await db.transaction(async (tx) => {
-    const entries = await claimEntries(tx, claim.firstBucket, claim.limit);
+    const positions = await claim.positions.next(tx);
+    const entries = positions === undefined ? [] : await claimEntries(tx, { ...claim, positions });
     const outcome = await publishEntries(outbox, entries, target, signal);
-    const toPoison = outcome.rejected.filter(({ entry }) => entry.failures + 1 >= MAX_FAILURES);
+    const toPoison = outcome.rejected.filter(isLastFailure);
     const toRetry = outcome.rejected
-      .filter(({ entry }) => entry.failures + 1 < MAX_FAILURES)
+      .filter((each) => !isLastFailure(each))
       .map((each) => ({ ...each, delayMs: retryDelay(retryDelayMs, each.entry.failures + 1) }));
     await markPublished(tx, outcome.published);
     await markFailed(tx, toRetry);

@@ -1,6 +1,6 @@
 import { type Limits } from "#core/cloudevents/admission.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
-import { admitRecordedEvent } from "#core/outbox/recorded-event.ts";
+import { admitRecordedEvent, HIGHEST_LIMITS } from "#core/outbox/recorded-event.ts";
 import { type OutgoingRecord, type Producer, type PublishResult } from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { type ClaimedEntry, type PublishedEntry, type RejectedEntry } from "#postgres/outbox/claims.ts";
@@ -27,7 +27,7 @@ const MAX_LISTED_VIOLATIONS = 5;
 
 /**
  * Validates and publishes claimed entries, and waits for the acknowledgements. No entry is sent after an earlier one
- * with its key has failed. Never rejects.
+ * with its key has failed and may still succeed. Never rejects.
  */
 export async function publishEntries(
   outbox: string,
@@ -43,8 +43,10 @@ export async function publishEntries(
   let outage: string | undefined;
 
   function reject(entry: ClaimedEntry, error: string): void {
-    rejected.push({ entry, error });
-    heldKeys.add(entry.keyHash);
+    const isPermanent = entry.event === undefined || !admitRecordedEvent(entry.event, HIGHEST_LIMITS).ok;
+    rejected.push({ entry, error, isPermanent });
+    // A permanently rejected entry is poisoned by this pass, so it holds nothing back.
+    if (!isPermanent) heldKeys.add(entry.keyHash);
   }
 
   function settle(entry: ClaimedEntry, result: PublishResult): PublishedEntry | undefined {

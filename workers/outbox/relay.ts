@@ -10,6 +10,7 @@ import { createWakeup } from "#runtime/wakeup.ts";
 
 import { createPeriodicTask } from "../periodic.ts";
 import { type PassOptions, retryDelay, runPass } from "./pass.ts";
+import { createClaimPositions } from "./positions.ts";
 
 /** Options for {@link createRelay}. Times are in milliseconds. */
 export interface RelayOptions extends PassOptions {
@@ -68,12 +69,18 @@ export function createRelay(options: RelayOptions): Relay {
     // Each pass starts at the next bucket, so that a busy one cannot starve the others.
     let firstBucket = Math.floor(Math.random() * BUCKETS);
     let failures = 0;
+    const positions = createClaimPositions();
     while (!signal.aborted) {
       firstBucket = (firstBucket + 1) % BUCKETS;
       const limit = failures === 0 ? options.batchSize : 1;
-      const { claimed, published, outage } = await runPass(options, { firstBucket, limit }, giveUp).catch(
-        ({ message }: Error) => ({ claimed: 0, published: 0, outage: message }),
-      );
+      const { claimed, published, outage } = await runPass(
+        options,
+        { firstBucket, limit, positions },
+        giveUp,
+      ).catch(({ message }: Error) => {
+        positions.reset();
+        return { claimed: 0, published: 0, outage: message };
+      });
       if (signal.aborted) return;
       // An empty claim does not show that Kafka is back: another relay may hold the entries.
       const error =
@@ -86,7 +93,7 @@ export function createRelay(options: RelayOptions): Relay {
       } else {
         setError(undefined);
         failures = 0;
-        if (claimed === 0) await wakeup.wait(options.pollMs, signal);
+        if (claimed === 0) await wakeup.wait(Math.min(options.pollMs, positions.fullPassInMs), signal);
       }
     }
   }

@@ -1,0 +1,74 @@
+import { BUCKETS } from "#core/outbox/tables-sql.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+import { readOpenWriters, readPendingEnds } from "#postgres/outbox/positions.ts";
+
+/**
+ * Where a relay's claims start in each bucket, so that they need not walk the dead rows that an old snapshot keeps.
+ *
+ * A position never passes a pending entry, or a number that an open transaction may have taken, so no entry is
+ * overtaken. A periodic full pass finds the entries that appear with an old number, such as requeued ones (invariant 8).
+ */
+export interface ClaimPositions {
+  /** Returns the positions for a claim in `tx`, or undefined if it has just found nothing pending. */
+  next(tx: Tx): Promise<readonly bigint[] | undefined>;
+  /** The time until a full pass is due, or Infinity if the last call of `next` was one. */
+  readonly fullPassInMs: number;
+  /** Forgets everything. After a failure, the database may be another one. */
+  reset(): void;
+}
+
+const START: readonly bigint[] = Array.from({ length: BUCKETS }, () => 0n);
+const ADVANCE_INTERVAL_MS = 200;
+/** The pause between full passes, as a multiple of the time that the last one took. */
+const FULL_PASS_PAUSE = 20;
+const MAX_FULL_PASS_PAUSE_MS = 60_000;
+
+const min = (a: bigint, b: bigint): bigint => (a < b ? a : b);
+
+/** Creates positions at the start of every bucket. `now` is a clock in milliseconds. */
+export function createClaimPositions(now: () => number = () => performance.now()): ClaimPositions {
+  let positions = START;
+  /** The highest number that was taken before the writers were last listed. */
+  let taken = 0n;
+  /** For each open writer, a number below all of its own. */
+  let floors = new Map<string, bigint>();
+  /** No entry with this number or a lower one is still to be committed. */
+  let settled = 0n;
+  let [advanceAt, fullPassAt, wasFullPass] = [0, 0, false];
+
+  function reset(): void {
+    [positions, taken, floors, settled, advanceAt, fullPassAt] = [START, 0n, new Map(), 0n, 0, 0];
+  }
+
+  async function settle(tx: Tx): Promise<void> {
+    const ends = (await readPendingEnds(tx, "highest", positions)).filter((seq) => seq !== undefined);
+    if (ends.length === 0) return;
+    const writers = await readOpenWriters(tx);
+    floors = new Map(
+      writers.map(({ id, isPrepared }) => [id, floors.get(id) ?? (isPrepared ? settled : taken)]),
+    );
+    taken = ends.reduce((a, b) => (a > b ? a : b), taken);
+    settled = [...floors.values()].reduce(min, taken);
+  }
+
+  return {
+    async next(tx) {
+      wasFullPass = now() >= fullPassAt;
+      if (!wasFullPass && now() < advanceAt) return positions;
+      await settle(tx);
+      const began = now();
+      const lowest = await readPendingEnds(tx, "lowest", wasFullPass ? START : positions);
+      advanceAt = now() + ADVANCE_INTERVAL_MS;
+      if (wasFullPass)
+        fullPassAt = advanceAt + Math.min((now() - began) * FULL_PASS_PAUSE, MAX_FULL_PASS_PAUSE_MS);
+      // The sequence may have been set back, and then the numbers that were seen say nothing about later ones.
+      if (lowest.some((seq, bucket) => seq !== undefined && seq < positions[bucket]!)) reset();
+      positions = lowest.map((seq) => min(seq ?? settled + 1n, settled + 1n));
+      return lowest.some((seq) => seq !== undefined) ? positions : undefined;
+    },
+    get fullPassInMs() {
+      return wasFullPass ? Infinity : Math.max(0, fullPassAt - now());
+    },
+    reset,
+  };
+}
