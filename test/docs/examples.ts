@@ -137,7 +137,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy("test/outbox/application.ts", "to shop_app", "to shop_relay"),
     ...notRun("These are signatures.", "weir.record_event(type text"),
     { has: "recordEvent", after: stored("subject = order-18"), prints: /"order-18"/ },
-    { has: "weir.watch_table", prints: /watch_table[^]*unwatch_table/ },
+    ...notRun("It needs psycopg, and calls the same function as the first block.", "import psycopg"),
     {
       has: "weir outbox list",
       before: `entry=$(psql "$DATABASE_URL" -qAt -c "
@@ -149,6 +149,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       replace: { "--all-poisoned": "--all-poisoned --dry-run", "/42": "/$entry", " 42": " $entry --yes" },
       prints: /com\.acme\.poisoned[^]*discarded/i,
     },
+  ],
+  "docs/watching-tables.md": [
+    { has: "weir.watch_table", before: ORDERS_TABLE, prints: /watch_table/ },
+    { has: "weir.extensions", after: stored("type = com.acme.order.created"), prints: /"actor":"user-7"/ },
+    {
+      has: "outbox snapshot",
+      after: stored("type = com.acme.order.snapshot"),
+      prints: /is complete[^]*"19"/,
+    },
+    { has: "weir.unwatch_table", prints: /unwatch_table/ },
   ],
   "docs/dead-letters.md": [
     { has: "dead-letters list", prints: /invoice-42[^]*invoice-42/ },
