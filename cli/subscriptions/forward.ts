@@ -48,8 +48,8 @@ export function parseTargetUrl(text: string): URL {
 /** Returns the given signing secret after checking it, or a new one. */
 export function signingSecret(given: string | undefined): string {
   if (given === undefined) return SECRET_PREFIX + randomBytes(32).toString("base64");
-  const problem = checkSigningSecret(given);
-  if (problem !== undefined) throw new UsageError(`--secret: ${problem}`);
+  const problem = checkSigningSecret(given, "--secret");
+  if (problem !== undefined) throw new UsageError(problem);
   return given;
 }
 
