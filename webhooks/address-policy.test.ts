@@ -32,6 +32,7 @@ describe("by default", () => {
     ["https:example.com", "full URL"],
     ["ftp://example.com/", "full URL"],
     ["https://example.com/a\r\nb", "control character"],
+    ["https://example.com/\ud800", "Percent-encode it"],
     [`https://example.com/${"a".repeat(2_048)}`, "longer than"],
     ...words("127.1 2130706433 0x7f.0.0.1 [::1] [::ffff:7f00:1] localhost app.localhost.").map((host) => [
       `https://${host}/`,

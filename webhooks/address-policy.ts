@@ -69,7 +69,7 @@ export function createAddressPolicy(allowedNetworks: readonly string[]): Address
     checkUrl(text) {
       if (Buffer.byteLength(text) > MAX_URL_BYTES) return `The URL is longer than ${MAX_URL_BYTES} bytes.`;
       // The URL parser silently drops or rewrites these, so the request would go somewhere else than it appears to.
-      if (/[\s\\\p{Cc}]/u.test(text))
+      if (/[\s\\\p{Cc}\p{Cs}]/u.test(text))
         return "The URL contains a space, backslash or control character. Percent-encode it.";
       const url = URL.parse(text);
       if (url === null || !/^https?:\/\//i.test(text))

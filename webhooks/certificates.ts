@@ -14,6 +14,7 @@ export function checkCertificates(pem: string): string | undefined {
     blocks.length > 0 &&
     blocks.length === pem.split("-----BEGIN ").length - 1 &&
     !pem.includes("\0") &&
+    pem.isWellFormed() &&
     blocks.every((block) => failureOf(() => new X509Certificate(block)) === undefined);
   return isValid ? undefined : 'Give certificates in PEM, each starting with "-----BEGIN CERTIFICATE-----".';
 }
