@@ -43,7 +43,7 @@ export function createSampleFinder(
     const name = given.startsWith("eventTypes/") ? given : formatEventTypeName(given);
     const type = valueOf(parseEventTypeName(name, "event_type"));
     const description = await withPermit(signal, () => findDescription(database, type, signal));
-    if (description?.example) return madeUp(type, description.example.trim());
+    if (description?.example) return madeUp(type, description.example);
     const message = `The event type ${quote(type)} has no example. Add one, or name a stored event instead.`;
     throw toConnectError({ code: Code.NotFound, reason: "EVENT_TYPE_NOT_FOUND", message });
   }

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
-import { weirErrorOf } from "../../sdk/rpc/error.ts";
+import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { createClients } from "../server/clients.ts";
@@ -90,6 +90,21 @@ describe("a preview and a test", () => {
       expect(tested!["webhook-id"]).not.toBe(delivered!["webhook-id"]);
     },
   );
+
+  it("of an event type use its example", async () => {
+    const name = "eventTypes/order%2Fplaced";
+    const { eventTypes } = createWeirClient({
+      baseUrl: fixture.weir.baseUrl,
+      token: await fixture.weir.token(),
+    });
+    await eventTypes.updateEventType({ eventType: { name, example: ORDER.data } });
+    await using receiver = await startReceiver();
+    const hook = await fixture.webhook({ url: receiver.url, format: WebhookFormat.JSON });
+    await api().testSubscription({ name: hook.name, eventType: "order/placed" });
+    const { body } = await api().previewWebhook({ eventType: name });
+    for (const text of [body, String(receiver.requests[0]!.body)])
+      expect(text).toMatch(/"type":"order\/placed".*"data":\{"amount": 12345678901234567890\}/);
+  });
 
   it("need events.read for an event, and say which event is not found", async () => {
     const hook = await fixture.webhook({ url: "http://127.0.0.1:1/" });
