@@ -73,6 +73,11 @@ export async function listDeliveries(
     );
     return selectViews(db, condition!, limit, signal);
   }
+  if ([subscription, state, webhookId, since, until].every((each) => each === undefined)) {
+    // Ids follow creation closely enough, and their index saves a lookup in every subscription.
+    const condition = and(isNull(subscriptions.deletedAt), before && lt(deliveries.id, before.id));
+    return selectViews(db, condition!, limit, signal, [desc(deliveries.id)]);
+  }
   // The index orders the deliveries of one subscription and state, so the page is merged from the newest of each.
   const inEachState = (states: readonly DeliveryState[]): SQL => sql`
     select newest.id from ${subscriptions}, unnest(${sql.param(state ? [state] : states)}::text[]) as wanted, lateral (
@@ -138,13 +143,14 @@ async function selectViews(
   condition: SQL,
   limit: number,
   signal: AbortSignal | undefined,
+  order: readonly SQL[] = [desc(deliveries.createdAt), desc(deliveries.id)],
 ): Promise<readonly DeliveryView[]> {
   const rows = await ormRead(db, signal)
     .select(VIEW_FIELDS)
     .from(deliveries)
     .innerJoin(subscriptions, eq(subscriptions.key, deliveries.subscription))
     .where(condition)
-    .orderBy(desc(deliveries.createdAt), desc(deliveries.id))
+    .orderBy(...order)
     .limit(limit);
   return rows.map(toView);
 }

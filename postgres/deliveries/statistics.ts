@@ -21,15 +21,31 @@ export interface StateStatistics {
 const oldestIn = (state: string): string =>
   `(select min(created_at) from delivery.delivery where subscription = key and state = '${state}')`;
 
+// Every queue with unfinished deliveries has one with a due time, so the recursion finds those queues and skips idle ones.
 const STATISTICS = `
-select wanted as state, totals.*, (
+with recursive next (key) as (
+  select min(subscription) from delivery.delivery where due_at is not null
+  union all
+  select (select min(subscription) from delivery.delivery where due_at is not null and subscription > key)
+  from next where key is not null
+), busy as (
+  select key, state from delivery.subscription where key = any(array(select key from next)) and deleted_at is null
+), totals as (
+  select state, count(*) as subscriptions, count(*) filter (
+    where key in (select subscription from delivery.queue where circuit ->> 'state' <> 'CLOSED')) as open_circuits
+  from delivery.subscription where deleted_at is null group by state
+)
+select wanted as state, coalesce(subscriptions, 0)::int4 as subscriptions, coalesce(open_circuits, 0)::int4 as "openCircuits", (
     select count(*)::int4 from (
-      select from delivery.subscription, lateral (
+      select from busy, lateral (
         select from delivery.delivery where subscription = key and state in ('PENDING', 'RETRYING') offset 0
       ) as unfinished
-      where deleted_at is null and subscription.state = wanted limit ${MAX_COUNTED_DELIVERIES}
+      where busy.state = wanted limit ${MAX_COUNTED_DELIVERIES}
     ) as counted
   ) as backlog, (
+    select greatest(0, date_part('epoch', now() - min(least(${oldestIn("PENDING")}, ${oldestIn("RETRYING")}))))
+    from busy where busy.state = wanted
+  ) as "oldestSeconds", (
     select count(*)::int4 from (
       select from delivery.failure_summary join delivery.subscription on key = subscription, lateral (
         select from delivery.delivery
@@ -38,13 +54,7 @@ select wanted as state, totals.*, (
       where deleted_at is null and subscription.state = wanted limit ${MAX_COUNTED_DELIVERIES}
     ) as counted
   ) as failed
-from unnest(array['ACTIVE', 'PAUSED', 'DISABLED']) as wanted, lateral (
-  select count(*)::int4 as subscriptions,
-    (count(*) filter (where circuit ->> 'state' <> 'CLOSED'))::int4 as "openCircuits",
-    greatest(0, date_part('epoch', now() - min(least(${oldestIn("PENDING")}, ${oldestIn("RETRYING")})))) as "oldestSeconds"
-  from delivery.subscription join delivery.queue on queue.subscription = key
-  where deleted_at is null and subscription.state = wanted
-) as totals`;
+from unnest(array['ACTIVE', 'PAUSED', 'DISABLED']) as wanted left join totals on totals.state = wanted`;
 
 /** Returns one row for each subscription state. */
 export function readStatistics(db: Database, signal: AbortSignal): Promise<readonly StateStatistics[]> {

@@ -108,6 +108,13 @@ describe("lists and charts", () => {
     expect(await list({ webhookId: idOf("é-1"), state: DeliveryState.DELIVERED })).toEqual([]);
     expect(await list({ webhookId: idOf("é-1"), event: all[0]!.event })).toEqual([]);
     expect(await list({ since: all[1]!.createTime, until: all[2]!.createTime })).toEqual(["t1"]);
+    const everything = { parent: "subscriptions/-", pageSize: 2 };
+    const { deliveries: newest, nextPageToken: pageToken } =
+      await fixture.clients.deliveries.listDeliveries(everything);
+    expect([
+      ...newest.map(({ eventType }) => eventType),
+      ...(await list({ ...everything, pageSize: 1, pageToken })),
+    ]).toEqual(["t2", "t1", "t0"]);
     const rejected = await rejectionOf(list({ webhookId: "42", since: millis(2), until: millis(1) }));
     expect(rejected.message).toMatch(/webhook_id[^]*until/);
 

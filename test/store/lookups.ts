@@ -29,6 +29,12 @@ export function testLookups(subject: StoreUnderTest): void {
     const name = { source: "/named", id: "x" };
     const keys = [{ ...name, time: occurredAt(tied) }, { ...name, time: 1n }, name];
     expect(await subject.store.timesOf(keys)).toEqual([occurredAt(tied), undefined, occurredAt(early)]);
+    const fullKeys = [1n, occurredAt(tied)].map((time) => ({
+      occurredAt: time,
+      source: "/named",
+      eventId: "x",
+    }));
+    expect(await subject.store.typesOf(fullKeys)).toEqual([undefined, tied.event.type]);
     const records = await subject.store.findByName(name, 2);
     expect(records.map(({ eventTime }) => eventTime)).toEqual([early, tied].map(occurredAt));
   });
