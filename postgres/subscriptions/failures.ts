@@ -39,8 +39,8 @@ on conflict (subscription) do update set
 
 const IS_REPORT_DUE = "unreported > 0 and report_at <= now()";
 const HAS_RECOVERED = `announced_at is not null and (
-  select failing_since is null and last_success_at > announced_at from delivery.queue
-  where queue.subscription = failure_summary.subscription)`;
+  select failing_since is null and last_success_at > announced_at and state <> 'DISABLED'
+  from delivery.queue join delivery.subscription on key = queue.subscription where key = failure_summary.subscription)`;
 
 const DUE = `
 select subscription as key from delivery.failure_summary
@@ -145,7 +145,7 @@ export async function forgetOpenedCircuit({ tx, subscription }: LockedQueue): Pr
     .where(and(eq(failureSummaries.subscription, subscription.key), failureSummaries.circuitAnnounced));
 }
 
-/** Publishes a batch of the delivery_failed and recovered events that are due. Returns whether more may be due. */
+/** Queues a batch of the delivery_failed and recovered events that are due. Returns whether more may be due. */
 export async function announceDue(db: Database): Promise<boolean> {
   const { rows } = await db.pool.query<{ key: number }>({ name: "deliveries.due-reports", text: DUE });
   for (const { key } of rows) await withQueue(db, key, announce);

@@ -13,7 +13,6 @@ import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 import { createDeliveryTopics } from "./delivery-topics.ts";
 import { createPublisher, type Destination } from "./publisher.ts";
 
-const ANNOUNCE_INTERVAL_MS = 2_000;
 /** Each round costs several statements and a Kafka request, however few notices it publishes. */
 const POLL_MS = 2_000;
 const DROP_INTERVAL_MS = 60_000;
@@ -46,8 +45,10 @@ export function createNoticeTasks(
   const publishEvents = createPublisher(db, "event", workerId, eventsTopic(context));
   return [
     createPeriodicTask("Publishing to the delivery topics", POLL_MS, log, publishChanges),
-    createPeriodicTask("Publishing subscription events", POLL_MS, log, publishEvents),
-    createPeriodicTask("Reporting failures and recoveries", ANNOUNCE_INTERVAL_MS, log, () => announceDue(db)),
+    createPeriodicTask("Publishing subscription events", POLL_MS, log, async (signal) => {
+      const hasMoreDue = await announceDue(db);
+      return (await publishEvents(signal)) || hasMoreDue;
+    }),
     createPeriodicTask("Deleting old attempt counts", DROP_INTERVAL_MS, log, () =>
       deleteOldAttemptCounts(db),
     ),
