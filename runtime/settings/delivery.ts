@@ -79,7 +79,8 @@ export const DELIVERY: Group<DeliveryConfig> = {
       schema: duration("10ms", "24h"),
       default: "5m",
       unit: "duration",
-      description: "The longest wait between two probes.",
+      description:
+        "The longest wait between two probes, and the most that repeated Retry-After pauses grow to.",
     },
     disableAfterMs: {
       name: "WEIR_CIRCUIT_DISABLE_AFTER",

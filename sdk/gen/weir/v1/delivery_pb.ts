@@ -110,7 +110,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   leased: boolean;
 
   /**
-   * The event's type. Empty if the event is no longer stored.
+   * The event's type. Empty if the event is no longer stored, and in the event's own journey.
    *
    * @generated from field: string event_type = 13;
    */
