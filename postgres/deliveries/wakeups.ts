@@ -3,7 +3,7 @@ import { createNotifier, type Notifier } from "../db/notifier.ts";
 
 /**
  * The NOTIFY channel for deliveries. A payload is the key of a subscription that may have due deliveries, or empty if
- * subscriptions changed. It is only a hint: listeners also poll.
+ * subscriptions or workers changed. It is only a hint: listeners also poll.
  */
 export const DELIVERIES_CHANNEL = "weir_deliveries";
 
@@ -14,7 +14,7 @@ export function wakeQueues(db: Pick<Database, "pool">, keys: Iterable<number>): 
   for (const key of keys) notifierOf(db).send(String(key));
 }
 
-/** Tells workers that a subscription was created, changed or deleted. Call it after the commit. */
+/** Tells workers to sweep, because a subscription changed or a worker joined or left. Call it after the commit. */
 export function announceSubscriptionChange(db: Pick<Database, "pool">): void {
   notifierOf(db).send("");
 }
