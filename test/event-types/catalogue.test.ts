@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 
 import { type EventType, formatEventTypeName as nameOf } from "../../sdk/event-types.ts";
 import { cloudEvent, createWeirClient, weirErrorOf } from "../../sdk/index.ts";
@@ -173,7 +173,18 @@ describe("schemas", () => {
     expect(await suite.client.eventTypes.inferSchema({ name })).toMatchObject({ sampled: 1 });
   });
 
-  test("a schema that never finishes is stopped, and holds up nothing else", async () => {
+  test("validating does not depend on the catalogue", async () => {
+    await sql(suite.weir, "alter table admin.event_type rename to lost_type");
+    onTestFinished(
+      async () => void (await sql(suite.weir, "alter table admin.lost_type rename to event_type")),
+    );
+    expect(await validate("warn", {})).toMatchObject({
+      valid: true,
+      warnings: [{ reason: "SCHEMA_NOT_CHECKED" }],
+    });
+  });
+
+  test("a schema that never finishes is stopped, and the next one runs", async () => {
     // Each level of the data doubles the work.
     const twice = { items: { $ref: "#" } };
     await update("slow", { schema: JSON.stringify({ allOf: [twice, twice] }) });

@@ -6,6 +6,7 @@ import { testLookups } from "./lookups.ts";
 import { testPages } from "./pages.ts";
 import { testRetention } from "./retention.ts";
 import { testSearches } from "./searches.ts";
+import { testTypes } from "./types.ts";
 import { testWriting } from "./writing.ts";
 
 /** Defines the tests that every event store must pass. They run in order, and read `subject` only once they start. */
@@ -16,6 +17,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     pages: testPages,
     searches: testSearches,
     log: testLog,
+    types: testTypes,
     retention: testRetention,
   };
   describe.each(Object.entries(parts))("%s", (_, defineTests) => {

@@ -8,6 +8,7 @@ import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts
 import { type Database } from "#postgres/db/pool.ts";
 import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 import { MAX_VALUES, rollUp } from "#postgres/store/rollups/roll-up.ts";
+import { listTypes } from "#postgres/store/rollups/types.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { createDatabaseBefore } from "../../../support/database.ts";
@@ -326,6 +327,30 @@ test("an hour tracks a limited number of types and sources, most frequent first,
   expect(count(1, 5, "")).toBe(1);
   expect([count(1, 4, ""), count(2, 4, "")]).toEqual([1, 1]);
   expect(await countRolledUp(db)).toBe(total + 1);
+});
+
+test("the list of types is complete beyond the limit of an hour, whether or not events are rolled up", async () => {
+  const { db } = await openRollupDatabase();
+  const claimed = await claim(db);
+  const count = MAX_VALUES + 20;
+  const typeAt = (index: number): string => `t${1_000 + (index % count)}`;
+  const storeRound = (round: number) =>
+    store(
+      db,
+      claimed,
+      sketches(round * count, (round + 1) * count, (index) => ({
+        time: "2026-11-20T05:00:00Z",
+        type: typeAt(index),
+      })),
+      BigInt((round + 1) * count),
+    );
+  for (const round of [0, 1]) {
+    await storeRound(round);
+    await rollUpAll(db);
+  }
+  await storeRound(2);
+  const page = await listTypes(db, { after: typeAt(MAX_VALUES - 11), containing: "", limit: 25, since: 0n });
+  expect([...page]).toEqual(Array.from({ length: 25 }, (_, index) => [typeAt(MAX_VALUES - 10 + index), 3]));
 });
 
 test("retiring a monthly partition removes its rollups, and its pending rows add nothing", async () => {
