@@ -18,6 +18,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   tail: () => import("./tail/run.ts"),
   telemetry: () => import("./telemetry/run.ts"),
   timings: () => import("./timings/run.ts"),
+  types: () => import("./event-types/run.ts"),
 };
 
 const [name = "", ...args] = process.argv.slice(2);
