@@ -41,6 +41,17 @@ test("replays and marks every dead letter once and in order, except those create
   await expect.poll(() => running.metric('weir_redrive_letters_total{outcome="replayed"}'), soon).toBe(1_200);
 });
 
+test("starts a new redrive without waiting for the next poll", async () => {
+  await using bench = await openBench();
+  await letters(bench, 1);
+  await using _running = run(bench, { pollMs: 3_600_000 });
+  // The first may be found by the poll at the start, and the second by the one after LISTEN.
+  for (let count = 0; count < 3; count++) {
+    const redrive = await start(bench);
+    await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
+  }
+});
+
 test("uses PostgreSQL's clock, not the workers', to decide which dead letters existed at its start", async () => {
   await using bench = await openBench();
   await letters(bench, 4);
