@@ -18,6 +18,7 @@ import { openBroker } from "../support/weir.ts";
 // this takes, for this checkout and a released commit in turns. It reads CPU time from /proc, so it needs Linux.
 
 const WARM_UP_SECONDS = 5;
+const CONNECTIONS = 32;
 /** Lets the work that one rate leaves behind finish before the next is measured. */
 const SETTLE_MS = 2_000;
 
@@ -70,7 +71,7 @@ async function measure(weir: Installation, receiver: Receiver, seconds: number):
     subscription: { destination: { case: "webhook", value: { url: receiver.url("timed") } } },
   });
   await using stack = new AsyncDisposableStack();
-  const pool = stack.adopt(new Pool(`http://127.0.0.1:${weir.port}`), (each) => each.close());
+  const pool = stack.adopt(new Pool(`http://127.0.0.1:${weir.port}`, { connections: CONNECTIONS }), (each) => each.close());
   const headers = { authorization: `Bearer ${weir.token}`, "content-type": STRUCTURED_JSON };
   let sent = 0;
 
