@@ -1,3 +1,5 @@
+import { setImmediate } from "node:timers/promises";
+
 import { KafkaError, type OutgoingRecord, type Producer } from "#kafka/ports.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
@@ -42,7 +44,12 @@ export function createPublisher(
     const deadline = AbortSignal.any([signal, AbortSignal.timeout(PUBLISH_MS)]);
     const batch = await claimNotices(db, kind, { owner, leaseMs: LEASE_MS });
     if (batch !== undefined && producer !== undefined) {
-      const records = batch.notices.flatMap((notice) => [...destination.recordsOf(notice)]);
+      const records: OutgoingRecord[] = [];
+      for (const notice of batch.notices) {
+        for (const record of destination.recordsOf(notice)) records.push(record);
+        // Encoding thousands of records at once would hold up the events that arrive meanwhile.
+        await setImmediate();
+      }
       await publishAll(producer, records, deadline);
     }
     hasFailed = false;
