@@ -71,7 +71,9 @@ async function measure(weir: Installation, receiver: Receiver, seconds: number):
     subscription: { destination: { case: "webhook", value: { url: receiver.url("timed") } } },
   });
   await using stack = new AsyncDisposableStack();
-  const pool = stack.adopt(new Pool(`http://127.0.0.1:${weir.port}`, { connections: CONNECTIONS }), (each) => each.close());
+  const pool = stack.adopt(new Pool(`http://127.0.0.1:${weir.port}`, { connections: CONNECTIONS }), (each) =>
+    each.close(),
+  );
   const headers = { authorization: `Bearer ${weir.token}`, "content-type": STRUCTURED_JSON };
   let sent = 0;
 

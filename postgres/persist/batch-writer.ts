@@ -1,4 +1,5 @@
 import { AsyncResource } from "node:async_hooks";
+import { setImmediate } from "node:timers/promises";
 
 import { type EventWriter } from "#core/store/writer.ts";
 import { classify } from "../db/errors.ts";
@@ -40,6 +41,8 @@ export function createBatchWriter(db: Database, store: EventWriter<Tx>): BatchWr
   }
 
   async function commitQueued(): Promise<void> {
+    // Lets the partitions of the previous transaction queue their next batches, which would otherwise miss this one.
+    await setImmediate();
     let events = 0;
     const end = queue.findIndex(({ batch }) => (events += batch.events.length) > MAX_SHARED_EVENTS);
     const batches = end === -1 ? queue : queue.slice(0, end);

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
 import { expect, test } from "vitest";
 
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
@@ -70,6 +71,16 @@ test("small batches from several partitions share one transaction", async () => 
   expect(results).toEqual(claims.map(() => stored(2)));
   expect(await rowsOf(claims[0]!)).toEqual({ transactions: 1, partitions: [0, 1, 2, 3], rows: 8 });
   expect(await checkpointsOf(claims[0]!)).toEqual([2, 2, 2, 2]);
+});
+
+test("a batch that follows one transaction at once joins the batches that waited for it", async () => {
+  const [first, waiting, following] = await takePartitions(3);
+  const writer = createBatchWriter(suite.db, createEventStore(suite.db));
+  const persist = (claim: Claim): Promise<PersistResult> => writer.persist(claim, batchOf(claim));
+  const chained = persist(first!).then(() => persist(following!));
+  await once(suite.db.pool, "acquire");
+  await Promise.all([chained, persist(waiting!)]);
+  expect(await rowsOf(first!)).toMatchObject({ transactions: 2, rows: 6 });
 });
 
 test("a large batch gets its own transaction", async () => {
