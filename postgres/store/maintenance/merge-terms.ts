@@ -13,13 +13,13 @@ export interface IndexTermsOptions {
   readonly db: Database;
   readonly telemetry: Telemetry;
   readonly log: Logger;
-  /** The pause between rounds under light load, in milliseconds. Default: 2,000. */
+  /** The pause between rounds under light load, in milliseconds. Default: 1,000. */
   readonly intervalMs?: number;
 }
 
 /** The pauses after a failed round and after a busy one, as multiples of the interval. */
-const FAILED_PAUSE_FACTOR = 2;
-const BUSY_PAUSE_FACTOR = 1 / 40;
+const FAILED_PAUSE_FACTOR = 4;
+const BUSY_PAUSE_FACTOR = 1 / 20;
 /**
  * About 250 events. Every index lookup compares each pending event with each of its keys, so long pending lists slow
  * searches down. Merging less often costs less per row.
@@ -27,12 +27,12 @@ const BUSY_PAUSE_FACTOR = 1 / 40;
 const BUSY_BYTES = 256 * 1024;
 
 /**
- * The index role merges the term index's pending lists every two seconds, and up to 20 times a second under load. Searches also
+ * The index role merges the term index's pending lists every second, and up to 20 times a second under load. Searches also
  * find pending entries but read all of them each time, so they slow down if no process has this role. Several processes
  * may have it: one that finds the advisory lock taken skips the round. The role also analyzes new monthly partitions,
  * so that PostgreSQL uses their index.
  */
-export function createIndexTerms({ db, telemetry, log, intervalMs = 2_000 }: IndexTermsOptions): Job {
+export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: IndexTermsOptions): Job {
   let lastError: string | undefined = "the term index has not been merged yet";
   let pending: number | undefined;
   return {
