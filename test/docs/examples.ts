@@ -155,7 +155,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "weir.extensions", after: stored("type = com.acme.order.created"), prints: /"actor":"user-7"/ },
     {
       has: "outbox snapshot",
-      after: stored("type = com.acme.order.snapshot"),
+      after: stored("type = com.acme.order.snapshot AND subject = 19"),
       prints: /is complete[^]*"19"/,
     },
     { has: "weir.unwatch_table", prints: /unwatch_table/ },
