@@ -1,6 +1,6 @@
 import { BUCKETS } from "#core/outbox/tables-sql.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { readOpenWriters, readPendingEnds } from "#postgres/outbox/positions.ts";
+import { readOpenWriters, readPendingEnds, scanLowestPending } from "#postgres/outbox/positions.ts";
 
 /**
  * Where a relay's claims start in each bucket, so that they need not walk the dead rows that an old snapshot keeps.
@@ -57,7 +57,7 @@ export function createClaimPositions(now: () => number = () => performance.now()
       if (!wasFullPass && now() < advanceAt) return positions;
       await settle(tx);
       const began = now();
-      const lowest = await readPendingEnds(tx, "lowest", wasFullPass ? START : positions);
+      const lowest = await (wasFullPass ? scanLowestPending(tx) : readPendingEnds(tx, "lowest", positions));
       advanceAt = now() + ADVANCE_INTERVAL_MS;
       if (wasFullPass)
         fullPassAt = advanceAt + Math.min((now() - began) * FULL_PASS_PAUSE, MAX_FULL_PASS_PAUSE_MS);
