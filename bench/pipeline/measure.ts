@@ -45,7 +45,7 @@ export interface Stored {
 
 /** Sends the load as fast as it is accepted, and waits until all of it is stored. */
 export async function measureStoring(weir: Installation, load: Load): Promise<Stored> {
-  const before = load.warmUp.length * BATCH_EVENTS;
+  const before = (await weir.count(STORED)) + load.warmUp.length * BATCH_EVENTS;
   const events = load.batches.length * BATCH_EVENTS;
   await send(weir, load.warmUp);
   await until(async () => (await weir.count(STORED)) === before);
@@ -128,6 +128,6 @@ async function until(condition: () => Promise<boolean>): Promise<void> {
   const deadline = Date.now() + MAX_WAIT_MS;
   while (!(await condition())) {
     if (Date.now() > deadline) throw new Error("The workers did not catch up within ten minutes.");
-    await sleep(100);
+    await sleep(25);
   }
 }

@@ -7,13 +7,15 @@ import { type SearchEventsRequest, Summary } from "#gen/weir/v1/search_pb.ts";
 import { install, type Installation } from "../support/installation.ts";
 import { positive } from "../support/options.ts";
 import { percentile } from "../support/statistics.ts";
-import { compareVersions, VERSION_OPTIONS } from "../support/versions.ts";
+import { compareVersions, type Version, VERSION_OPTIONS } from "../support/versions.ts";
 import { openBroker } from "../support/weir.ts";
 import { BATCH_EVENTS, measureStoring } from "./measure.ts";
 import { createLoad } from "./run.ts";
 
-// `npm run bench -- store`: stores events and then searches them over RPC, for this checkout and another commit in turns.
+// `npm run bench -- store`: stores events and then searches them over RPC, for this checkout and another commit.
+// Both keep running, and take many short turns, because the speed of a shared machine changes within a minute.
 
+const WARM_UP_TIMES = 100;
 const PAGE = { summaries: [Summary.NONE] };
 
 /** The nth request of each kind of search. */
@@ -33,12 +35,29 @@ export async function run(args: readonly string[]): Promise<void> {
     args: [...args],
     options: {
       ...VERSION_OPTIONS,
-      events: { type: "string", default: "100000" },
-      times: { type: "string", default: "300" },
+      rounds: { type: "string", default: "12" },
+      events: { type: "string", default: "10000" },
+      times: { type: "string", default: "30" },
     },
   });
-  const load = createLoad(Math.ceil(positive(values, "events") / BATCH_EVENTS));
-  await using broker = await openBroker();
+  const batches = Math.ceil(positive(values, "events") / BATCH_EVENTS);
+  const load = createLoad(batches * positive(values, "rounds"));
+  await using stack = new AsyncDisposableStack();
+  const broker = stack.use(await openBroker());
+  const running = new Map<string, { readonly weir: Installation; readonly remaining: Uint8Array[] }>();
+
+  async function start(version: Version) {
+    const weir = stack.use(await install(version, broker));
+    await measureStoring(weir, { ...load, warmUp: [], batches: load.warmUp });
+    // Otherwise the plans would depend on when autovacuum came by.
+    const client = new pg.Client(weir.databaseUrl);
+    await client.connect();
+    await client.query("vacuum (analyze) events.event");
+    await client.end();
+    await measureSearches(weir, WARM_UP_TIMES);
+    return { weir, remaining: [...load.batches] };
+  }
+
   const results = await compareVersions(
     values,
     ({ rate, latencies }: { readonly rate: number; readonly latencies: ReadonlyMap<string, number> }) => [
@@ -46,8 +65,13 @@ export async function run(args: readonly string[]): Promise<void> {
       `p50 in ms: ${Array.from(latencies, ([what, ms]) => `${what} ${ms.toFixed(2)}`).join(", ")}`,
     ],
     async (version) => {
-      await using weir = await install(version, broker);
-      const { searchable: rate } = await measureStoring(weir, load);
+      if (!running.has(version.root)) running.set(version.root, await start(version));
+      const { weir, remaining } = running.get(version.root)!;
+      const { searchable: rate } = await measureStoring(weir, {
+        ...load,
+        warmUp: [],
+        batches: remaining.splice(0, batches),
+      });
       return { rate, latencies: await measureSearches(weir, positive(values, "times")) };
     },
   );
@@ -56,21 +80,14 @@ export async function run(args: readonly string[]): Promise<void> {
     results.print(`${what}, p50`, "ms", { atMost: 1.05 }, ({ latencies }) => latencies.get(what)!);
 }
 
-/** Returns the median latency of each kind of search, in milliseconds, with nothing else running. */
+/** Returns the median latency of each kind of search, in milliseconds. */
 async function measureSearches(weir: Installation, times: number): Promise<ReadonlyMap<string, number>> {
-  await weir.workers.stop();
-  // Otherwise the plans would depend on when autovacuum came by.
-  const client = new pg.Client(weir.databaseUrl);
-  await client.connect();
-  await client.query("vacuum (analyze) events.event");
-  await client.end();
   const took = new Map(Object.keys(SEARCHES).map((what): [string, number[]] => [what, []]));
-  for (let nth = 0; nth < 2 * times; nth++) {
+  for (let nth = 0; nth < times; nth++) {
     for (const [what, requestOf] of Object.entries(SEARCHES)) {
       const began = performance.now();
       await weir.clients.search.searchEvents(requestOf(nth));
-      // The first half warms up.
-      if (nth >= times) took.get(what)!.push(performance.now() - began);
+      took.get(what)!.push(performance.now() - began);
     }
   }
   return new Map(Array.from(took, ([what, all]) => [what, percentile(all, 0.5)]));
