@@ -70,6 +70,25 @@ export function testLookups(subject: StoreUnderTest): void {
       expect(await subject.store.get(key)).toBeUndefined();
   });
 
+  test("the start of a payload is read for a listed event", async () => {
+    await subject.clear();
+    const time = new Date(NOW).toISOString();
+    await insert(
+      [new Uint8Array([1, 2, 3]), undefined].map((data, index) =>
+        sketchEvent({ offset: BigInt(index), time, data }),
+      ),
+    );
+    const { events } = await subject.store.page({
+      filter: undefined,
+      now: 0,
+      order: "time",
+      after: undefined,
+      size: 2,
+    });
+    const starts = await subject.store.payloadStarts(events, 2);
+    expect(starts.map((start) => start && [...start])).toEqual([[1, 2], undefined]);
+  });
+
   test("events are listed and fetched by key for deliveries", async () => {
     await subject.clear();
     const at = (second: number, source: string, offset: bigint): StoredEvent =>
@@ -87,6 +106,12 @@ export function testLookups(subject: StoreUnderTest): void {
       source: each.event.source,
       eventId: "x",
     }));
+    const wanted = [keys[3]!, { ...keys[3]!, eventId: "gone" }, keys[0]!];
+    expect(await subject.store.typesOf(wanted)).toEqual([
+      events[3]!.event.type,
+      undefined,
+      events[0]!.event.type,
+    ]);
     await transaction(subject.db, async (tx) => {
       const range = { after: keys[0]!, before: keys[4]!.occurredAt };
       expect(await subject.store.listKeys(tx, range, 9)).toMatchObject(
@@ -95,7 +120,6 @@ export function testLookups(subject: StoreUnderTest): void {
       expect(await subject.store.listKeys(tx, { ...range, before: undefined }, 2)).toMatchObject(
         keys.slice(1, 3),
       );
-      const wanted = [keys[3]!, { ...keys[3]!, eventId: "gone" }, keys[0]!];
       expect(await subject.store.fetch(tx, wanted)).toEqual([events[3], undefined, events[0]]);
     });
   });
