@@ -10,6 +10,7 @@ import { compileFilter } from "../store/joins.ts";
 import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
+import { microsSql } from "../db/columns.ts";
 import { NAMED, namesAsArrays } from "./names.ts";
 import { IS_UNRESOLVED } from "./resolution.ts";
 
@@ -123,11 +124,10 @@ const SELECT_FOREIGN = `select '' collate "C", topic, partition, "offset", time,
 // Filters compile to the column names of stored events. These aliases supply the names that differ.
 const EVENT_ALIASES = "time as occurred_at, record_time as receive_time, '' as time_text";
 
-const MICROS = (column: string): string => `(extract(epoch from ${column}) * 1000000)::bigint`;
 const COLUMNS = `group_id, topic, partition, "offset", reason, detail, attempt, replays, letter_topic, letter_partition,
   letter_offset, source, id, type, subject, principal, value_size, preview, key_preview, resolved_by, resolve_note,
-  ${MICROS("resolved_at")} as resolve_time, ${MICROS("time")} as time,
-  ${MICROS("record_time")} as record_time, ${MICROS("replayed_at")} as replay_time`;
+  ${microsSql("resolved_at")} as resolve_time, ${microsSql("time")} as time,
+  ${microsSql("record_time")} as record_time, ${microsSql("replayed_at")} as replay_time`;
 
 /**
  * Returns a page of dead letters. Listings, replay plans and redrives all use it. Rows that are filtered out do not

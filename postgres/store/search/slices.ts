@@ -3,6 +3,7 @@ import { QueryTimeoutError } from "../../db/errors.ts";
 import { createParameters } from "../../db/parameters.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
+import { microsSql } from "../../db/columns.ts";
 import { estimateRows } from "./planner/estimates.ts";
 import { type PageQuery, rangeOf } from "./planner/plan.ts";
 import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
@@ -147,7 +148,7 @@ export async function findSliceEnd(
     rows > MAX_COUNTED_RATIO * minRows && estimateSliceEnd(query, rows, await storeStatistics(db));
   if (estimated !== false) return estimated;
   const parameters = createParameters();
-  const columns = `(extract(epoch from occurred_at) * 1000000)::int8 as micros, partition, "offset"`;
+  const columns = `${microsSql("occurred_at")} as micros, partition, "offset"`;
   const [row] = await read<{ micros: string; partition: number; offset: string }>(
     db,
     parameters.statement(selectNth(columns, query, rows, parameters)),
