@@ -1,5 +1,6 @@
 import { WEIR_SOURCE } from "#core/deliveries/change-events.ts";
 import { describeFailure, type FailureReason, withoutReceiverText } from "#core/deliveries/delivery.ts";
+import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
@@ -12,6 +13,7 @@ import { type LockedQueue, withQueue } from "../deliveries/queue.ts";
 import { type QueueUpdates } from "../deliveries/transitions.ts";
 import { replaceNul, truncateText } from "../persist/record-values.ts";
 import { failureSummaries } from "../schema/tables/deliveries.ts";
+import { eventByKey } from "../store/joins.ts";
 
 // Keeps each subscription's last error, and publishes the events that say that it has a problem or has recovered. Every
 // write holds the subscription's queue lock.
@@ -36,6 +38,11 @@ on conflict (subscription) do update set
   unreported = stored.unreported + excluded.unreported,
   unreported_reason = coalesce(excluded.unreported_reason, stored.unreported_reason),
   report_at = case when stored.unreported = 0 then greatest(stored.report_at, excluded.report_at) else stored.report_at end`;
+
+const OF_OWN_EVENTS = `
+select delivery.id from delivery.delivery
+cross join lateral (${eventByKey({ time: "delivery.occurred_at", source: "delivery.source", id: "delivery.event_id" })}) as event
+where delivery.id = any($1::int8[]) and event.principal = $2`;
 
 const IS_REPORT_DUE = "unreported > 0 and report_at <= now()";
 const HAS_RECOVERED = `announced_at is not null and (
@@ -66,7 +73,8 @@ export async function recordFailures(
   queues: readonly QueueUpdates[],
   changed: ReadonlySet<bigint>,
 ): Promise<void> {
-  const rows = queues.flatMap((queue) => summarize(queue, changed));
+  const own = await findOwnFailures(tx, queues);
+  const rows = queues.flatMap((queue) => summarize(queue, (id) => changed.has(id) && !own.has(id)));
   if (rows.length === 0) return;
   const column = <T>(valueOf: (row: (typeof rows)[number]) => T): T[] => rows.map(valueOf);
   await tx.query({
@@ -92,15 +100,25 @@ export async function recordFailures(
   });
 }
 
+/** The failed deliveries of Weir's own events. A report is such an event: if these were reported, reports would never end. */
+async function findOwnFailures(tx: Tx, queues: readonly QueueUpdates[]): Promise<ReadonlySet<bigint>> {
+  // Anyone can send this source, so it only narrows the look-up.
+  const ids = queues
+    .flatMap(({ updates }) => updates)
+    .filter(({ delivery, transition }) => transition.state === "FAILED" && delivery.source === WEIR_SOURCE)
+    .map(({ delivery }) => delivery.id);
+  if (ids.length === 0) return new Set();
+  const { rows } = await tx.query<{ id: string }>({ text: OF_OWN_EVENTS, values: [ids, WEIR_PRINCIPAL] });
+  return new Set(rows.map(({ id }) => BigInt(id)));
+}
+
 function summarize(
   { subscription: { key }, isPull = false, updates }: QueueUpdates,
-  changed: ReadonlySet<bigint>,
+  isReported: (delivery: bigint) => boolean,
 ) {
   const attempt = updates.findLast((each) => each.attempt && each.attempt.outcome !== "SUCCEEDED")?.attempt;
-  // A report is an event. If failing to deliver it were reported too, the reports would never end.
   const failed = updates.filter(
-    ({ delivery, transition }) =>
-      transition.state === "FAILED" && delivery.source !== WEIR_SOURCE && changed.has(delivery.id),
+    ({ delivery, transition }) => transition.state === "FAILED" && isReported(delivery.id),
   );
   const last = failed.at(-1);
   if (attempt === undefined && last === undefined) return [];

@@ -222,12 +222,12 @@ describe("failed deliveries", () => {
     expect((await fixture.clients.deliveries.getRecovery({ name })).recovery).toMatchObject({ counts });
   });
 
-  it("of Weir's own events are counted but not announced, so that they cannot loop", async () => {
+  it("of Weir's own events are counted but not announced, so that they cannot loop, unlike those of forged ones", async () => {
     await using receiver = await startReceiver(() => 400);
     const hook = await fixture.webhook({ url: receiver.url });
     const subscription = { name: hook.name, filter: `source = "${hook.source}" OR subject = "${hook.name}"` };
     await fixture.clients.subscriptions.updateSubscription({ subscription });
-    await hook.publish("a");
+    await hook.publish({ id: "a", source: "/weir", type: "weir.subscription.disabled", subject: hook.name });
     await health(hook).toMatchObject({ failed: 2n });
     expect(
       await sql(
