@@ -48,10 +48,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...notRun("CI runs npm test, and test/dev/start.slow.test.ts the launcher.", "npm start "),
     { has: "alias weir", after: stored("id = order-1"), prints: /"receipt".*events\/%2Fshop:order-1/ },
     { has: "weir search", prints: /(order-1[^]*){2}EUR[^]*stored/i },
+    { has: "subscriptions create", prints: /whsec_/ },
     {
-      has: "subscriptions create",
+      has: "deliveries list",
       after: "eventually 'weir deliveries list orders | grep -i delivered'",
-      prints: /whsec_[^]*delivered/i,
+      prints: /delivered/i,
     },
     { has: "record_event", after: stored("id = shipment-1"), prints: /COMMIT[^]*com\.acme\.order\.shipped/ },
   ],
