@@ -2,16 +2,14 @@ import { type Command } from "commander";
 import { expect, test } from "vitest";
 
 import { unknownVariables } from "#runtime/config.ts";
-import { WeirCommand } from "../../cli/command/command.ts";
-import { COMMANDS } from "../../cli/main.ts";
+import { loadCommands } from "./commands.ts";
 import { EXAMPLES, isExample } from "./examples.ts";
 import { blocksOf, FILES, PAGES, proseOf, read } from "./markdown.ts";
 
 /** The changelog may name commands and settings of other versions. */
 const MANUAL = PAGES.filter((page) => page !== "CHANGELOG.md");
 
-const weir = new WeirCommand("weir");
-for (const [name, , load] of COMMANDS) (await load()).define(weir.command(name));
+const weir = await loadCommands();
 weir.command("help");
 
 /** A page's shell blocks and inline code, without quoted text and comments. */
