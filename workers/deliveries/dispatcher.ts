@@ -89,7 +89,9 @@ export function createDispatcher(
   let sender: Sender | undefined;
   let revision = 0;
   let renewedAt = claimedAt;
-  let expiry = watchLease(claimedAt);
+  /** Like `renewedAt`, for the last statement that found the lease unclaimed, even if it could not renew it. */
+  let confirmedAt = claimedAt;
+  let expiry = watchLease();
   let timer: NodeJS.Timeout | undefined;
 
   /** The last read chose a probe, and nothing else has become ready since. */
@@ -171,7 +173,7 @@ export function createDispatcher(
    * No request starts after the lease has run out. Those in flight go on while the lease is known to be unclaimed, and
    * what has finished is recorded unless another worker claims it first.
    */
-  function watchLease(confirmedAt: number): NodeJS.Timeout {
+  function watchLease(): NodeJS.Timeout {
     const giveUp = (): void => {
       sender?.abort();
       enter({ name: "draining" });
@@ -274,8 +276,10 @@ export function createDispatcher(
     confirm(startedAt, held) {
       if (state.name === "closed") return;
       if (held.isRenewed) renewedAt = Math.max(renewedAt, startedAt);
+      // A slow transaction can end after heartbeats that began later.
+      confirmedAt = Math.max(confirmedAt, startedAt);
       clearTimeout(expiry);
-      expiry = watchLease(startedAt);
+      expiry = watchLease();
       notice(held.revision);
     },
   };
