@@ -10,6 +10,7 @@ import {
   timeoutError,
   USER_AGENT,
 } from "./http-client.ts";
+import { createRedactor } from "./redaction.ts";
 
 // The client credentials grant of OAuth 2.0: RFC 6749, section 4.4.
 
@@ -24,6 +25,8 @@ interface Token {
   readonly value: string;
   /** When to stop using it, in milliseconds since 1970. */
   readonly renewAt: number;
+  /** Hides the token in a response. */
+  readonly redact: (response: HttpResult) => HttpResult;
 }
 
 /** A token, or why there is none. */
@@ -73,7 +76,8 @@ export function withOAuth(client: HttpClient, options: OAuthOptions): (request: 
       sending = client.request({ ...request, headers });
       const response = await sending.result;
       sending = undefined;
-      if (response.status !== 401 || rejected !== undefined || isAborted) return resolve(response);
+      if (response.status !== 401 || rejected !== undefined || isAborted)
+        return resolve(token.redact(response));
       return send(token);
     }
 
@@ -134,7 +138,8 @@ function readToken({ status, preview, error }: HttpResult, askedAt: number): Gra
     return { error: "The token URL did not return JSON with an access_token." };
   // Some servers send the number as a string. Without one, the token is used until the endpoint rejects it.
   const lifeMs = Number(seconds) > 0 ? Number(seconds) * 1_000 : Infinity;
-  return { value, renewAt: askedAt + lifeMs - Math.min(lifeMs / 2, MAX_RENEWAL_MARGIN_MS) };
+  const renewAt = askedAt + lifeMs - Math.min(lifeMs / 2, MAX_RENEWAL_MARGIN_MS);
+  return { value, renewAt, redact: createRedactor([value]) };
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {

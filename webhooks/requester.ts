@@ -4,17 +4,12 @@ import { createSecureContext, getCACertificates, type SecureContext } from "node
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 
 import { originOf } from "./address-policy.ts";
-import {
-  type Exchange,
-  type HttpClient,
-  type HttpRequest,
-  type HttpResult,
-  USER_AGENT,
-} from "./http-client.ts";
+import { type Exchange, type HttpClient, type HttpRequest, USER_AGENT } from "./http-client.ts";
 import { type WebhookCredentials } from "./keyring.ts";
 import { withOAuth } from "./oauth.ts";
+import { createRedactor } from "./redaction.ts";
 
-/** Sends a request to one webhook's URL, with its credentials and within its timeout. */
+/** Sends a request to one webhook's URL, with its credentials and within its timeout. The result hides them. */
 export type Requester = (request: Pick<HttpRequest, "method" | "headers" | "body">) => Exchange;
 
 /** As many as there can be subscriptions. */
@@ -60,6 +55,7 @@ function createRequester(
           timeoutMs,
           secureContext: originOf(oauth.tokenUrl) === originOf(url) ? secureContext : alsoTrusting(tls?.ca),
         });
+  const redact = createRedactor([...Object.values(custom), ...(secretUrl ? pathAndQuery(secretUrl) : [])]);
 
   return ({ method, headers, body }) => {
     const sending = send({
@@ -70,8 +66,7 @@ function createRequester(
       timeoutMs,
       secureContext,
     });
-    if (secretUrl === undefined) return sending;
-    return { ...sending, result: sending.result.then((result) => withoutUrl(result, new URL(secretUrl))) };
+    return { ...sending, result: sending.result.then(redact) };
   };
 }
 
@@ -80,15 +75,8 @@ function alsoTrusting(ca: string | undefined): SecureContext | undefined {
   return ca === undefined ? undefined : createSecureContext({ ca: [ca, ...getCACertificates()] });
 }
 
-/** Error pages and redirects often repeat the URL that was requested. */
-function withoutUrl(result: HttpResult, { pathname, search }: URL): HttpResult {
-  if (result.preview === undefined) return result;
-  const secrets = [pathname.slice(1).replace(/\/$/, ""), search.slice(1)].filter((part) => part !== "");
-  const hide = (text: string): string => secrets.reduce((rest, part) => rest.replaceAll(part, "…"), text);
-  const location = result.headers?.location;
-  return {
-    ...result,
-    preview: hide(result.preview),
-    headers: { ...result.headers, location: location && hide(location) },
-  };
+/** The parts of a URL that its origin does not show. */
+function pathAndQuery(url: string): string[] {
+  const { pathname, search } = new URL(url);
+  return [pathname.slice(1).replace(/\/$/, ""), search.slice(1)];
 }

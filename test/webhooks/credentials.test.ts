@@ -185,6 +185,19 @@ describe("moving in", () => {
   });
 });
 
+it("hides the header values and the access token that a response repeats", async () => {
+  await using issuer = await startTokenEndpoint({ access_token: "hunter2-token" });
+  await using receiver = await startReceiver(
+    ({ headers }, response) =>
+      void response.writeHead(403).end(`Wrong: ${headers.authorization}, ${String(headers["x-key"])}`),
+  );
+  const headers = { "X-Key": "hunter2-key" };
+  const hook = await fixture.webhook({ url: receiver.url, headers, oauth: oauthAt(issuer) });
+  await hook.publish("a");
+  const attempts = [...(await hook.until("a", "FAILED")).attempts, await test(hook)];
+  expect(attempts).toMatchObject(Array(2).fill({ responsePreview: "Wrong: Bearer …, …" }));
+});
+
 describe("after a change of origin", () => {
   it("deliveries wait until each header is entered again or removed, and keep their signing secret", async () => {
     await using first = await startReceiver();
