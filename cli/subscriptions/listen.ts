@@ -93,7 +93,7 @@ async function listen(options: Options, filter = ""): Promise<number> {
     await using subscription = await createTemporarySubscription(client, filter);
     process.stderr.write(
       `Forwarding ${filter === "" ? "all" : "matching"} events to ${target.url.href} through ${subscription.name}.\n` +
-        `Signing secret: ${target.secret}\nReady. Press Ctrl-C to stop.\n`,
+        `Signing secret: ${options.secretEnv === undefined ? target.secret : "from --secret-env"}\nReady. Press Ctrl-C to stop.\n`,
     );
     await client.consume(subscription.name, handler, {
       concurrency: options.concurrency,

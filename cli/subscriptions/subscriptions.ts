@@ -160,7 +160,8 @@ async function create(
     },
     ENDPOINT_CALL,
   );
-  await print([response], describeSubscription(response.subscription!, response.secret));
+  const shown = withoutGivenSecret(response, options);
+  await print([shown], describeSubscription(shown.subscription!, shown.secret));
   if (dryRun) process.stderr.write("The settings are valid. Nothing was created.\n");
 }
 
@@ -191,13 +192,19 @@ async function rotateSecret(
     overlap,
     secret: readSecret(options) ?? "",
   });
-  await print([response], describeSubscription(response.subscription!, response.secret));
+  const shown = withoutGivenSecret(response, options);
+  await print([shown], describeSubscription(shown.subscription!, shown.secret));
   if (options.json) return;
   process.stderr.write(
     options.overlap === 0
       ? "The old key has expired.\n"
       : `The old key expires at ${time(response.oldKeyExpireTime)}. Until then, both keys sign each request.\n`,
   );
+}
+
+/** Only a secret that Weir made is printed. The user has any other, and the output may go to a build log. */
+function withoutGivenSecret<T extends { readonly secret: string }>(response: T, options: SecretOptions): T {
+  return readSecret(options) === undefined ? response : { ...response, secret: "" };
 }
 
 async function test(

@@ -67,7 +67,9 @@ describe("weir subscriptions", () => {
     expect(created.stdout).toMatch(
       /is secret\)$.*^Format +template$.*^Client certificate +CN=localhost, valid/ms,
     );
-    expect(created.stdout).not.toContain("hunter2");
+    expect(created.stdout).not.toMatch(/hunter2|whsec_/);
+    const rotated = await weir("subscriptions rotate-secret moved --secret-env SECRET --json");
+    expect([rotated.code, rotated.stdout.includes("whsec_")]).toEqual([0, false]);
     const other = await fixture.pull();
     await other.publish({ id: "a", type: "stored" });
     await weir(`subscriptions test moved --event events/${encodeURIComponent(other.source)}:a`);
@@ -120,7 +122,15 @@ describe("weir listen", () => {
     await using local = await startReceiver(() => 400);
     const template = '["${data.n}", "${offset}", "${receive_time}", "${principal}", "at ${time}"]';
     const hook = await fixture.webhook({ url: remote.url, format: WebhookFormat.TEMPLATE, template });
-    const { running, backlog } = await startListener(hook, "--forward-to", local.url, "--template", template);
+    const { running, backlog } = await startListener(
+      hook,
+      "--forward-to",
+      local.url,
+      "--template",
+      template,
+      "--secret-env",
+      "SECRET",
+    );
     await hook.publish({ id: "a", datacontenttype: "application/json", data: '{"n": 12345678901234567890}' });
     await expect.poll(() => running.written).toContain(" 400 ");
     await expect.poll(backlog).toBe(0n);
@@ -134,6 +144,8 @@ describe("weir listen", () => {
       ]),
     );
     expect(forwarded).toEqual(sent);
+    running.kill("SIGINT");
+    expect((await running.ended).stderr).toContain("Signing secret: from --secret-env\n");
   }, 60_000);
 
   test("accepts a self-signed certificate only with --skip-verify", async () => {
