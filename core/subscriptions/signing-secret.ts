@@ -8,5 +8,5 @@ const [MIN_BYTES, MAX_BYTES] = [24, 128];
 export function checkSigningSecret(secret: string, name: string = "The secret"): string | undefined {
   const bytes = secret.startsWith(PREFIX) ? (decodeBase64(secret.slice(PREFIX.length))?.length ?? 0) : 0;
   if (bytes >= MIN_BYTES && bytes <= MAX_BYTES) return undefined;
-  return `${name} must be ${PREFIX} followed by ${MIN_BYTES} to ${MAX_BYTES} bytes in base64. Leave it out to get a new one.`;
+  return `${name} must be ${PREFIX} followed by ${MIN_BYTES} to ${MAX_BYTES} bytes in base64, with its = padding. Leave it out to get a new one.`;
 }
