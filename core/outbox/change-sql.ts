@@ -29,8 +29,10 @@ begin${firstStatements}
     perform weir.record_row(tg_relid,
       case tg_op when 'INSERT' then 'created' when 'UPDATE' then 'updated' else 'deleted' end, settings, change);
   end if;
-  if pg_trigger_depth() > 1 or current_setting('weir.has_notes', true) = 'on' then
-    perform weir.restore_order(tg_relid, tg_op, old.ctid, old.xmin, new.ctid, settings, change);
+  if pg_trigger_depth() > 1 or age(old.xmin) <= 0 or current_setting('weir.has_notes', true) = 'on' then
+    -- Without xmax, nothing has replaced the new version. A note about its address would be from before a TRUNCATE.
+    perform weir.restore_order(
+      tg_relid, tg_op, old.ctid, old.xmin, case when new.xmax <> '0' then new.ctid end, settings, change);
   end if;
   return null;
 end

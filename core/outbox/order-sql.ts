@@ -11,9 +11,9 @@ const NOTE_LIST = `key text := '|' || hashtextextended(name collate "C", 0) || '
   list text := coalesce(current_setting(setting, true), '');`;
 
 /**
- * Creates `weir.restore_order`. If a trigger changes a row again, the second change can be recorded before the first.
- * So a nested change leaves a note about the row version that it replaced, and the change that wrote that version moves
- * the row's later entries behind its own. Nobody else sees these entries before the commit.
+ * Creates `weir.restore_order`. If a statement's trigger or function changes a row again, the second change can be
+ * recorded before the first. So it leaves a note about the row version that it replaced, and the change that wrote that
+ * version moves the row's later entries behind its own. Nobody else sees these entries before the commit.
  */
 export const ORDER_SQL: string = `
 -- Keeps a note until the transaction ends. A full list drops its oldest notes.
@@ -27,7 +27,7 @@ end
 $function$;
 
 -- Removes a note and returns its value, or null.
-create or replace function weir.take_note(name text) returns text language plpgsql as $function$
+create or replace function weir.take_note(name text) returns text language plpgsql strict as $function$
 declare
   ${NOTE_LIST}
   rest text := split_part(list, key, 2);
@@ -71,13 +71,11 @@ begin
     end loop;
   end if;
 
-  if pg_trigger_depth() > 1 then
-    if operation = 'INSERT' and reinsertion is not null then
-      perform weir.put_note(reinsertion, own::text);
-    -- A version that is older than this transaction has no change waiting to be recorded.
-    elsif operation <> 'INSERT' and age(old_writer) <= 0 then
-      perform weir.put_note(file || old_version, coalesce(own, later, nextval('weir.outbox_seq'))::text);
-    end if;
+  if operation = 'INSERT' and reinsertion is not null and pg_trigger_depth() > 1 then
+    perform weir.put_note(reinsertion, own::text);
+  -- A version that is older than this transaction has no change waiting to be recorded.
+  elsif age(old_writer) <= 0 then
+    perform weir.put_note(file || old_version, coalesce(own, later, nextval('weir.outbox_seq'))::text);
   end if;
 end
 $function$;

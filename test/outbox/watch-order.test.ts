@@ -77,6 +77,18 @@ const CASES: readonly (readonly [name: string, triggers: string, statements: str
     "created 0, updated 1, deleted",
   ],
   [
+    "a function that the statement calls updates the inserted row",
+    "create function a(int) returns void language sql as 'update t set n = 1 where id = $1';",
+    "with added as (insert into t values (1) returning id) select a(id) from added",
+    "created 0, updated 1",
+  ],
+  [
+    "TRUNCATE gives a new row the address of one that was updated",
+    "",
+    "truncate t; insert into t values (1); update t set n = 1; truncate t; insert into t values (1, 2)",
+    "created 0, updated 1, created 2",
+  ],
+  [
     "a trigger's change is rolled back",
     trigger(
       "after insert",
@@ -112,4 +124,11 @@ describe.each([
     ])
       expect(values).toEqual(values.toSorted());
   });
+});
+
+it("lets a trigger delete a row on a server that does not count deletions", async () => {
+  await run(`drop function if exists a, b cascade; drop table if exists t; create table t (id int primary key);
+    select weir.watch_table('t', '/shop', 't'); ${trigger("after insert", "delete from t")}`);
+  await shop.superuser.query("set local track_counts = off; insert into t values (1)");
+  expect((await shop.takeEntries()).map(({ type }) => type)).toEqual(["t.created", "t.deleted"]);
 });
