@@ -45,6 +45,8 @@ declare
     when key_columns is null
       then format('Table %s has no primary key. Add one: it becomes the subject of the events.', tbl)
     when columns = '{}' then 'columns is empty. Name at least one column, or omit it to publish every column.'
+    when array_ndims(columns) > 1 or array_ndims(except_columns) > 1
+      then 'columns and except_columns must be one-dimensional arrays, such as {status,total}.'
     when columns is not null and except_columns <> '{}' then 'Give columns or except_columns, but not both.'
     when except_columns && (key_columns || key_column)
       then 'except_columns cannot hide the primary key or key_column, because every event has them as attributes.'

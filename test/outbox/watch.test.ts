@@ -77,6 +77,7 @@ describe("watch_table", () => {
     ["'keyless', '/shop', 'p'", "has no primary key"],
     ["'keyed', '/shop', 'p', '{nope}'", "has no column 'nope'"],
     ["'keyed', '/shop', 'p', '{}'", "columns is empty"],
+    ["'keyed', '/shop', 'p', '{{n},{n}}'", "one-dimensional"],
     ["'keyed', '', 'p'", "needs a table, a source"],
     ["'keyed', 'order service', 'p'", "source must be a URI-reference"],
     ["'keyed', '/shop', e'p\\n'", "type may not contain control characters"],
