@@ -27,7 +27,8 @@ const RETRY_DELAY_MS = 500;
 const RETRY_MS = 600_000;
 /** How often the position is printed, for a run that is killed. */
 const POSITION_INTERVAL_MS = 10_000;
-const UNDEFINED_FUNCTION = "42883";
+/** The SQLSTATEs of a missing schema and a missing function. */
+const NOT_INSTALLED = new Set(["3F000", "42883"]);
 
 const ESTIMATE = `
   select coalesce(sum(greatest(reltuples, 0)), 0)::float8 as rows from pg_class
@@ -63,7 +64,7 @@ export async function snapshot(options: SnapshotOptions, table: string, given?: 
       } while (after !== null);
     });
   } catch (error) {
-    const upgrade = sqlStateOf(error) === UNDEFINED_FUNCTION ? ["Run `weir outbox install` first."] : [];
+    const upgrade = NOT_INSTALLED.has(sqlStateOf(error)) ? ["Run `weir outbox install` first."] : [];
     reportFailure(
       "snapshot",
       error,

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, inject, it } from "vitest";
 
 import { runInProcess } from "../cli/command.ts";
 import { type Application, begin, createApplication } from "./application.ts";
@@ -102,6 +102,14 @@ it("prints where to continue after a failure", async () => {
   });
   expect(await snapshot("resumed", "--after", '["2"]')).toMatchObject({ code: 0 });
   expect(await takeSubjects()).toEqual(["1", "2", "3", "4", "5"]);
+});
+
+it("says what to do in a database without an outbox", async () => {
+  const url = Object.assign(new URL(inject("databaseUrl")), { pathname: "/postgres" }).href;
+  expect(await runInProcess(["outbox", "snapshot", "pg_class", url])).toMatchObject({
+    code: 3,
+    stderr: expect.stringContaining("Run `weir outbox install` first."),
+  });
 });
 
 it("works for a role that does not own the table, unless a policy would hide rows from it", async () => {
