@@ -33,8 +33,6 @@ export type CreateAgent = (
 
 /** Shorter than the 5 s after which many servers close an idle connection. */
 const IDLE_MS = 4_000;
-/** Enough for a webhook's highest max_in_flight. */
-const MAX_IDLE_CONNECTIONS = 1_000;
 
 /**
  * The agents connect only to those addresses of a host name that the policy allows. The check runs inside the socket's
@@ -61,7 +59,9 @@ export function createConnector({
     const agent = new (moduleFor(protocol).Agent)({
       ...own,
       timeout: IDLE_MS,
-      maxFreeSockets: MAX_IDLE_CONNECTIONS,
+      // A host never has more connections than it had requests in flight, and the lanes limit those. With a lower limit
+      // here, the webhooks that share a host would close connections and open them again with every batch.
+      maxFreeSockets: Infinity,
       // With autoSelectFamily, a socket asks for all addresses and tries them in turn.
       autoSelectFamily: true,
       lookup: guardedLookup,
