@@ -17,7 +17,8 @@ export interface Notice {
   readonly id: string;
   /** When it was written, in whole milliseconds since 1970. */
   readonly timeMs: number;
-  readonly body: string;
+  /** Parsed from JSON. Its type depends on the kind. */
+  readonly body: unknown;
 }
 
 const leases = createLeases(publishers);
@@ -65,9 +66,13 @@ export async function claimNotices(
     .claim(db.pool, { ...options, limit: 1, where: eq(publishers.id, kind), reclaimOwn: true })
     .returning({ id: publishers.id, epoch: publishers.epoch });
   if (lease === undefined) return undefined;
-  const { rows } = await db.pool.query<Notice>(READ, [kind]);
+  const { rows } = await db.pool.query<Notice & { body: string }>(READ, [kind]);
   const bytes = rows.reduce((sum, { body }) => sum + Buffer.byteLength(body), 0);
-  return { lease, notices: rows, isCutOff: rows.length === MAX_BATCH_ROWS || bytes >= MAX_BATCH_BYTES };
+  return {
+    lease,
+    notices: rows.map((row): Notice => ({ ...row, body: JSON.parse(row.body) })),
+    isCutOff: rows.length === MAX_BATCH_ROWS || bytes >= MAX_BATCH_BYTES,
+  };
 }
 
 /** Deletes a published batch and releases its lease. Returns false, and deletes nothing, if the lease was lost. */

@@ -38,11 +38,11 @@ delete from delivery.attempt_count where ctid = any(array(
  */
 export async function countAttempts(
   tx: Tx,
-  notices: readonly { readonly timeMs: number; readonly body: string }[],
+  notices: readonly { readonly timeMs: number; readonly body: unknown }[],
 ): Promise<void> {
   const sums = new Map<string, Record<keyof BinCount | "lastMs", number> & { id: string }>();
   for (const notice of notices) {
-    for (const { subscription: id, attempt } of JSON.parse(notice.body) as readonly DeliveryChange[]) {
+    for (const { subscription: id, attempt } of notice.body as readonly DeliveryChange[]) {
       if (attempt === undefined) continue;
       const [timeMs, bin] = [attempt.time - (attempt.time % BASE_INTERVAL_MS), binOf(attempt.durationMs)];
       const key = `${id} ${timeMs} ${bin}`;

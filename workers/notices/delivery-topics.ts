@@ -2,7 +2,7 @@ import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structu
 import { messagesOf } from "#core/deliveries/change-events.ts";
 import { type DeliveryChange } from "#core/deliveries/change.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
-import { partitionFor } from "#core/partition-key.ts";
+import { partitionForKey } from "#core/partition-key.ts";
 import { deliveryTopicLayouts } from "#kafka/admin/delivery-topics.ts";
 import { createMissingTopics } from "#kafka/admin/topics.ts";
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
@@ -32,14 +32,15 @@ export function createDeliveryTopics(context: WorkerContext): Destination {
   let partitions: ReadonlyMap<string, number> | undefined;
 
   function* recordsOf({ id, timeMs, body }: Notice): Generator<OutgoingRecord> {
-    for (const [index, change] of (JSON.parse(body) as readonly DeliveryChange[]).entries()) {
+    for (const [index, change] of (body as readonly DeliveryChange[]).entries()) {
       for (const { topic: kind, key, event } of messagesOf(change, `${id}-${index}`, timeMs)) {
         const topic = topics.get(kind)?.name;
         if (topic === undefined) continue;
+        const keyBytes = encodeUtf8(key);
         yield {
           topic,
-          partition: partitionFor(key, partitions!.get(topic)!),
-          key: encodeUtf8(key),
+          partition: partitionForKey(keyBytes, partitions!.get(topic)!),
+          key: keyBytes,
           value: event && encodeStructuredJson(event),
           headers: event === null ? [] : [["content-type", STRUCTURED_JSON]],
           timestamp: Date.now(),
@@ -69,7 +70,7 @@ export function createDeliveryTopics(context: WorkerContext): Destination {
     },
     recordsOf,
     onPublished({ body }) {
-      const finished = (JSON.parse(body) as readonly DeliveryChange[]).flatMap(({ state }) =>
+      const finished = (body as readonly DeliveryChange[]).flatMap(({ state }) =>
         state === "PENDING" || state === "RETRYING" ? [] : state,
       );
       for (const [state, { length }] of Map.groupBy(finished, (each) => each))

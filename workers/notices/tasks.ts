@@ -60,7 +60,7 @@ function eventsTopic({ config: { topics }, producer }: WorkerContext): Destinati
   return {
     connect: () => Promise.resolve(producer()),
     recordsOf({ body, timeMs }) {
-      const event = toSubscriptionEvent(JSON.parse(body) as SubscriptionEvent, timeMs);
+      const event = toSubscriptionEvent(body as SubscriptionEvent, timeMs);
       const accepted = {
         event,
         acceptTime: Date.now(),
