@@ -46,6 +46,9 @@ test.each<[object, unknown, unknown]>([
       { b: 2, a: 1 },
     ],
   ],
+  [{ const: { a: 1, b: [2] } }, { b: [2], a: 1 }, { valueOf: 1 }],
+  [{ enum: [{ toString: 1 }, 1] }, { toString: 1 }, "1"],
+  [{ enum: [null] }, null, Infinity],
   [{ prefixItems: [{ type: "string" }] }, ["a"], [1]],
   [{ $schema: DRAFT_07, items: [{ type: "string" }] }, ["a", 1], [1]],
   [{ $defs: { a: { type: "string" } }, items: { $ref: "#/$defs/a" } }, ["a"], [1]],
@@ -72,6 +75,19 @@ test.each([
 ])("rejects %s", (schema, message) => {
   expect(() => compileSchema(schema)).toThrow(message);
 });
+
+test.each([/^\s$/u, /^\S$/u, /^[a\s-]$/u, /^[^\S\n]$/u, /^[\s\S]$/u, /^[\\s]$/u, /^\[?\s\]?$/u])(
+  "%s matches the same white space as in JavaScript",
+  (pattern) => {
+    const validate = compileSchema(JSON.stringify({ pattern: pattern.source }));
+    const texts = [
+      ...Array.from({ length: 0x3002 }, (_, code) => String.fromCodePoint(code)),
+      "\ufeff",
+      "😀",
+    ];
+    expect(texts.filter((text) => pattern.test(text) !== (validate(text).length === 0))).toEqual([]);
+  },
+);
 
 test("a schema cannot see another's $id", () => {
   compileSchema('{"$id": "urn:weir:a", "type": "string"}');

@@ -25,6 +25,13 @@ export class InvalidSchemaError extends Error {
 const MAX_MISMATCHES = 10;
 const MAX_TEXT_LENGTH = 300;
 
+/** What these match in JavaScript, whose patterns JSON Schema uses. Each ends in a range, so that a "-" may follow. */
+const SPACES: Readonly<Record<string, string>> = {
+  "\\s": " \u00a0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000\ufeff\t-\r",
+  "\\S":
+    "\0-\b\u000e-\u001f!-\u009f\u00a1-\u167f\u1681-\u1fff\u200b-\u2027\u202a-\u202e\u2030-\u205e\u2060-\u2fff\u3001-\ufefe\uff00-\u{10ffff}",
+};
+
 // JSON Schema says to ignore unknown keywords and formats, which Ajv's strict mode does not.
 const OPTIONS: Options = { strict: false, logger: false, ownProperties: true };
 
@@ -83,7 +90,7 @@ function readSchema(text: string): { readonly draft: (typeof DRAFTS)[number]; re
 
 function compilePattern(pattern: string): { test(text: string): boolean; toString(): string } {
   try {
-    const compiled = RE2JS.compile(RE2JS.translateRegExp(pattern));
+    const compiled = RE2JS.compile(RE2JS.translateRegExp(withUnicodeSpaces(pattern)));
     // Ajv tells patterns apart by toString.
     return { test: (text) => compiled.matcher(text).find(), toString: () => pattern };
   } catch {
@@ -91,6 +98,14 @@ function compilePattern(pattern: string): { test(text: string): boolean; toStrin
       `The pattern ${quote(pattern)} is not valid, or has lookaround, a backreference or a count above 1,000, which are not supported.`,
     );
   }
+}
+
+/** Spells out \s and \S, for which RE2 knows only the white space of ASCII. */
+function withUnicodeSpaces(pattern: string): string {
+  return pattern.replace(/\\.|\[(?:\\.|[^\]\\])*\]/gs, (token) => {
+    if (token.startsWith("[")) return token.replace(/\\./gs, (escape) => SPACES[escape] ?? escape);
+    return token in SPACES ? `[${SPACES[token]}]` : token;
+  });
 }
 
 function explain(error: Error): string {
@@ -138,10 +153,6 @@ function toMismatch({ instancePath, keyword, params, message }: ErrorObject, dat
       return at(
         `Must be ${[params["type"] as string | string[]].flat().join(" or ")}, not ${typeOf(value)}.`,
       );
-    case "enum":
-      return at(`Must be one of ${JSON.stringify(params["allowedValues"])}.`);
-    case "const":
-      return at(`Must be ${JSON.stringify(params["allowedValue"])}.`);
     default:
       return at(
         `${message!.replace(/^must NOT/, "must not").replace(/^./, (first) => first.toUpperCase())}.`,

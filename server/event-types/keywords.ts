@@ -1,6 +1,7 @@
 import { type FuncKeywordDefinition } from "ajv";
+import { typeOf } from "./infer.ts";
 
-/** Replacements for two of Ajv's keywords. */
+/** Replacements for some of Ajv's keywords. */
 export const KEYWORDS: readonly (FuncKeywordDefinition & { readonly keyword: string })[] = [
   {
     // Ajv divides binary fractions, by which 19.99 is not a multiple of 0.01.
@@ -19,7 +20,26 @@ export const KEYWORDS: readonly (FuncKeywordDefinition & { readonly keyword: str
     validate: (isUnique: boolean, items: readonly unknown[]) =>
       !isUnique || new Set(items.map(canonicalText)).size === items.length,
   },
+  // Ajv's comparison calls an object's member valueOf or toString, and so throws if a payload has one.
+  {
+    keyword: "const",
+    errors: false,
+    error: { message: ({ schema }) => `must be ${JSON.stringify(schema)}` },
+    compile: (allowed: unknown) => isOneOf([allowed]),
+  },
+  {
+    keyword: "enum",
+    errors: false,
+    error: { message: ({ schema }) => `must be one of ${JSON.stringify(schema)}` },
+    compile: isOneOf,
+  },
 ];
+
+function isOneOf(allowed: readonly unknown[]): (value: unknown) => boolean {
+  const texts = new Set(allowed.map(canonicalText));
+  const types = new Set(allowed.map(typeOf));
+  return (value) => types.has(typeOf(value)) && texts.has(canonicalText(value));
+}
 
 function isMultiple(value: number, divisor: number): boolean {
   if (!Number.isFinite(value) || !Number.isFinite(divisor)) return false;
