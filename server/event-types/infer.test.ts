@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 
 import { compileSchema } from "./compile.ts";
-import { inferSchema } from "./infer.ts";
+import { inferSchema, thinOut } from "./infer.ts";
 
 function infer(...values: readonly unknown[]): unknown {
   const { $schema: _, ...schema } = JSON.parse(inferSchema(values, 100_000)) as Record<string, unknown>;
@@ -60,6 +60,18 @@ test.each([
 test("names with digits are still fields", () => {
   const address = { line1: "a", line_2: "b", sha256: "c", "+1": 1 };
   expect(infer(address, address)).toMatchObject({ required: Object.keys(address) });
+});
+
+test("names with digits are fields even if the object is often empty", () => {
+  const latency = { p50: 1, p99: 2 };
+  expect(infer(latency, {}, {}, latency)).toMatchObject({ properties: { p50: {}, p99: {} } });
+});
+
+test("thins out a sample evenly if it has too many values", () => {
+  const texts = Array.from({ length: 8 }, (_, index) => `[${index},0,0]`);
+  expect(thinOut(texts, 32)).toEqual(texts);
+  expect(thinOut(texts, 8)).toEqual([texts[0], texts[4]]);
+  expect(thinOut(texts, 1)).toEqual([texts[0]]);
 });
 
 test("leaves out deep levels to stay within the size limit", () => {

@@ -23,6 +23,21 @@ export function inferSchema(values: readonly unknown[], maxBytes: number): strin
   }
 }
 
+/**
+ * Returns JSON texts from all over the list that have about `maxValues` values together. The time and memory that inference
+ * takes depend on that number, which for the same size can differ a hundredfold.
+ */
+export function thinOut(texts: readonly string[], maxValues: number): readonly string[] {
+  const counts = texts.map((text) => text.length - text.replace(/[,[{]/g, "").length + 1);
+  const share = maxValues / counts.reduce((sum, count) => sum + count, 0);
+  let allowance = 0;
+  return texts.filter((_, index) => {
+    const isKept = allowance >= 0;
+    allowance += counts[index]! * (share - Number(isKept));
+    return isKept;
+  });
+}
+
 /** The JSON Schema type of a parsed JSON value. */
 export function typeOf(value: unknown): string {
   if (value === null) return "null";
@@ -57,7 +72,7 @@ function describeMembers(objects: readonly object[], depth: number): Schema {
     }
   }
   if (members.size === 0) return {};
-  if (isMap(members, objects.length))
+  if (isMap(members, objects.filter((object) => Object.keys(object).length > 0).length))
     return { additionalProperties: describe([...members.values()].flat(), depth) };
   const required = [...members.keys()].filter((key) => members.get(key)!.length === objects.length);
   return {

@@ -1,6 +1,6 @@
 import { parentPort } from "node:worker_threads";
 import { compileSchema, InvalidSchemaError, type Mismatch, type Validate } from "./compile.ts";
-import { inferSchema } from "./infer.ts";
+import { inferSchema, thinOut } from "./infer.ts";
 
 // The script of the worker threads that schema-runner.ts starts. It says that it is ready, then answers each job.
 
@@ -14,6 +14,7 @@ export type Jobs = typeof JOBS;
 const TURN_MS = 100;
 /** The total length of the schemas that are kept compiled. */
 const MAX_CACHED_LENGTH = 2_000_000;
+const MAX_INFERRED_VALUES = 1_000_000;
 const NOT_JSON: readonly Mismatch[] = [{ field: "data", description: "Is missing, or is not JSON." }];
 
 const JOBS = {
@@ -33,7 +34,10 @@ const JOBS = {
 
   /** Infers a schema from those payloads that are JSON. */
   infer(payloads: readonly Payload[], maxBytes: number): { schema: string; sampled: number } {
-    const values = payloads.map(parse).filter((value) => value !== undefined);
+    const texts = payloads.filter((payload) => payload !== undefined);
+    const values = thinOut(texts, MAX_INFERRED_VALUES)
+      .map(parse)
+      .filter((value) => value !== undefined);
     return { schema: inferSchema(values, maxBytes), sampled: values.length };
   },
 };
