@@ -24,8 +24,10 @@ export function readChanges(changes: EventType, mask: readonly string[]): Partia
   const selected = WRITABLE.filter((field) =>
     mask.length === 0 ? Boolean(changes[field]) : mask.includes(field) || mask.includes("*"),
   );
+  // An example that was read from a file usually ends in a newline.
+  const values = { ...changes, example: changes.example.trim() };
   for (const field of selected.filter((each) => each !== "public" && each !== "deprecated")) {
-    const text = changes[field];
+    const text = values[field];
     const reason = field === "schema" ? "INVALID_SCHEMA" : "INVALID_REQUEST";
     const add = (problem: string): void => violations.add(`event_type.${field}`, reason, problem);
     if (Buffer.byteLength(text) > MAX_BYTES[field])
@@ -34,7 +36,7 @@ export function readChanges(changes: EventType, mask: readonly string[]): Partia
     else if (field === "example" && text !== "" && !isJsonValue(text)) add("The example is not valid JSON.");
   }
   return valueOf(
-    violations.result(() => Object.fromEntries(selected.map((field) => [field, changes[field]]))),
+    violations.result(() => Object.fromEntries(selected.map((field) => [field, values[field]]))),
   );
 }
 

@@ -69,7 +69,7 @@ describe("the catalogue", () => {
   test("updates by mask and etag, deletes only the description, and audits both", async () => {
     await store(suite.client, "edit", [{ price: 1 }]);
     const example = '{"price": 19.99, "id": 9007199254740993}';
-    const first = await update("edit", { description: "One", schema, example });
+    const first = await update("edit", { description: "One", schema, example: `${example}\r\n` });
     expect(first).toMatchObject({ type: "edit", schema, example, public: false, recentCount: 1n });
     expect(await update("edit", { public: true, etag: first.etag })).toMatchObject({
       description: "One",

@@ -31,7 +31,7 @@ export function TypeEditor({ current }: { readonly current: EventType }) {
   const { name, type, etag } = draft;
   const save = useMutation({
     mutationFn() {
-      const eventType = { ...draft, schema: draft.schema.trim(), example: draft.example.trim() };
+      const eventType = { ...draft, schema: draft.schema.trim() };
       return client.updateEventType({ eventType, updateMask: { paths: ["*"] } });
     },
     async onSuccess() {
