@@ -6,6 +6,9 @@ export const FIELDS = ["description", "public", "deprecated", "schema", "example
 /** What the catalogue or a file says about one event type. `schema` and `example` are JSON text, or empty. */
 export type Definition = Pick<EventType, "type" | (typeof FIELDS)[number]>;
 
+/** The size limit of an example, which is below that of a schema. */
+const MAX_INDENTED_BYTES = 256 * 1024;
+
 /** The JSON functions of Node.js that keep a number as it was written. */
 const EXACT_JSON = JSON as typeof JSON & {
   rawJSON(text: string): unknown;
@@ -65,7 +68,6 @@ export function parseDefinition(text: string): Definition {
     throw new Error('"public" and "deprecated" must be true or false.');
   if (schema !== undefined && typeof schema !== "boolean" && !isObject(schema))
     throw new Error('"schema" must be a JSON Schema object.');
-  const textOf = (value: unknown): string => (value === undefined ? "" : JSON.stringify(value, null, 2));
   return {
     type,
     description,
@@ -74,6 +76,13 @@ export function parseDefinition(text: string): Definition {
     schema: textOf(schema),
     example: textOf(example),
   };
+}
+
+/** Indented for the console, unless the indentation could make it too large for Weir. */
+function textOf(value: unknown): string {
+  if (value === undefined) return "";
+  const indented = JSON.stringify(value, null, 2);
+  return Buffer.byteLength(indented) <= MAX_INDENTED_BYTES ? indented : JSON.stringify(value);
 }
 
 /** Lists what differs between two definitions, one line for each value. Layout and the order of members do not count. */

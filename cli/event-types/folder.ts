@@ -11,8 +11,13 @@ export interface DefinitionFile extends Definition {
   readonly path: string;
 }
 
+/** Git on Windows cannot check out a file with such a name, whatever follows the dot. */
+const WINDOWS_DEVICE = /^(con|prn|aux|nul|com\d|lpt\d)(\.|$)/i;
+/** Such as an editor's settings and lock files, and the ._ files of macOS. */
+const HIDDEN = /(^|[/\\])\./;
+
 /**
- * Reads the given files, and the .json files in and below the given folders. Returns them in the order of their types.
+ * Reads the given files, and the .json files in and below the given folders that are not hidden. Returns them in the order of their types.
  *
  * @throws UsageError if one cannot be read, or two have the same type.
  */
@@ -30,9 +35,14 @@ export function readDefinitions(paths: readonly string[]): readonly DefinitionFi
   return [...byType.values()].toSorted((a, b) => Buffer.compare(Buffer.from(a.type), Buffer.from(b.type)));
 }
 
-/** Reads a UTF-8 file without its byte order mark, or throws a UsageError. */
+/** Reads a text file without its byte order mark, or throws a UsageError. */
 export function readText(path: string): string {
-  return reading(path, () => new TextDecoder("utf-8", { fatal: true }).decode(readFileSync(path)));
+  return reading(path, () => {
+    const bytes = readFileSync(path);
+    // Windows PowerShell writes UTF-16 when the output of `weir types infer` is redirected.
+    const encoding = bytes[0] === 0xff && bytes[1] === 0xfe ? "utf-16le" : "utf-8";
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  });
 }
 
 /** Writes a file and its folders, or throws an OutputError. */
@@ -75,7 +85,10 @@ export function writeDefinitions(
 }
 
 function unusedPath(folder: string, type: string, taken: ReadonlySet<string>): string {
-  const stem = type.replace(/^[.-]|[^\w.-]/g, "_").slice(0, 100);
+  const stem = type
+    .replace(/^[.-]|[^\w.-]/g, "_")
+    .replace(WINDOWS_DEVICE, "_$&")
+    .slice(0, 100);
   for (let number = 1; ; number += 1) {
     const path = join(folder, number === 1 ? `${stem}.json` : `${stem}-${number}.json`);
     if (!taken.has(path.toLowerCase())) return path;
@@ -86,7 +99,9 @@ function filesAt(path: string): readonly string[] {
   return reading(path, () => {
     if (!statSync(path).isDirectory()) return [join(path)];
     const names = readdirSync(path, { recursive: true, encoding: "utf8" });
-    return names.filter((name) => /\.json$/i.test(name)).map((name) => join(path, name));
+    return names
+      .filter((name) => /\.json$/i.test(name) && !HIDDEN.test(name))
+      .map((name) => join(path, name));
   });
 }
 
