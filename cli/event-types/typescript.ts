@@ -80,6 +80,12 @@ function forTypeScript(schema: Schema): Schema {
   // The library would take a schema that says nothing about the type for that of an object.
   if (!TYPING_KEYWORDS.some((keyword) => keyword in kept)) return { ...kept, tsType: "unknown" };
   const hasProperties = isObject(properties) && Object.keys(properties).length > 0;
+  // The library would leave out a member that is required but not described.
+  if (hasProperties && Array.isArray(kept["required"])) {
+    const missing = (kept["required"] as string[]).filter((name) => !Object.hasOwn(properties, name));
+    const unknown = missing.map((name) => [name, { tsType: "unknown" }] as const);
+    kept["properties"] = { ...properties, ...Object.fromEntries(unknown) };
+  }
   const isCombined = COMBINATIONS.some((keyword) => keyword in kept);
   const isAnyObject = [type].flat().includes("object") && !hasProperties && !isCombined;
   // An index signature must fit the named members too, and cannot depend on a pattern.

@@ -48,6 +48,7 @@ const FILES = {
     },
   },
   "b.json": { type: "events" },
+  "d.json": { type: "loose", schema: object({ a: { type: "string" } }, { required: ["a", "b"] }) },
   "c.json": { type: "7/é", schema: false },
   "code.json": {
     type: `"; ${CODE.slice(0, 30)}`,
@@ -82,6 +83,7 @@ const paid = { source: "/", type, data: { invoice: "1", total: 1 } } as const;
 
 await weir.publish(paid);
 await weir.publish({ source: "/", type: "events" });
+await weir.publish({ source: "/", type: "loose", data: { a: "", b: 1 } });
 await recordEvent<Events>(tx, paid);
 cloudEvent<Events>({ ...paid, id: "1", time: new Date() });
 // @ts-expect-error
