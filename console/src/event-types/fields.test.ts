@@ -49,6 +49,17 @@ test("stops when references multiply the fields", () => {
   expect(linesOf({ $defs, $ref: "#/$defs/0" })).toHaveLength(MAX_FIELDS);
 });
 
+test("limits the values that references multiply", () => {
+  const $defs = { code: { enum: Array.from({ length: 2_000 }, (_, index) => index) } };
+  const members = Array.from(
+    { length: MAX_FIELDS },
+    (_, index) => [index, { $ref: "#/$defs/code" }] as const,
+  );
+  const fields = fieldsOf(JSON.stringify({ $defs, properties: Object.fromEntries(members) }));
+  expect(fields).toHaveLength(MAX_FIELDS);
+  expect(fields.reduce((sum, { values }) => sum + values.length, 0)).toBeLessThan(600_000);
+});
+
 test.each([
   ["type = a.b", true],
   ['source = /x AND (type = c OR type = "a.*")', true],

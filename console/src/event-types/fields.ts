@@ -12,7 +12,7 @@ export interface SchemaField {
   readonly isRequired: boolean;
   readonly isInMap: boolean;
   readonly description: string;
-  /** The allowed values as JSON, if the schema lists them. */
+  /** The first allowed values as JSON, if the schema lists them. */
   readonly values: readonly string[];
 }
 
@@ -28,20 +28,22 @@ interface Part {
 export const MAX_FIELDS = 2_000;
 const MAX_DEPTH = 32;
 /** Limits the work, which references can multiply. */
-const MAX_PARTS = 50_000;
+const MAX_STEPS = 500_000;
+const MAX_VALUES = 1_000;
 
 /** Lists the members that a JSON Schema describes, parents first. A schema that contains itself is listed once. */
 export function fieldsOf(text: string): readonly SchemaField[] {
   const root: unknown = text === "" ? {} : JSON.parse(text);
   const fields: SchemaField[] = [];
-  let budget = MAX_PARTS;
+  let budget = MAX_STEPS;
 
   /** Follows $ref, allOf, anyOf and oneOf. */
   function expand(schemas: readonly unknown[]): readonly Part[] {
     const queue = schemas.map((schema) => ({ schema, isCertain: schemas.length === 1 }));
     const parts = new Map<Schema, Part>();
     for (const { schema, isCertain } of queue) {
-      if (!isSchema(schema) || parts.has(schema) || (budget -= 1) < 0) continue;
+      if ((budget -= 1) < 0) break;
+      if (!isSchema(schema) || parts.has(schema)) continue;
       parts.set(schema, { schema, isCertain });
       for (const each of [resolve(root, schema["$ref"]), ...listOf(schema["allOf"])])
         queue.push({ schema: each, isCertain });
@@ -83,7 +85,9 @@ export function fieldsOf(text: string): readonly SchemaField[] {
       if (fields.length === MAX_FIELDS) return;
       const member = expand(schemas);
       const path = at.path + segment;
-      const values = [...valuesOf(member, "enum").flat(), ...valuesOf(member, "const")];
+      const listed = valuesOf(member, "enum").flatMap((each) => listOf(each).slice(0, MAX_VALUES));
+      const values = [...listed, ...valuesOf(member, "const")].map((value) => JSON.stringify(value));
+      budget -= values.reduce((sum, { length }) => sum + Math.ceil(length / 100), 0);
       fields.push({
         path,
         name: segment.slice(1),
@@ -92,7 +96,7 @@ export function fieldsOf(text: string): readonly SchemaField[] {
         isRequired,
         isInMap,
         description: valuesOf(member, "description").find((each) => typeof each === "string") ?? "",
-        values: values.map((value) => JSON.stringify(value)),
+        values,
       });
       visit(member, { path, depth: at.depth + 1, isInMap }, seen);
     };
