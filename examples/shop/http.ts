@@ -14,7 +14,7 @@ export async function serve(port: number, routes: ReadonlyMap<string, Route>): P
   async function handle(request: IncomingMessage): Promise<Reply> {
     const route = request.method === "POST" ? routes.get(request.url ?? "") : undefined;
     if (route === undefined) return [404, { error: "Not found." }];
-    if (!/^application\/(\w+\+)?json\b/.test(request.headers["content-type"] ?? ""))
+    if (!/^application\/json\b/.test(request.headers["content-type"] ?? ""))
       return [415, { error: "Send JSON, with Content-Type: application/json." }];
     if (!(Number(request.headers["content-length"]) <= MAX_BODY_BYTES))
       return [413, { error: `Send a Content-Length of at most ${MAX_BODY_BYTES}.` }];

@@ -1,4 +1,5 @@
 import { type WeirClient, weirErrorOf } from "@weir/sdk";
+import { WebhookFormat } from "@weir/sdk/deliveries";
 
 import type { Events } from "./events.ts";
 import { ORDER_PLACED } from "./orders.ts";
@@ -11,7 +12,8 @@ export async function subscribeWebhook(
   id: string,
   url: string,
 ): Promise<string> {
-  const subscription = { filter, destination: { case: "webhook", value: { url } } } as const;
+  const webhook = { url, format: WebhookFormat.JSON };
+  const subscription = { filter, destination: { case: "webhook", value: webhook } } as const;
   const created = await subscriptions
     .createSubscription({ subscriptionId: id, subscription })
     .catch(ignoreExisting);
@@ -21,7 +23,7 @@ export async function subscribeWebhook(
   const name = `subscriptions/${id}`;
   await subscriptions.updateSubscription({
     subscription: { name, ...subscription },
-    updateMask: { paths: ["webhook.url"] },
+    updateMask: { paths: ["webhook.url", "webhook.format"] },
   });
   return (await subscriptions.rotateSecret({ name, overlap: { seconds: 0n } })).secret;
 }
