@@ -7,17 +7,20 @@ import { type Result } from "#core/reason.ts";
 import { declaredForm } from "#core/search/searchable.ts";
 import { reject } from "#core/violations.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSemaphore, type SemaphoreOptions } from "../semaphore.ts";
 import type { Mismatch } from "./compile.ts";
 import type { Jobs, Payload } from "./schema-thread.ts";
 
 /** The size limit of a schema, in bytes. */
 export const MAX_SCHEMA_BYTES: number = 512 * 1024;
 
-const THREADS = 2;
-const DEADLINE_MS = 3_000;
-const HEAP_MB = 256;
-const QUEUE = { queue: 100, waitMs: 5_000 };
+/** The number of threads and their queue, and the time and memory that a job may take. */
+export interface SchemaLimits extends SemaphoreOptions {
+  readonly deadlineMs: number;
+  readonly heapMb: number;
+}
+
+const LIMITS: SchemaLimits = { concurrency: 2, queue: 100, waitMs: 5_000, deadlineMs: 3_000, heapMb: 256 };
 
 /**
  * Runs schemas, which are untrusted, in worker threads. The threads start when they are first needed. The methods throw
@@ -43,8 +46,8 @@ export function payloadOf(event: CloudEvent): Payload {
 }
 
 /** Creates a runner. Dispose of it to stop its threads. */
-export function createSchemaRunner(): SchemaRunner {
-  const semaphore = createSemaphore({ concurrency: THREADS, ...QUEUE });
+export function createSchemaRunner(limits: SchemaLimits = LIMITS): SchemaRunner {
+  const semaphore = createSemaphore(limits);
   const idle: Worker[] = [];
 
   async function run<Name extends keyof Jobs>(
@@ -54,8 +57,8 @@ export function createSchemaRunner(): SchemaRunner {
   ): Promise<ReturnType<Jobs[Name]>> {
     using permit = await semaphore.acquire(signal);
     if (permit === undefined) throw schemaCapacityReached();
-    const thread = idle.pop() ?? (await startThread());
-    const deadline = AbortSignal.timeout(DEADLINE_MS);
+    const thread = idle.pop() ?? (await startThread(limits));
+    const deadline = AbortSignal.timeout(limits.deadlineMs);
     try {
       thread.postMessage([name, args]);
       const [result] = await once(thread, "message", { signal: deadline });
@@ -65,7 +68,7 @@ export function createSchemaRunner(): SchemaRunner {
       await thread.terminate();
       const { name: kind, code } = error as NodeJS.ErrnoException;
       const isExhausted = deadline.aborted || kind === "RangeError" || code === "ERR_WORKER_OUT_OF_MEMORY";
-      throw isExhausted ? tooComplex() : error;
+      throw isExhausted ? tooComplex(limits) : error;
     }
   }
 
@@ -83,9 +86,9 @@ export function createSchemaRunner(): SchemaRunner {
   };
 }
 
-async function startThread(): Promise<Worker> {
+async function startThread({ heapMb }: SchemaLimits): Promise<Worker> {
   const thread = new Worker(new URL("./schema-thread.ts", import.meta.url), {
-    resourceLimits: { maxOldGenerationSizeMb: HEAP_MB },
+    resourceLimits: { maxOldGenerationSizeMb: heapMb },
   });
   // An error that comes after the deadline has no other listener, and would end the process.
   thread.on("error", () => {}).unref();
@@ -99,7 +102,7 @@ export function schemaCapacityReached(): ConnectError {
   return toConnectError({ code: Code.Unavailable, reason: "SCHEMA_CAPACITY", message, retryAfterMs: 1_000 });
 }
 
-function tooComplex(): ConnectError {
-  const message = `The schema needs more than ${DEADLINE_MS / 1_000} seconds or ${HEAP_MB} MB for one payload, or the payload is nested too deeply. Simplify the schema.`;
+function tooComplex({ deadlineMs, heapMb }: SchemaLimits): ConnectError {
+  const message = `The schema needs more than ${deadlineMs / 1_000} seconds or ${heapMb} MB for one payload, or the payload is nested too deeply. Simplify the schema.`;
   return toConnectError({ code: Code.FailedPrecondition, reason: "SCHEMA_TOO_COMPLEX", message });
 }
