@@ -148,6 +148,8 @@ export interface WeirClient<Events = unknown> extends WeirDeliveryClient<Events>
  * ```
  */
 export function createWeirClient<Events = unknown>(options: WeirClientOptions): WeirClient<Events>;
+/** Without `Events`, `type` and `data` are not checked. */
+export function createWeirClient(options: WeirClientOptions): WeirClient;
 export function createWeirClient(options: WeirClientOptions): WeirClient {
   const transport = createTransport(options);
   const ingest = createClient(IngestService, transport);

@@ -63,6 +63,8 @@ export interface WeirDeliveryClient<Events = unknown> {
 export function createWeirDeliveryClient<Events = unknown>(
   options: WeirClientOptions,
 ): WeirDeliveryClient<Events>;
+/** Without `Events`, `type` and `data` are not checked. */
+export function createWeirDeliveryClient(options: WeirClientOptions): WeirDeliveryClient;
 export function createWeirDeliveryClient(options: WeirClientOptions): WeirDeliveryClient {
   const transport = createTransport(options);
   const deliveries = createClient(DeliveryService, transport);

@@ -41,6 +41,8 @@ export function recordEvent<Events = unknown>(
   tx: Transaction,
   event: NoInfer<TypedEvent<Events, OutboxEvent>>,
 ): Promise<string>;
+/** Without `Events`, `type` and `data` are not checked. */
+export function recordEvent(tx: Transaction, event: OutboxEvent): Promise<string>;
 export async function recordEvent(tx: Transaction, event: OutboxEvent): Promise<string> {
   const result = await runInTransaction(tx, recordEventStatement(event));
   // Some libraries return the rows themselves.
@@ -60,6 +62,8 @@ export async function recordEvent(tx: Transaction, event: OutboxEvent): Promise<
 export function recordEventStatement<Events = unknown>(
   event: NoInfer<TypedEvent<Events, OutboxEvent>>,
 ): Statement;
+/** Without `Events`, `type` and `data` are not checked. */
+export function recordEventStatement(event: OutboxEvent): Statement;
 export function recordEventStatement(event: OutboxEvent): Statement {
   const { type, source, id, time, subject, datacontenttype } = event;
   for (const [name, value] of Object.entries({ type, source }))

@@ -72,6 +72,8 @@ type Attribute = CloudEvent["attributes"][string]["attr"];
  * ```
  */
 export function cloudEvent<Events = unknown>(init: NoInfer<TypedEvent<Events, CloudEventInit>>): CloudEvent;
+/** Without `Events`, `type` and `data` are not checked. */
+export function cloudEvent(init: CloudEventInit): CloudEvent;
 export function cloudEvent(init: CloudEventInit): CloudEvent {
   const { data, datacontenttype } = encodePayload(init);
   const attributes: [name: string, value: { attr: Attribute }][] = [

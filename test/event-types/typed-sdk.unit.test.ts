@@ -67,9 +67,9 @@ const FILES = {
 };
 
 const PROGRAM = `
-import { cloudEvent, createWeirClient, type PlainEvent, type TypedEvent, type WeirClient } from "@weir/sdk";
+import { cloudEvent, type CloudEventInit, createWeirClient, type PlainEvent, type TypedEvent, type WeirClient } from "@weir/sdk";
 import { createWeirDeliveryClient } from "@weir/sdk/deliveries";
-import { recordEvent } from "@weir/sdk/outbox";
+import { type OutboxEvent, recordEvent, recordEventStatement } from "@weir/sdk/outbox";
 import { verifyWebhook } from "@weir/sdk/webhook";
 import type { Events } from "./events.js";
 
@@ -137,6 +137,17 @@ for await (const event of plain.list<Date>({ withData: true })) is<PlainEvent<Da
 for await (const event of plain.tail<Date>({ withData: true })) is<PlainEvent<Date>>()(event);
 // @ts-expect-error
 await plain.publish<Date>({ source: "/", type: "any", data: 1 });
+
+// Fakes and wrappers that know nothing of the type argument.
+declare function wrap<Input, Output>(run: (input: Input) => Output): (input: Input) => Output;
+export const fakeClient: typeof createWeirClient = () => plain;
+export const fakeDeliveries: typeof createWeirDeliveryClient = () => plain;
+export const fakeEvent: typeof cloudEvent = (init: CloudEventInit) => cloudEvent(init);
+export const fakeRecord: typeof recordEvent = async (_: unknown, event: OutboxEvent) => event.type;
+export const fakeStatement: typeof recordEventStatement = (event: OutboxEvent) => recordEventStatement(event);
+wrap(cloudEvent)({ source: "/", type: "any", id: "1", time: new Date() });
+type Init = Parameters<typeof cloudEvent>[0];
+export interface OwnInit extends Init {}
 `;
 
 async function run(subcommand: string, folder: string): Promise<string> {
