@@ -21,6 +21,13 @@ async function pass(body: Uint8Array, headers: Record<string, string>, chunk = 6
   return Buffer.concat(out);
 }
 
+function hasCompressedFrame(body: Uint8Array): boolean {
+  const bytes = Buffer.from(body);
+  for (let at = 0; at + 5 <= bytes.length; at += 5 + bytes.readUInt32BE(at + 1))
+    if (bytes[at]! % 2 === 1) return true;
+  return false;
+}
+
 async function rejection(body: Uint8Array, headers: Record<string, string>): Promise<string | undefined> {
   const error = await pass(body, headers).then(
     () => undefined,
@@ -113,7 +120,7 @@ test.each([
   expect(jsonParts(Buffer.from(text))).toBe(parts);
 });
 
-test("arbitrary non-JSON bytes pass unchanged, in chunks of any size", async () => {
+test("arbitrary non-JSON bytes pass unchanged in chunks of any size, unless flagged as compressed", async () => {
   const types = fc.constantFrom(
     "application/proto",
     "application/grpc",
@@ -130,8 +137,11 @@ test("arbitrary non-JSON bytes pass unchanged, in chunks of any size", async () 
       fc.oneof(fc.uint8Array(), frames),
       fc.integer({ min: 1, max: 20 }),
       async (type, body, chunk) => {
-        const headers = { "content-type": type };
-        expect(Buffer.compare(await pass(body, headers, chunk), body)).toBe(0);
+        const passed = await pass(body, { "content-type": type }, chunk).catch((error: ConnectError) => {
+          if (error.rawMessage.includes("names no encoding") && hasCompressedFrame(body)) return body;
+          throw error;
+        });
+        expect(Buffer.compare(passed, body)).toBe(0);
       },
     ),
     { numRuns: 300 },

@@ -1,17 +1,16 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { StoreUnavailableError } from "#core/store/store.ts";
 import { TailEventsRequestSchema } from "#gen/weir/v1/tail_pb.ts";
 
 import { tailMessages } from "./messages.ts";
 import { readTailRequest } from "./request.ts";
 import { createRing } from "./ring.ts";
 
-test("a tail stays open when a replica cancels its read because of a recovery conflict", async () => {
+test("a tail stays open when the store cannot be read for a moment", async () => {
   const ring = createRing(1);
   ring.begin(new Map([[0, 1n]]));
-  const cancelled = Object.assign(new Error("canceling statement due to conflict with recovery"), {
-    code: "40001",
-  });
+  const cancelled = new StoreUnavailableError("canceling statement due to conflict with recovery");
   const from = { offsets: new Map([[0, 0n]]), since: 0 };
   const messages = tailMessages(
     {
