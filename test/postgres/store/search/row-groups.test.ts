@@ -95,7 +95,7 @@ test("row groups plus ungrouped rows give exactly the events that a filter match
       supported += 1;
       if (total > 0 && total < stored.length) some += 1;
     }),
-    { numRuns: 1_500 },
+    { numRuns: 2_000 },
   );
   expect(supported).toBeGreaterThan(300);
   expect(some).toBeGreaterThan(100);
