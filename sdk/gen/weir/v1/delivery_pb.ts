@@ -209,7 +209,8 @@ export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
  */
 export type ListDeliveriesRequest = Message<"weir.v1.ListDeliveriesRequest"> & {
   /**
-   * "subscriptions/{id}", or "subscriptions/-" for all subscriptions.
+   * A subscription's name. "subscriptions/-" is all of the caller's own subscriptions, "tenants/{tenant}/subscriptions/-"
+   * all of one tenant's, and "tenants/-/subscriptions/-" all of every tenant's.
    *
    * @generated from field: string parent = 1;
    */
@@ -490,7 +491,7 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   counts?: RecoveryCounts | undefined;
 
   /**
-   * The subject of the token that started it.
+   * The subject of the token that started it. Empty for a tenant token.
    *
    * @generated from field: string started_by = 9;
    */
@@ -716,7 +717,7 @@ export const GetRecoveryResponseSchema: GenMessage<GetRecoveryResponse> = /*@__P
  */
 export type ListRecoveriesRequest = Message<"weir.v1.ListRecoveriesRequest"> & {
   /**
-   * "subscriptions/{id}". Empty or "subscriptions/-" for all subscriptions.
+   * As in ListDeliveriesRequest. Default: "subscriptions/-".
    *
    * @generated from field: string parent = 1;
    */
@@ -1317,6 +1318,9 @@ export const RecoveryStateSchema: GenEnum<RecoveryState> = /*@__PURE__*/
 
 /**
  * Inspects, repairs and pulls deliveries. A delivery is one event on its way to one subscription.
+ *
+ * The names of a tenant's subscriptions, deliveries and recoveries start with "tenants/{tenant}/", which a tenant token may
+ * leave out. Such a token finds only its tenant's, and only the deliveries of types that are public.
  *
  * Errors of every method: INVALID_ARGUMENT with a violation for each bad field; NOT_FOUND (SUBSCRIPTION_NOT_FOUND,
  * DELIVERY_NOT_FOUND, RECOVERY_NOT_FOUND); UNAVAILABLE (DATABASE_UNAVAILABLE) with RetryInfo.
