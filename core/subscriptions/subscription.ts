@@ -71,8 +71,10 @@ export type SubscriptionState = "ACTIVE" | "PAUSED" | "DISABLED";
 export interface Subscription extends SubscriptionSpec {
   /** The primary key. Unlike `id`, it is never reused, so a recreated subscription inherits nothing. */
   readonly key: number;
-  /** The last segment of the resource name. */
+  /** The last segment of the resource name. A tenant's subscription has `TENANT/` before it. */
   readonly id: string;
+  /** Null for the operator's own. */
+  readonly tenant: string | null;
   /** A random UUID that makes this subscription's webhook ids unique across installations. */
   readonly uid: string;
   /** Incremented by every change. */

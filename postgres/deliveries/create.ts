@@ -1,6 +1,10 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type Subscription } from "#core/subscriptions/subscription.ts";
+import {
+  type PullDestination,
+  type Subscription,
+  type WebhookDestination,
+} from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
@@ -9,7 +13,9 @@ import { type DueDelivery } from "./due.ts";
 import { coalesceKey, eventHash, orderKey } from "./keys.ts";
 
 /** What creating a delivery needs to know of its subscription. */
-export type Recipient = Pick<Subscription, "key" | "ordered" | "destination">;
+export interface Recipient extends Pick<Subscription, "key" | "tenant" | "ordered"> {
+  readonly destination: Pick<WebhookDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce">;
+}
 
 /** An event and the subscriptions that it matches. */
 export interface Match {
@@ -29,12 +35,13 @@ const ROWS_PER_STATEMENT = 5_000;
 // unnest keeps the order of the arrays, so positions follow the order of the events.
 const INSERT = `
 insert into delivery.delivery
-  (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size)
+  (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type)
 select subscription, source, event_id, occurred_at, coalesce(stored_at, now()), event_hash::uuid, order_key, coalesce_key::uuid,
-  data_size
+  data_size, event_type
 from unnest((select $1::int4[]), (select $2::text[]), (select $3::text[]), (select $4::timestamptz[]),
-    (select $5::timestamptz[]), (select $6::text[]), (select $7::int8[]), (select $8::text[]), (select $9::int4[]))
-  as new (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size)
+    (select $5::timestamptz[]), (select $6::text[]), (select $7::int8[]), (select $8::text[]), (select $9::int4[]),
+    (select $10::text[]))
+  as new (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type)
 on conflict (occurred_at, event_hash, subscription) do nothing`;
 
 const INSERT_RETURNING = `${INSERT}
@@ -120,6 +127,9 @@ async function insert(tx: Tx, rows: readonly Row[], isReturning: boolean): Promi
   const coalesceKeys = column(({ stored, recipient }) =>
     coalesces(recipient) ? coalesceKey(stored.event) : undefined,
   );
+  const types = column(({ stored, recipient }) =>
+    recipient.tenant === null ? undefined : stored.event.type,
+  );
   const result = await tx.query<InsertedRow>({
     name: isReturning ? "deliveries.create-returning" : "deliveries.create",
     text: isReturning ? INSERT_RETURNING : INSERT,
@@ -133,6 +143,7 @@ async function insert(tx: Tx, rows: readonly Row[], isReturning: boolean): Promi
       encodeArray("int8", orderKeys),
       encodeArray("text", coalesceKeys),
       encodeArray("int4", sizes),
+      encodeArray("text", types),
     ],
   });
   return result.rows;

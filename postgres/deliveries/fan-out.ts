@@ -1,18 +1,12 @@
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
-import { parseStoredFilter } from "#core/filter/parse.ts";
-import { createMatcher, type Matcher } from "#core/subscriptions/matcher.ts";
+import { type Matcher } from "#core/subscriptions/matcher.ts";
 
-import { isNull } from "../db/drizzle.ts";
-import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { subscriptions } from "../schema/tables/deliveries.ts";
 import { type CreatedDelivery, createDeliveries, type Match, type Recipient } from "./create.ts";
+import { lockRecipients } from "./recipients.ts";
 import { wakeQueues } from "./wakeups.ts";
-
-/** The version is random and so identifies one list of one database. The matcher is absent if the list is empty. */
-let cache: { readonly version: string; readonly matcher: Matcher<Recipient> | undefined } | undefined;
 
 /** A scheduler in the process that stores events. It gets new deliveries without a notification or a read. */
 export interface LocalScheduler {
@@ -32,7 +26,7 @@ export interface Handover {
 export interface FanOut extends Disposable {
   /**
    * Creates the deliveries of newly inserted events, in the transaction that inserts them (invariant 14 in
-   * docs/architecture.md). Call it last: changes to the subscription list wait from here until the commit.
+   * docs/architecture.md). Call it last: changes to the subscriptions that they could match wait from here until the commit.
    */
   create(tx: Tx, events: readonly StoredEvent[]): Promise<void>;
   /** Tells whoever delivers them. Call it after the commit. */
@@ -67,7 +61,7 @@ export function beginFanOut(db: Pick<Database, "pool">): FanOut {
 
   return {
     async create(tx, events) {
-      const matcher = events.length === 0 ? undefined : await currentMatcher(tx);
+      const matcher = events.length === 0 ? undefined : await lockRecipients(tx, events);
       if (matcher === undefined) return;
       const created = await createDeliveries(tx, matches(matcher, events), scheduler ? MAX_HANDOVER : 0);
       handover = scheduler?.expect(created);
@@ -78,28 +72,4 @@ export function beginFanOut(db: Pick<Database, "pool">): FanOut {
     },
     [Symbol.dispose]: () => handover?.cancel(),
   };
-}
-
-async function currentMatcher(tx: Tx): Promise<Matcher<Recipient> | undefined> {
-  const { rows } = await tx.query<{ version: string }>({
-    name: "deliveries.lock-list",
-    text: "select delivery.lock_subscription_list() as version",
-  });
-  const { version } = rows[0]!;
-  if (cache?.version === version) return cache.matcher;
-
-  const { key, id, filter, ordered, destination, deletedAt } = subscriptions;
-  const list = await orm(tx)
-    .select({ key, id, filter, ordered, destination })
-    .from(subscriptions)
-    .where(isNull(deletedAt));
-  const filters = list.map((subscription) => {
-    const parsed = parseStoredFilter(subscription.filter);
-    // Skipping the subscription would lose its events silently, so storing stops instead.
-    if (!parsed.ok)
-      throw new Error(`This worker cannot parse the filter of subscriptions/${subscription.id}. Upgrade it.`);
-    return [parsed.value, subscription] as const;
-  });
-  cache = { version, matcher: list.length === 0 ? undefined : createMatcher<Recipient>(filters) };
-  return cache.matcher;
 }

@@ -51,7 +51,7 @@ const IS_CLAIMABLE = `
   and (select ${IS_ACTIVE_WEBHOOK} from delivery.subscription where key = queue.subscription)`;
 
 const SUBSCRIPTION_COLUMNS =
-  "key, id, uid, revision, description, filter, ordered, retry, destination, state, secrets";
+  "key, id, tenant, uid, revision, description, filter, ordered, retry, destination, state, secrets";
 
 type StateRow = Subscription & Omit<DispatchState, "subscription">;
 

@@ -5,17 +5,15 @@ import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { type LockedQueue, lockQueue, type SubscriptionRow } from "../deliveries/queue.ts";
+import { changeRecipients } from "../deliveries/recipients.ts";
 import { retryAllNow } from "../deliveries/repair.ts";
 import { announceSubscriptionChange } from "../deliveries/wakeups.ts";
-import { queues, subscriptionList, subscriptions } from "../schema/tables/deliveries.ts";
+import { queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { announceProblem, forgetOpenedCircuit } from "./failures.ts";
 import { type SubscriptionView, withoutDeliveries } from "./read.ts";
 
 /** Every storing transaction may create a delivery for each subscription, so their number has a limit. */
 export const MAX_SUBSCRIPTIONS = 5_000;
-
-/** Storing queues up behind a change that waits for the subscription list, so the change gives up quickly. */
-const LIST_LOCK_TIMEOUT = "2s";
 
 /** The parts of a subscription that a user can write. */
 export interface SubscriptionValues extends SubscriptionSpec {
@@ -33,7 +31,7 @@ export async function createSubscription(
   values: SubscriptionValues,
 ): Promise<SubscriptionView | "exists" | "limit"> {
   const result = await transaction(db, async (tx) => {
-    await changeList(tx);
+    await changeRecipients(tx, id.includes("/") ? id.split("/")[0]! : null);
     if ((await findKey(tx, id)) !== undefined) return "exists";
     const [live] = await orm(tx)
       .select({ count: count() })
@@ -86,7 +84,8 @@ export async function updateSubscription(
     (!isSameUrl(destination, next) || destination.missingCredentials !== undefined)
   )
     await resetHealth(locked);
-  if (values.filter !== undefined && values.filter !== filter) await changeList(locked.tx);
+  if (values.filter !== undefined && values.filter !== filter)
+    await changeRecipients(locked.tx, locked.subscription.tenant);
   return write(locked, values);
 }
 
@@ -112,7 +111,7 @@ export async function disableSubscription(locked: LockedQueue, reason: string): 
  * that to their rows in batches.
  */
 export async function deleteSubscription(locked: LockedQueue): Promise<SubscriptionRow> {
-  await changeList(locked.tx);
+  await changeRecipients(locked.tx, locked.subscription.tenant);
   return write(locked, { deletedAt: sql`now()`, secrets: null });
 }
 
@@ -122,15 +121,6 @@ async function findKey(tx: Tx, id: string): Promise<number | undefined> {
     .from(subscriptions)
     .where(and(eq(subscriptions.id, id), isNull(subscriptions.deletedAt)));
   return row?.key;
-}
-
-/** Waits for the fan-outs in progress and holds back new ones until `tx` ends. Take any queue lock before this. */
-async function changeList(tx: Tx): Promise<void> {
-  await tx.query({ text: `set local lock_timeout = '${LIST_LOCK_TIMEOUT}'` });
-  await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.subscriptions'))" });
-  await orm(tx)
-    .update(subscriptionList)
-    .set({ version: sql`gen_random_uuid()` });
 }
 
 /** Forgets what the endpoint has answered so far, including the waits that it caused. */

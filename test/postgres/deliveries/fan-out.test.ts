@@ -119,7 +119,7 @@ describe("fan-out", () => {
   it("makes a new subscription wait for a batch that has already read the old list", async () => {
     const { subscribe } = await setUp();
     const storing = await suite.db.pool.connect();
-    await storing.query("begin; select delivery.lock_subscription_list()");
+    await storing.query("begin; select delivery.lock_operator_subscriptions()");
     const created = subscribe();
     await expect.poll(blockedSessions, { interval: 5 }).toBe(1);
     await storing.query("commit");

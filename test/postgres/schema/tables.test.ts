@@ -56,7 +56,11 @@ function describeTable(table: PgTable): Table {
     columns: Object.fromEntries(
       columns.map((column) => [
         column.name,
-        { type: column.getSQLType(), notNull: column.notNull, hasDefault: column.hasDefault },
+        {
+          type: column.getSQLType(),
+          notNull: column.notNull,
+          hasDefault: column.hasDefault || column.generated !== undefined,
+        },
       ]),
     ),
     primaryKey: key.map((column) => column.name),

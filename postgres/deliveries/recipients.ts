@@ -1,0 +1,107 @@
+import { type StoredEvent } from "#core/event.ts";
+import { createEvaluator, type Evaluator } from "#core/filter/evaluate.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
+import { type Filter } from "#core/filter/tree.ts";
+import { createMatcher, type Matcher } from "#core/subscriptions/matcher.ts";
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { type Subscription } from "#core/subscriptions/subscription.ts";
+import { tenantOf } from "#core/tenants/tenant.ts";
+
+import { encodeArray } from "../db/binary-format.ts";
+import { type Tx } from "../db/tx.ts";
+import { type Recipient } from "./create.ts";
+
+// Storing holds the subscriptions that its events could match with a shared lock, and a change takes that lock
+// exclusively. So a transaction that stores events either commits before the change does, or sees it. The operator's
+// subscriptions have one lock and are cached. Tenants' are locked by tenant and read for each batch.
+
+type Row = Recipient & Pick<Subscription, "id" | "filter">;
+
+const COLUMNS = `key, id, tenant, filter, ordered,
+  json_build_object('kind', case destination ->> 'kind' when 'pull' then 'pull' else 'webhook' end,
+    'coalesce', destination -> 'coalesce') as destination`;
+
+/** Storing queues up behind a change that waits for its lock, so the change gives up quickly. */
+const LOCK_TIMEOUT = "2s";
+
+/** The version is random and so identifies one list of one database. The matcher is absent if the list is empty. */
+let cache: { readonly version: string; readonly matcher: Matcher<Recipient> | undefined } | undefined;
+
+/**
+ * Returns what finds the subscriptions of each of these events, or undefined if they have none. Changes to those
+ * subscriptions wait until `tx` ends.
+ */
+export async function lockRecipients(
+  tx: Tx,
+  events: readonly StoredEvent[],
+): Promise<Matcher<Recipient> | undefined> {
+  const owned = events.filter(({ event }) => tenantOf(event) !== undefined);
+  const { rows } = await tx.query<{ version: string; types: string[] }>({
+    name: "deliveries.lock-list",
+    text: `select delivery.lock_operator_subscriptions() as version,
+      array(select type from admin.event_type where public and type = any((select $1::text[])::text[])) as types`,
+    values: [encodeArray("text", [...new Set(owned.map(({ event }) => event.type))])],
+  });
+  const ofOperator = await operatorMatcher(tx, rows[0]!.version);
+  const ofTenants = await tenantMatcher(tx, owned, new Set(rows[0]!.types));
+  if (ofOperator === undefined || ofTenants === undefined) return ofOperator ?? ofTenants;
+  return (examined) => [...ofOperator(examined), ...ofTenants(examined)];
+}
+
+/**
+ * Waits for the fan-outs in progress that could match the subscriptions of a tenant (null: the operator), and holds back
+ * new ones until `tx` ends. Take any queue lock before this.
+ */
+export async function changeRecipients(tx: Tx, tenant: string | null): Promise<void> {
+  await tx.query({ text: `set local lock_timeout = '${LOCK_TIMEOUT}'` });
+  if (tenant !== null) {
+    const text = "select pg_advisory_xact_lock(hashtext('weir.tenants'), delivery.tenant_lock($1))";
+    await tx.query({ text, values: [tenant] });
+    return;
+  }
+  await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.subscriptions'))" });
+  await tx.query({ text: "update delivery.subscription_list set version = gen_random_uuid()" });
+}
+
+async function operatorMatcher(tx: Tx, version: string): Promise<Matcher<Recipient> | undefined> {
+  if (cache?.version === version) return cache.matcher;
+  const { rows } = await tx.query<Row>({
+    text: `select ${COLUMNS} from delivery.subscription where tenant is null and deleted_at is null`,
+  });
+  const matcher = rows.length === 0 ? undefined : createMatcher(rows.map((row) => [filterOf(row), row]));
+  cache = { version, matcher };
+  return matcher;
+}
+
+async function tenantMatcher(
+  tx: Tx,
+  owned: readonly StoredEvent[],
+  publicTypes: ReadonlySet<string>,
+): Promise<Matcher<Recipient> | undefined> {
+  const visibleTo = ({ event }: StoredEvent) => (publicTypes.has(event.type) ? tenantOf(event) : undefined);
+  const tenants = new Set(owned.flatMap((stored) => visibleTo(stored) ?? []));
+  if (tenants.size === 0) return undefined;
+  const { rows } = await tx.query<Row>({
+    name: "deliveries.lock-tenants",
+    text: `select ${COLUMNS} from delivery.lock_tenant_subscriptions($1::text[])`,
+    values: [encodeArray("text", [...tenants])],
+  });
+  if (rows.length === 0) return undefined;
+
+  // Many tenants choose the same event types.
+  const evaluators = new Map<string, Evaluator>();
+  for (const row of rows)
+    if (!evaluators.has(row.filter)) evaluators.set(row.filter, createEvaluator(filterOf(row)));
+  const byTenant = Map.groupBy<string | undefined, Row>(rows, ({ tenant }) => tenant!);
+  return (examined) =>
+    byTenant.get(visibleTo(examined.stored))?.filter(({ filter }) => evaluators.get(filter)!(examined, 0)) ??
+    [];
+}
+
+function filterOf({ id, filter }: Row): Filter | undefined {
+  const parsed = parseStoredFilter(filter);
+  // Skipping the subscription would lose its events silently, so storing stops instead.
+  if (!parsed.ok)
+    throw new Error(`This worker cannot parse the filter of ${formatSubscriptionName(id)}. Upgrade it.`);
+  return parsed.value;
+}
