@@ -39,10 +39,20 @@ const SPECIAL_NETWORKS: readonly Network[] = [
 const NAT64 = ipaddr.parseCIDR("64:ff9b::/96");
 
 const MAX_URL_BYTES = 2_048;
-const REMEDY = "To allow it, add its network to WEIR_WEBHOOK_ALLOWED_NETWORKS.";
+
+/** A tenant cannot change the operator's settings, and is not told of them. */
+const ADVICE = {
+  operator: {
+    special: "To allow it, add its network to WEIR_WEBHOOK_ALLOWED_NETWORKS.",
+    http: "The URL must use https. http is allowed only within WEIR_WEBHOOK_ALLOWED_NETWORKS.",
+  },
+  tenant: { special: "Use a URL on the public internet.", http: "The URL must use https." },
+} as const;
 
 /** Decides where webhooks may be sent. Each check returns why not, as a sentence for the user, or undefined if allowed. */
 export interface AddressPolicy {
+  /** Whose URLs it is for. */
+  readonly owner: "operator" | "tenant";
   /** Checks everything that needs no DNS lookup. */
   checkUrl(url: string): string | undefined;
   /** Checks an IP address that is about to be connected to. */
@@ -50,9 +60,12 @@ export interface AddressPolicy {
 }
 
 /** @param allowedNetworks CIDRs that may be reached even though they are special, and over http too. */
-export function createAddressPolicy(allowedNetworks: readonly string[]): AddressPolicy {
+export function createAddressPolicy(
+  allowedNetworks: readonly string[],
+  owner: AddressPolicy["owner"] = "operator",
+): AddressPolicy {
   const allowed = allowedNetworks.map((cidr) => ipaddr.parseCIDR(cidr));
-  const needsHttps = "The URL must use https. http is allowed only within WEIR_WEBHOOK_ALLOWED_NETWORKS.";
+  const { special: remedy, http: needsHttps } = ADVICE[owner];
 
   function checkAddress(text: string, protocol: string): string | undefined {
     const withoutZone = text.split("%")[0]!;
@@ -60,11 +73,12 @@ export function createAddressPolicy(allowedNetworks: readonly string[]): Address
     const address = ipaddr.parse(withoutZone);
     if (isIn(address, allowed)) return undefined;
     const target = isIn(address, [NAT64]) ? ipaddr.fromByteArray(address.toByteArray().slice(12)) : address;
-    if (isIn(target, SPECIAL_NETWORKS)) return `${text} is a private or special-purpose address. ${REMEDY}`;
+    if (isIn(target, SPECIAL_NETWORKS)) return `${text} is a private or special-purpose address. ${remedy}`;
     return protocol === "https:" ? undefined : needsHttps;
   }
 
   return {
+    owner,
     checkAddress,
     checkUrl(text) {
       if (Buffer.byteLength(text) > MAX_URL_BYTES) return `The URL is longer than ${MAX_URL_BYTES} bytes.`;
@@ -78,7 +92,7 @@ export function createAddressPolicy(allowedNetworks: readonly string[]): Address
         return "The URL must not contain credentials. Send them in a header instead.";
       const host = hostOf(url);
       if (ipaddr.isValid(host)) return checkAddress(host, url.protocol);
-      if (/(^|\.)localhost\.?$/.test(host))
+      if (isLocalhost(host))
         return checkAddress("::1", url.protocol) && checkAddress("127.0.0.1", url.protocol);
       return url.protocol === "http:" && allowed.length === 0 ? needsHttps : undefined;
     },
@@ -88,6 +102,11 @@ export function createAddressPolicy(allowedNetworks: readonly string[]): Address
 /** The host name or IP address of a URL, without the brackets of IPv6. */
 export function hostOf(url: URL): string {
   return url.hostname.replace(/^\[(.*)\]$/, "$1");
+}
+
+/** Whether a host name stands for loopback by definition (RFC 6761). */
+export function isLocalhost(host: string): boolean {
+  return /(^|\.)localhost\.?$/.test(host);
 }
 
 /** The scheme, host and port of a URL, or "" if it is not one. */

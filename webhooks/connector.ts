@@ -1,5 +1,4 @@
 import { type LookupAddress } from "node:dns";
-import { lookup } from "node:dns/promises";
 import http from "node:http";
 import https from "node:https";
 import { type LookupFunction } from "node:net";
@@ -8,13 +7,11 @@ import { type SecureContext } from "node:tls";
 import { callbackify } from "node:util";
 
 import { type AddressPolicy, hostOf } from "./address-policy.ts";
-
-/** Returns every address of a host name. */
-export type Resolver = (hostname: string) => Promise<readonly LookupAddress[]>;
+import { createDnsResolver, type Resolver, systemResolver } from "./resolvers.ts";
 
 export interface ConnectorOptions {
   readonly policy: AddressPolicy;
-  /** An egress proxy. It resolves host names itself, so it must enforce the address policy for them. */
+  /** An egress proxy. It resolves the operator's host names itself, so it must enforce the address policy for them. */
   readonly proxyUrl?: string | undefined;
   readonly resolver?: Resolver | undefined;
 }
@@ -42,20 +39,33 @@ const IDLE_MS = 4_000;
 export function createConnector({
   policy,
   proxyUrl,
-  resolver = (hostname) => lookup(hostname, { all: true }),
+  resolver = policy.owner === "tenant" ? createDnsResolver() : systemResolver,
 }: ConnectorOptions): CreateAgent {
   const resolve = shareLookups(resolver);
-  const allowedAddresses = callbackify(async (hostname: string, protocol: string) => {
+
+  async function allowedAddresses(hostname: string, protocol: string): Promise<LookupAddress[]> {
     const found = await resolve(hostname);
     const allowed = found.filter(({ address }) => policy.checkAddress(address, protocol) === undefined);
     if (allowed.length > 0) return allowed;
+    // The same for every cause, so that a tenant learns nothing of the names and addresses in the operator's network.
+    if (policy.owner === "tenant")
+      throw new Error(`${hostname} has no public address, or the URL does not use https. Check the URL.`);
     const reason = found[0] && policy.checkAddress(found[0].address, protocol);
     throw new Error(`${hostname} has no allowed address. ${reason ?? ""}`.trim());
-  });
+  }
+
+  /** A proxy may let the operator's webhooks into private networks, so a tenant's go to an address that was checked here. */
+  async function tunnel(proxy: URL, protocol: string, options: ConnectOptions): Promise<Duplex> {
+    if (policy.owner === "operator") return openTunnel(proxy, options);
+    const [first] = await allowedAddresses(options.host!, protocol);
+    return openTunnel(proxy, { ...options, host: first!.address }).catch(() => {
+      throw new Error("No connection to the endpoint could be opened. Check the URL's host and port.");
+    });
+  }
 
   return (protocol, own) => {
     const guardedLookup: LookupFunction = (hostname, _, callback) =>
-      allowedAddresses(hostname, protocol, callback);
+      callbackify(allowedAddresses)(hostname, protocol, callback);
     const agent = new (moduleFor(protocol).Agent)({
       ...own,
       timeout: IDLE_MS,
@@ -66,7 +76,8 @@ export function createConnector({
       autoSelectFamily: true,
       lookup: guardedLookup,
     });
-    if (proxyUrl !== undefined) useProxy(agent, protocol, new URL(proxyUrl));
+    if (proxyUrl !== undefined)
+      useTunnels(agent, protocol, (options) => tunnel(new URL(proxyUrl), protocol, options));
     return agent;
   };
 }
@@ -76,10 +87,14 @@ export function moduleFor(protocol: string): typeof http | typeof https {
   return protocol === "https:" ? https : http;
 }
 
-function useProxy(agent: http.Agent, protocol: string, proxy: URL): void {
+function useTunnels(
+  agent: http.Agent,
+  protocol: string,
+  open: (options: ConnectOptions) => Promise<Duplex>,
+): void {
   const startTls = agent.createConnection.bind(agent);
   const connect = callbackify(async (options: ConnectOptions) => {
-    const socket = await openTunnel(proxy, options);
+    const socket = await open(options);
     return protocol === "https:" ? startTls({ ...options, socket } as ConnectOptions)! : socket;
   });
   agent.createConnection = (options, callback) => {

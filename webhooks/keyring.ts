@@ -1,5 +1,7 @@
 import { createCipheriv, createDecipheriv, hash, randomBytes } from "node:crypto";
 
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+
 /** What identifies Weir to one origin. */
 export interface WebhookCredentials {
   /** Custom headers, by lower-case name. */
@@ -67,7 +69,7 @@ export function createKeyring(keys: readonly string[]): Keyring {
       const found = ring.find(({ id }) => id.equals(ciphertext.subarray(0, KEY_ID_END)));
       if (found === undefined)
         throw new SecretKeyError(
-          `The secrets of subscriptions/${subscriptionId} were encrypted with a key that is not in WEIR_SECRET_KEYS. Add that key again, or delete and recreate the subscription.`,
+          `The secrets of ${formatSubscriptionName(subscriptionId)} were encrypted with a key that is not in WEIR_SECRET_KEYS. Add that key again, or delete and recreate the subscription.`,
         );
       const decipher = createDecipheriv("aes-256-gcm", found.key, ciphertext.subarray(KEY_ID_END, NONCE_END))
         .setAAD(Buffer.from(subscriptionId))

@@ -44,7 +44,10 @@ export function describeNetworkError(error: NodeJS.ErrnoException): string {
   // A failure to connect to several addresses has no message of its own.
   if (error instanceof AggregateError) return (error.errors as Error[]).map(describeNetworkError).join("; ");
   const explanation = explain(error);
-  return explanation === undefined ? error.message : `${explanation} (${error.code})`;
+  // Node.js adds this machine's address to some messages, and tenants read them.
+  return explanation === undefined
+    ? error.message.replace(/ - Local \(.*\)/, "")
+    : `${explanation} (${error.code})`;
 }
 
 function explain(error: NodeJS.ErrnoException): string | undefined {

@@ -12,7 +12,7 @@ import { createRedactor } from "./redaction.ts";
 /** Sends a request to one webhook's URL, with its credentials and within its timeout. The result hides them. */
 export type Requester = (request: Pick<HttpRequest, "method" | "headers" | "body">) => Exchange;
 
-/** As many as there can be subscriptions. */
+/** As many as the operator can have subscriptions. */
 const MAX_KEPT = 5_000;
 
 /** By a hash of their settings, the least recently used first. */

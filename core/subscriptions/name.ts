@@ -1,10 +1,12 @@
 import { type Result } from "../reason.ts";
+import { isTenantId } from "../tenants/tenant.ts";
 import { quote, reject } from "../violations.ts";
 
-const ID = "[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?";
-const ID_PATTERN = new RegExp(`^${ID}$`);
-const NAME_PATTERN = new RegExp(`^subscriptions/(${ID})$`);
-const CHILD_PATTERN = new RegExp(`^subscriptions/(${ID})/([a-z]+)/([1-9]\\d{0,17})$`);
+// Inside Weir, the id of "subscriptions/ID" is "ID", and that of "tenants/TENANT/subscriptions/ID" is "TENANT/ID".
+
+const ID_PATTERN = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
+const NAME_PATTERN = /^(?:tenants\/([^/]+)\/)?subscriptions\/([^/]+)$/;
+const CHILD_PATTERN = /^(.*)\/([a-z]+)\/([1-9]\d{0,17})$/;
 
 /** The collections under a subscription. Their ids are numbers. */
 export type Collection = "deliveries" | "recoveries";
@@ -20,25 +22,51 @@ export function isSubscriptionId(id: string): boolean {
   return ID_PATTERN.test(id);
 }
 
-export function formatSubscriptionName(id: string): string {
-  return `subscriptions/${id}`;
+/** The id of a tenant's subscription, or without a tenant, of the operator's. */
+export function qualifiedId(tenant: string | undefined, id: string): string {
+  return tenant === undefined ? id : `${tenant}/${id}`;
 }
 
-/** Returns the id in `subscriptions/{id}`, or INVALID_NAME on `field`. */
-export function parseSubscriptionName(name: string, field = "name"): Result<string> {
-  const id = NAME_PATTERN.exec(name)?.[1];
-  if (id !== undefined) return { ok: true, value: id };
-  return reject(field, "INVALID_NAME", `${quote(name)} is not a subscription name. Use subscriptions/{id}.`);
+/** The tenant that has the subscription with this id. Undefined for the operator's own. */
+export function ownerOf(id: string): string | undefined {
+  const slash = id.indexOf("/");
+  return slash === -1 ? undefined : id.slice(0, slash);
+}
+
+export function formatSubscriptionName(id: string): string {
+  return id.includes("/") ? `tenants/${id.replace("/", "/subscriptions/")}` : `subscriptions/${id}`;
+}
+
+/**
+ * Returns the id of the subscription with this name, or INVALID_NAME on `field`.
+ *
+ * @param defaultTenant owns the subscription if the name has no tenant.
+ */
+export function parseSubscriptionName(name: string, field = "name", defaultTenant?: string): Result<string> {
+  const [, tenant = defaultTenant, id = ""] = NAME_PATTERN.exec(name) ?? [];
+  if (isSubscriptionId(id) && (tenant === undefined || isTenantId(tenant)))
+    return { ok: true, value: qualifiedId(tenant, id) };
+  return reject(
+    field,
+    "INVALID_NAME",
+    `${quote(name)} is not a subscription name. Use subscriptions/{id} or tenants/{tenant}/subscriptions/{id}.`,
+  );
 }
 
 export function formatChildName(collection: Collection, subscription: string, id: bigint | string): string {
   return `${formatSubscriptionName(subscription)}/${collection}/${id}`;
 }
 
-/** Parses `subscriptions/{id}/{collection}/{number}`, or returns INVALID_NAME on the field "name". */
-export function parseChildName(collection: Collection, name: string): Result<ChildName> {
-  const [, subscription, found, id] = CHILD_PATTERN.exec(name) ?? [];
-  if (found === collection) return { ok: true, value: { subscription: subscription!, id: BigInt(id!) } };
+/** Parses `{subscription}/{collection}/{number}`, or returns INVALID_NAME on the field "name". */
+export function parseChildName(
+  collection: Collection,
+  name: string,
+  defaultTenant?: string,
+): Result<ChildName> {
+  const [, parent = "", found, id] = CHILD_PATTERN.exec(name) ?? [];
+  const subscription = parseSubscriptionName(parent, "name", defaultTenant);
+  if (found === collection && subscription.ok)
+    return { ok: true, value: { subscription: subscription.value, id: BigInt(id!) } };
   return reject(
     "name",
     "INVALID_NAME",

@@ -7,6 +7,7 @@ import { type Group } from "./setting.ts";
 export interface WebhooksConfig {
   readonly secretKeys: readonly string[] | undefined;
   readonly allowedNetworks: readonly string[] | undefined;
+  readonly tenantAllowedNetworks: readonly string[] | undefined;
   readonly proxyUrl: string | undefined;
   readonly origin: string;
 }
@@ -15,6 +16,8 @@ function isCidr(value: string): boolean {
   const [, address = "", bits = ""] = /^([^/%]+)\/(\d{1,3})$/.exec(value) ?? [];
   return isIP(address) !== 0 && Number(bits) <= (isIP(address) === 4 ? 32 : 128);
 }
+
+const NETWORKS = listOf(text.refine(isCidr, "must be networks in CIDR notation, such as 10.1.0.0/16"));
 
 /** The settings behind {@link WebhooksConfig}. */
 export const WEBHOOKS: Group<WebhooksConfig> = {
@@ -33,10 +36,17 @@ export const WEBHOOKS: Group<WebhooksConfig> = {
     },
     allowedNetworks: {
       name: "WEIR_WEBHOOK_ALLOWED_NETWORKS",
-      schema: listOf(text.refine(isCidr, "must be networks in CIDR notation, such as 10.1.0.0/16")),
+      schema: NETWORKS,
       unit: "list of CIDRs",
       description:
-        "Private or special networks that webhooks may reach, over http too. Unset: only public addresses, over https.",
+        "Private or special networks that the operator's webhooks may reach, over http too. Unset: only public addresses, over https.",
+    },
+    tenantAllowedNetworks: {
+      name: "WEIR_TENANT_ALLOWED_NETWORKS",
+      schema: NETWORKS,
+      unit: "list of CIDRs",
+      description:
+        "Private or special networks that tenants' webhooks may reach, over http too. Tenants can read the responses. Unset: only public addresses, over https.",
     },
     proxyUrl: {
       name: "WEIR_WEBHOOK_PROXY",
@@ -44,7 +54,7 @@ export const WEBHOOKS: Group<WebhooksConfig> = {
       secret: true,
       unit: "URL",
       description:
-        "An egress proxy for webhook requests. It resolves host names, so it must block private addresses itself.",
+        "An egress proxy for webhook requests. It resolves the host names of the operator's webhooks, so it must block private addresses itself.",
     },
     origin: {
       name: "WEIR_WEBHOOK_ORIGIN",

@@ -18,7 +18,7 @@ export function subscriptionsFeature({
   const service = createSubscriptionService({
     database: adminDatabase,
     withPermit: adminLimiter,
-    policy: webhooks.policy,
+    policyFor: (id) => webhooks.outboundFor(id).policy,
     setup: createWebhookSetup(webhooks),
     findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),
   });

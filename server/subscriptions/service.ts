@@ -40,7 +40,7 @@ import { type Prepared, type PrepareRequest, type WebhookSetup } from "./webhook
 export interface SubscriptionServiceOptions {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
-  readonly policy: AddressPolicy;
+  readonly policyFor: (subscriptionId: string) => AddressPolicy;
   readonly setup: WebhookSetup;
   readonly findSample: FindSample;
 }
@@ -53,7 +53,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, policy, setup, findSample } = options;
+  const { database, withPermit, policyFor, setup, findSample } = options;
 
   const find = async (id: string, { signal }: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(signal, () => findSubscription(database, id, signal)), id);
@@ -100,7 +100,7 @@ export function createSubscriptionService(
           "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
         violations.add("subscription_id", "INVALID_NAME", description);
       }
-      const read = readSubscription(subscription, policy, violations);
+      const read = readSubscription(subscription, policyFor(id), violations);
       const { spec } = read;
       checkSecret(given, spec, violations);
       valueOf(violations.result(() => spec));
@@ -135,7 +135,7 @@ export function createSubscriptionService(
           violations,
         );
         const before = current.destination.kind === "webhook" ? setup.open(current) : undefined;
-        const read = readSubscription(merged, policy, violations, {
+        const read = readSubscription(merged, policyFor(id), violations, {
           filter: current.filter,
           webhook: before,
         });

@@ -52,7 +52,7 @@ export interface WebhookSetup {
 const MAX_SIGNING_KEYS = 5;
 const MAX_CONCURRENT_REQUESTS = 32;
 
-export function createWebhookSetup({ client, keyring, origin }: Webhooks): WebhookSetup {
+export function createWebhookSetup({ outboundFor, keyring, origin }: Webhooks): WebhookSetup {
   const requests = createSemaphore({ concurrency: MAX_CONCURRENT_REQUESTS, queue: 0, waitMs: 0 });
 
   async function limited<T>(signal: AbortSignal, request: () => Promise<T>): Promise<T> {
@@ -91,12 +91,12 @@ export function createWebhookSetup({ client, keyring, origin }: Webhooks): Webho
 
   /** Returns the rate that the endpoint grants. */
   async function consentOf(
-    { webhook: { destination, credentials }, before }: PrepareRequest,
+    { id, webhook: { destination, credentials }, before }: PrepareRequest,
     signal: AbortSignal,
   ): Promise<number | undefined> {
     if (before && hasHandshake(before.destination) && isSameUrl(before.destination, destination))
       return before.destination.allowedPerMinute;
-    const request = requesterFor(client, destination, credentials);
+    const request = requesterFor(outboundFor(id).client, destination, credentials);
     const consent = await limited(signal, () => requestConsent(request, origin));
     if (consent.isGranted) return consent.allowedPerMinute;
     throw failedPrecondition(
@@ -153,7 +153,7 @@ export function createWebhookSetup({ client, keyring, origin }: Webhooks): Webho
       const post = createEndpoint({
         destination,
         secrets: { ...credentials, keys },
-        client,
+        client: outboundFor(subscription.id).client,
         origin,
         retryStatuses: retriedStatuses(subscription.retry),
       });

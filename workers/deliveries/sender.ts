@@ -67,7 +67,7 @@ export interface SenderEvents {
 /** @throws SecretKeyError if the subscription's secrets cannot be decrypted. */
 export function createSender(options: SenderOptions, initial: DispatchState, events: SenderEvents): Sender {
   const { lanes, settings, telemetry } = options;
-  const { client, keyring, origin } = options.webhooks;
+  const { outboundFor, keyring, origin } = options.webhooks;
   const inFlight = new Set<Sending>();
   const held: Record<Lane, number> = { FAST: 0, SLOW: 0 };
   const pacer = createPacer();
@@ -84,7 +84,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
         (destination.allowedPerMinute ?? Infinity) / 60,
       ),
       post: createEndpoint({
-        client,
+        client: outboundFor(subscription.id).client,
         destination,
         secrets,
         retryStatuses: retriedStatuses(subscription.retry),
