@@ -55,6 +55,8 @@ export interface AcceptedEvent {
 /** An accepted event with its log position, as stored by the persist role and returned by Search. */
 export interface StoredEvent extends AcceptedEvent {
   readonly position: LogPosition;
+  /** When its content was erased, in milliseconds since 1970. Absent if it was not. */
+  readonly eraseTime?: number;
 }
 
 /** A stored event without its payload, as it appears in lists. */

@@ -24,6 +24,12 @@ export interface EventWriter<Tx> {
   fetch(tx: Tx, keys: readonly FullKey[]): Promise<readonly (StoredEvent | undefined)[]>;
   /** Lists up to `limit` events after a key and before a time, in the order of time, source and id. */
   listKeys(tx: Tx, range: KeyRange, limit: number): Promise<readonly ListedKey[]>;
+  /**
+   * Replaces each of these events by `toErased` of it, in everything that the store has derived from it too. It keeps its
+   * position and the time it was stored. Once the transaction has committed, no read returns or matches the old content.
+   * Events that are not stored, or are erased already, are left alone. The keys are distinct.
+   */
+  erase(tx: Tx, keys: readonly ErasedKey[]): Promise<void>;
 }
 
 /** Events from one partition, in offset order. */
@@ -55,6 +61,9 @@ export interface FullKey {
   readonly source: string;
   readonly eventId: string;
 }
+
+/** An event to erase, with the time to record for that. */
+export type ErasedKey = FullKey & Required<Pick<StoredEvent, "eraseTime">>;
 
 /** The input of {@link EventWriter.listKeys}. Both ends are exclusive. */
 export interface KeyRange {

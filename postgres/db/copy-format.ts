@@ -18,7 +18,7 @@ export interface RowWriter {
   int4(value: number): void;
   int8(value: bigint): void;
   /** Microseconds since 1970. */
-  timestamptz(value: bigint): void;
+  timestamptz(value: bigint | undefined): void;
   text(value: string | undefined): void;
   bytea(value: Uint8Array | undefined): void;
   /** The text of a JSON value. */
@@ -101,7 +101,8 @@ export function encodeCopy<T>(
       at += 8;
     },
     timestamptz(value) {
-      writer.int8(since2000(value));
+      if (value === undefined) writeNull();
+      else writer.int8(since2000(value));
     },
     text(value) {
       if (value === undefined) writeNull();

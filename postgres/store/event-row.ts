@@ -6,7 +6,8 @@ export const SEVERITY_RANGE = "(severity - 1) / 4 * 4 + 1";
 
 /** The columns for listing events. They exclude the payload, by far the widest column. */
 export const SUMMARY_COLUMNS: string = `source, id, type, subject, time_text, datacontenttype, dataschema, extensions, severity, tags, data_size,
-  (date_part('epoch', receive_time) * 1000)::bigint as accept_time, principal, trace_parent, trace_state, topic, partition, "offset"`;
+  (date_part('epoch', receive_time) * 1000)::bigint as accept_time, principal, trace_parent, trace_state, topic, partition, "offset",
+  (extract(epoch from erased_at) * 1000)::float8 as erase_time`;
 
 /** {@link SUMMARY_COLUMNS} plus the payload. */
 export const EVENT_COLUMNS: string = `${SUMMARY_COLUMNS}, data, data_type_url`;
@@ -31,6 +32,7 @@ export interface SummaryRow {
   readonly topic: string;
   readonly partition: number;
   readonly offset: string;
+  readonly erase_time: number | null;
 }
 
 /** A row with its payload. */
@@ -60,6 +62,7 @@ export function toSummary(row: SummaryRow): EventSummary {
     dataSize: row.data_size,
     severity: row.severity ?? undefined,
     tags: row.tags,
+    ...(row.erase_time !== null && { eraseTime: row.erase_time }),
   };
 }
 
@@ -73,5 +76,6 @@ export function toStoredEvent(row: EventRow): StoredEvent {
           bytes: new Uint8Array(row.data.buffer, row.data.byteOffset, row.data.byteLength),
           protoType: row.data_type_url ?? undefined,
         };
-  return { event: { ...event, data }, acceptTime, principal, traceParent, traceState, position };
+  const stored = { event: { ...event, data }, acceptTime, principal, traceParent, traceState, position };
+  return row.erase_time === null ? stored : { ...stored, eraseTime: row.erase_time };
 }

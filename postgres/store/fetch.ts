@@ -11,19 +11,24 @@ select nth::int, event.*
 from unnest($1::timestamptz[], $2::text[], $3::text[]) with ordinality as wanted (time, source, id, nth)
 cross join lateral (${eventByKey({ time: "wanted.time", source: "wanted.source", id: "wanted.id" })}) as event`;
 
+/** The times, sources and ids of the keys, as three array parameters. */
+export function encodeKeys(keys: readonly FullKey[]): unknown[] {
+  const times = keys.map(({ occurredAt }) => occurredAt);
+  return [
+    encodeArray("timestamptz", times),
+    keys.map(({ source }) => source),
+    keys.map(({ eventId }) => eventId),
+  ];
+}
+
 /** Implements `EventWriter.fetch`. */
 export async function fetchEvents(
   tx: Tx,
   keys: readonly FullKey[],
 ): Promise<readonly (StoredEvent | undefined)[]> {
-  const times = keys.map(({ occurredAt }) => occurredAt);
   const { rows } = await tx.query<EventRow & { readonly nth: number }>({
     text: FETCH,
-    values: [
-      encodeArray("timestamptz", times),
-      keys.map(({ source }) => source),
-      keys.map(({ eventId }) => eventId),
-    ],
+    values: encodeKeys(keys),
   });
   const found = new Map(rows.map((row) => [row.nth - 1, toStoredEvent(row)]));
   return keys.map((_, index) => found.get(index));

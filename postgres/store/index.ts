@@ -19,6 +19,7 @@ import { summarizeWithin } from "./search/partial-summary.ts";
 import { payloadStarts } from "./search/payload-starts.ts";
 import { exportEvents, searchPage } from "./search/search.ts";
 import { countEvents, histogramEvents } from "./search/summaries.ts";
+import { eraseEvents } from "./write/erase.ts";
 import { writeEvents } from "./write/events.ts";
 import { findRejected, rejectionOf } from "./write/rejected-rows.ts";
 
@@ -91,6 +92,7 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     findRejected: (events, signal) => findRejected(db, events, signal),
     fetch: fetchEvents,
     listKeys,
+    erase: eraseEvents,
   };
 }
 

@@ -159,6 +159,7 @@ export function toEventMessage(stored: StoredView, json = false): Event {
     timeText: event.time?.text ?? "",
     principal: stored.principal,
     dataTypeUrl: data?.protoType ?? "",
+    ...(stored.eraseTime !== undefined && { eraseTime: fromMillis(stored.eraseTime) }),
   };
 }
 

@@ -1,5 +1,6 @@
 import { describe } from "vitest";
 
+import { testErasing } from "./erasing.ts";
 import { type StoreUnderTest } from "./fixture.ts";
 import { testLog } from "./log.ts";
 import { testLookups } from "./lookups.ts";
@@ -18,6 +19,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     searches: testSearches,
     log: testLog,
     types: testTypes,
+    erasing: testErasing,
     retention: testRetention,
   };
   describe.each(Object.entries(parts))("%s", (_, defineTests) => {

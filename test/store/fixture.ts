@@ -1,3 +1,4 @@
+import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator, textOf } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
@@ -5,7 +6,7 @@ import { type Field, type Filter } from "#core/filter/tree.ts";
 import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type Cursor, cursorOf, type EventOrder, type Facet, type FacetField } from "#core/store/search.ts";
 import { type EventStore } from "#core/store/store.ts";
-import { type Written } from "#core/store/writer.ts";
+import { type FullKey, type Written } from "#core/store/writer.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 
@@ -29,6 +30,21 @@ export interface StoreUnderTest {
 export async function write({ db, store }: StoreUnderTest, events: readonly StoredEvent[]): Promise<Written> {
   const [written] = await transaction(db, await store.write([{ events, logSince: "-infinity" }]));
   return written!;
+}
+
+/** The key under which an event is stored. */
+export function keyOf(stored: StoredEvent): FullKey {
+  return { occurredAt: occurredAt(stored), source: stored.event.source, eventId: stored.event.id };
+}
+
+/** Erases events in the store alone. */
+export function erase(
+  { db, store }: Pick<StoreUnderTest, "db" | "store">,
+  events: readonly StoredEvent[],
+  eraseTime: number,
+): Promise<void> {
+  const keys = events.map((each) => ({ ...keyOf(each), eraseTime }));
+  return transaction(db, (tx) => store.erase(tx, keys));
 }
 
 /** Compares positions in the order "time". */

@@ -100,6 +100,13 @@ export function pendingRows(
   ) as stored`;
 }
 
+/** SQL: whether the row `event` is below a position in its segment. */
+export function isProcessed(position: PositionColumn): string {
+  return `exists (
+    select from events.rollup_era as era where era.topic = event.topic and era.partition = event.partition
+      and event.stored_at >= era.since and event.stored_at < era.until and event."offset" < era.${position})`;
+}
+
 /** The number of segments with pending rows, but at least 1. */
 export function countPending(ranges: readonly Pick<SegmentRange, "from" | "end">[]): number {
   return Math.max(ranges.filter(({ from, end }) => from < end).length, 1);

@@ -47,6 +47,7 @@ export const events = schema.table(
     tags: text().array().notNull(),
     terms: integer().array().notNull(),
     shape: int8().notNull().default(0n),
+    erasedAt: timestampMicros("erased_at"),
   },
   (table) => [primaryKey({ columns: [table.occurredAt, table.source, table.id] })],
 );

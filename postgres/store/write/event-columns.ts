@@ -18,15 +18,18 @@ interface Row extends StoredEvent {
   readonly terms: readonly number[];
   readonly form: string | undefined;
   readonly shape: bigint;
+  readonly erasedAt: bigint | undefined;
 }
 
 const FORMS: Readonly<Record<SearchableForm, string>> = { json: "j", text: "t" };
 
-function toRow({ event, acceptTime, principal, traceParent, traceState, position }: StoredEvent): Row {
+function toRow(stored: StoredEvent): Row {
+  const { event, acceptTime, principal, traceParent, traceState, position, eraseTime } = stored;
+  const erasedAt = eraseTime === undefined ? undefined : millisToMicros(eraseTime);
   const payload = searchablePayload(event);
   const form = payload && FORMS[payload.form];
   const [terms, shape] = [termsOf(event, payload), shapeOf(event, payload)];
-  return { event, acceptTime, principal, traceParent, traceState, position, terms, form, shape };
+  return { event, acceptTime, principal, traceParent, traceState, position, terms, form, shape, erasedAt };
 }
 
 /** How a column of events.event is encoded, for both COPY and INSERT. */
@@ -61,7 +64,7 @@ function text(name: string, valueOf: (stored: StoredEvent) => string | undefined
   return column(name, "text", (writer, stored) => writer.text(valueOf(stored)), valueOf);
 }
 
-const micros = (name: string, valueOf: (stored: StoredEvent) => bigint): Column =>
+const micros = (name: string, valueOf: (row: Row) => bigint | undefined): Column =>
   column(name, "timestamptz", (writer, stored) => writer.timestamptz(valueOf(stored)), valueOf);
 const int4 = (name: string, valueOf: (stored: StoredEvent) => number): Column =>
   column(name, "int4", (writer, stored) => writer.int4(valueOf(stored)), valueOf);
@@ -69,6 +72,7 @@ const int4 = (name: string, valueOf: (stored: StoredEvent) => number): Column =>
 const COLUMNS: readonly Column[] = [
   micros("occurred_at", occurredAt),
   micros("receive_time", ({ acceptTime }) => millisToMicros(acceptTime)),
+  micros("erased_at", ({ erasedAt }) => erasedAt),
   column(
     "offset",
     "int8",
@@ -139,6 +143,10 @@ const COLUMNS: readonly Column[] = [
 ];
 
 const NAMES = COLUMNS.map(({ name }) => `"${name}"`).join(", ");
+const VALUES = COLUMNS.map(
+  ({ name, cast }) => `offered."${name}"${cast === undefined ? "" : `::${cast}`}`,
+).join(", ");
+const OFFERED = `unnest(${COLUMNS.map(({ type }, index) => `$${index + 1}::${type}[]`).join(", ")}) as offered (${NAMES})`;
 
 /** Inserts rows encoded by {@link encodeRows}. Fails with a unique violation (23505) if any key exists. */
 export const COPY_EVENTS: string = `copy events.event (${NAMES}) from stdin with (format binary)`;
@@ -149,10 +157,15 @@ export const COPY_EVENTS: string = `copy events.event (${NAMES}) from stdin with
  */
 export const INSERT_EVENTS: string = `
 insert into events.event (${NAMES})
-select ${COLUMNS.map(({ name, cast }) => (cast === undefined ? `"${name}"` : `"${name}"::${cast}`)).join(", ")}
-from unnest(${COLUMNS.map(({ type }, index) => `$${index + 1}::${type}[]`).join(", ")}) as offered (${NAMES})
+select ${VALUES} from ${OFFERED}
 on conflict (occurred_at, source, id) do nothing
 returning topic, partition, "offset"`;
+
+/** Overwrites the rows that have the events' keys, except for `stored_at`. Its parameters come from {@link encodeColumns}. */
+export const REPLACE_EVENTS: string = `
+update events.event set (${NAMES}) = (${VALUES}) from ${OFFERED}
+where event.occurred_at = any($1::timestamptz[])
+  and (event.occurred_at, event.source, event.id) = (offered.occurred_at, offered.source, offered.id)`;
 
 /** Encodes events as the data of {@link COPY_EVENTS}. */
 export function encodeRows(events: readonly StoredEvent[]): Buffer {

@@ -13,7 +13,7 @@ import {
 import { type Database } from "../../../db/pool.ts";
 import { transaction, type Tx } from "../../../db/tx.ts";
 import { boundedText, bytesOf, createColumn, encodeColumn, MAX_EVENTS, TAGS_TEXT } from "./columns.ts";
-import { collectTerms, TERMS_TEXT } from "./terms.ts";
+import { collectTerms, type Terms, TERMS_TEXT } from "./terms.ts";
 
 /** The result of one step. */
 export interface GroupRowsResult {
@@ -41,11 +41,13 @@ const [TIME, SEVERITY, TYPE, SOURCE, SUBJECT, TAGS, TERMS, EXTENSIONS] = [0, 1, 
 
 type Row = readonly (string | null)[];
 
-const ROWS = `
-with ${RANGES}
-select stored.* from offset_range cross join lateral (
-  select (extract(epoch from occurred_at) * 1000000)::numeric(24, 0), severity, ${["type", "source", "subject", TAGS_TEXT].map(boundedText).join(", ")},
-    ${TERMS_TEXT}`;
+const COLUMNS = `(extract(epoch from occurred_at) * 1000000)::numeric(24, 0), severity,
+  ${["type", "source", "subject", TAGS_TEXT].map(boundedText).join(", ")}, ${TERMS_TEXT}`;
+
+// `offset 0` makes PostgreSQL look up each range's rows instead of joining against all events.
+const PENDING_ROWS = `from (
+  with ${RANGES} select stored.* from offset_range cross join lateral (select * ${ROWS_OF_RANGE} offset 0) as stored
+) as event`;
 
 /**
  * Groups the next batch of stored rows and advances the positions past them in one transaction, so no row is ever
@@ -63,18 +65,7 @@ export async function groupRows(
     });
     if (!lock.rows[0]!.locked) return undefined;
     const ranges = await lockPendingRanges(tx, "grouped_offset", MAX_EVENTS);
-    // `offset 0` makes PostgreSQL look up each range's rows instead of joining against all events.
-    const statement: pg.QueryArrayConfig = {
-      text: `${ROWS}${extensions.map((_, index) => `, ${boundedText(`extensions ->> $${9 + index}`)}`).join("")}
-    ${ROWS_OF_RANGE}
-    offset 0
-) as stored`,
-      values: [...rangeValues(ranges), ...extensions],
-      rowMode: "array",
-      types: { getTypeParser: () => String },
-    };
-    const { rows } = await tx.query<Row & Record<string, never>>(statement);
-    for (const [day, dayRows] of byDay(rows)) await insertGroup(tx, day, dayRows, extensions);
+    const rows = await groupQuery(tx, { from: PENDING_ROWS, values: rangeValues(ranges), extensions });
     const reached = await tx.query<{ lag: string }>({
       name: "row-groups.reached",
       // Skip to the next stored row: the offsets may have long gaps, for example after retention.
@@ -90,20 +81,61 @@ export async function groupRows(
       ],
     });
     const lag = reached.rows.reduce((sum, each) => sum + Number(each.lag), 0);
-    return { rows: rows.length, lag: lag < minOffsets ? 0 : lag };
+    return { rows, lag: lag < minOffsets ? 0 : lag };
   });
 }
 
-/** Groups rows by the start of their UTC day, in microseconds since 1970. */
-function byDay(rows: readonly Row[]): ReadonlyMap<bigint, readonly Row[]> {
-  const days = new Map<bigint, Row[]>();
-  for (const row of rows) {
-    const day = floorMicros(BigInt(row[TIME]!), MICROS_PER_DAY);
-    const dayRows = days.get(day);
-    if (dayRows === undefined) days.set(day, [row]);
-    else dayRows.push(row);
+/** Inserts a group for each day among at most {@link MAX_EVENTS} rows of events, and returns the number of rows. */
+export async function groupQuery(
+  tx: Tx,
+  {
+    from,
+    values,
+    extensions,
+  }: { readonly from: string; readonly values: unknown[] } & Pick<GroupRowsOptions, "extensions">,
+): Promise<number> {
+  const extensionColumns = extensions.map((_, index) =>
+    boundedText(`extensions ->> $${values.length + 1 + index}`),
+  );
+  const statement: pg.QueryArrayConfig = {
+    text: `select ${[COLUMNS, ...extensionColumns].join(", ")} ${from}`,
+    values: [...values, ...extensions],
+    rowMode: "array",
+    types: { getTypeParser: () => String },
+  };
+  const { rows: all } = await tx.query<Row & Record<string, never>>(statement);
+  for (const [day, rows] of Map.groupBy(all, (row: Row) => dayOf(BigInt(row[TIME]!)))) {
+    const column = (at: number): Values => rows.map((row) => row[at]!);
+    await insertGroup(tx, {
+      day,
+      times: Float64Array.from(rows, (row) => Number(BigInt(row[TIME]!) - day)),
+      severities: Uint8Array.from(rows, (row) => Number(row[SEVERITY] ?? 0)),
+      attributes: [TYPE, SOURCE, SUBJECT, TAGS].map(column),
+      extensions: new Map(extensions.map((name, index) => [name, column(EXTENSIONS + index)])),
+      terms: collectTerms(column(TERMS)),
+    });
   }
-  return days;
+  return all.length;
+}
+
+/** The start of a time's UTC day. Both are in microseconds since 1970. */
+export function dayOf(time: bigint): bigint {
+  return floorMicros(time, MICROS_PER_DAY);
+}
+
+/** One attribute of each event in a group. */
+type Values = readonly (string | null)[];
+
+/** A group to insert. An attribute that is undefined gets no column. */
+export interface NewGroup {
+  readonly day: bigint;
+  /** Microseconds since the start of the day, which a double holds exactly. */
+  readonly times: Float64Array;
+  readonly severities: Uint8Array;
+  /** The types, sources, subjects and tags. */
+  readonly attributes: readonly (Values | undefined)[];
+  readonly extensions: ReadonlyMap<string, Values | undefined>;
+  readonly terms: Terms | undefined;
 }
 
 const INSERT = `
@@ -111,21 +143,15 @@ insert into events.row_group (day, first_time, last_time, events, times, severit
   least_events, terms, term_ends, term_events)
 values ($1::timestamptz, $2::timestamptz, $3::timestamptz, $4, $5, $6, $7, $8, $9, $10, $11, $12::bytea[], $13, $14::int4[], $15::int4[], $16)`;
 
-async function insertGroup(
-  tx: Tx,
-  day: bigint,
-  rows: readonly Row[],
-  extensions: readonly string[],
-): Promise<void> {
-  // A double holds the microseconds within a day exactly.
-  const times = Float64Array.from(rows, (row) => Number(BigInt(row[TIME]!) - day));
+/** Inserts a group, with a new id. */
+export async function insertGroup(tx: Tx, group: NewGroup): Promise<void> {
+  const { day, times, extensions, terms } = group;
   const bound = (of: (a: number, b: number) => number): Buffer =>
     encodeTimestamptz(day + BigInt(times.reduce((a, b) => of(a, b))));
-  const column = (at: number): Buffer | undefined => {
-    const created = createColumn(rows.map((row) => row[at]!));
+  const encode = (values: Values | undefined): Buffer | undefined => {
+    const created = values && createColumn(values);
     return created && encodeColumn(created);
   };
-  const terms = collectTerms(rows.map((row) => row[TERMS]!));
   await tx.query({
     name: "row-groups.insert",
     text: INSERT,
@@ -133,15 +159,12 @@ async function insertGroup(
       encodeTimestamptz(day),
       bound(Math.min),
       bound(Math.max),
-      rows.length,
+      times.length,
       bytesOf(times),
-      Buffer.from(Uint8Array.from(rows, (row) => Number(row[SEVERITY] ?? 0))),
-      ...[TYPE, SOURCE, SUBJECT, TAGS].map(column),
-      extensions,
-      encodeArray(
-        "bytea",
-        extensions.map((_, index) => column(EXTENSIONS + index)),
-      ),
+      Buffer.from(group.severities),
+      ...group.attributes.map(encode),
+      [...extensions.keys()],
+      encodeArray("bytea", Array.from(extensions.values(), encode)),
       terms?.minEvents ?? null,
       terms && encodeArray("int4", terms.terms),
       terms && encodeArray("int4", terms.ends),

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { beforeAll, expect, test } from "vitest";
 
+import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
@@ -8,6 +9,7 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 import { groupRows } from "#postgres/store/search/row-groups/build.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { retirePartitions } from "#postgres/store/partitions/retention.ts";
@@ -18,6 +20,7 @@ import { type ColumnName } from "#postgres/store/search/row-groups/filter.ts";
 import { recordStatements } from "../../../support/recorded-statements.ts";
 import { filters, storedEvents } from "../../../store/filter-cases.ts";
 import { NOW } from "../../../store/filter-values.ts";
+import { erase } from "../../../store/fixture.ts";
 import { openDatabase, useDatabase } from "../../fixture.ts";
 import { claim, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
 
@@ -56,7 +59,10 @@ beforeAll(async () => {
   const { rows } = await suite.db.pool.query<{ offset: string }>('select "offset" from events.event');
   const offsets = new Set(rows.map(({ offset }) => Number(offset)));
   // Some events share a primary key, and only the first of those is stored.
-  stored = events.filter(({ position }) => offsets.has(Number(position.offset))).map((each) => examine(each));
+  const unique = events.filter(({ position }) => offsets.has(Number(position.offset)));
+  const erased = unique.filter((_, index) => index % 15 === 0);
+  await erase({ db: suite.db, store: createEventStore(suite.db) }, erased, NOW);
+  stored = unique.map((each) => examine(erased.includes(each) ? toErased(each, NOW) : each));
 });
 
 function valueOf(event: ExaminedEvent, name: ColumnName): string | undefined {
@@ -134,6 +140,24 @@ test("each row is counted once, even if the consumer group is rewound or its che
   }
   const { rows } = await db.pool.query("select sum(events)::int as events from events.row_group");
   expect(rows).toEqual([{ events: 60 }]);
+});
+
+test("erasing removes an event's values from its group, among many events with the same time", async () => {
+  const { db } = await openRollupDatabase();
+  const [time, earlier] = [new Date().toISOString(), new Date(Date.now() - 1).toISOString()];
+  const events = sketches(0, 8_300, (index) => ({
+    time: index === 0 ? earlier : time,
+    subject: index === 1 ? "zeppelin" : "other",
+  }));
+  await store(db, await claim(db), events, 8_300n);
+  while ((await groupRows(db, GROUPING))!.lag > 0);
+  expect(await total(db, "subject = zeppelin")).toBe(1);
+  await erase({ db, store: createEventStore(db) }, [events[1]!], NOW);
+  expect([await total(db, "subject = zeppelin"), await total(db, "subject = other")]).toEqual([0, 8_299]);
+  const { rows } = await db.pool.query(
+    "select from events.row_group where position('zeppelin' in subjects) > 0",
+  );
+  expect(rows).toEqual([]);
 });
 
 test("grouping waits for enough rows, and a failed step leaves them all to the next", async () => {

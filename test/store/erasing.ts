@@ -1,0 +1,120 @@
+import { randomUUID } from "node:crypto";
+import { beforeAll, expect, test } from "vitest";
+
+import { toErased } from "#core/erasures/erased.ts";
+import { type StoredEvent } from "#core/event.ts";
+import { filterOf } from "#core/testing/event-sketch.ts";
+import { transaction } from "#postgres/db/tx.ts";
+
+import { sketchEvent } from "../postgres/fixture.ts";
+import {
+  createOracle,
+  erase,
+  FACET_FIELDS,
+  facetOf,
+  keyOf,
+  offsetsOf,
+  type StoreUnderTest,
+  write,
+} from "./fixture.ts";
+import { commit } from "./log.ts";
+
+const ERASE_TIME = 1_800_000_000_123;
+
+/** Tests `EventWriter.erase`. */
+export function testErasing(subject: StoreUnderTest): void {
+  const [topic, now] = [`events-${randomUUID()}`, Date.now()];
+  const get = async ({ event }: StoredEvent) =>
+    (await subject.store.get({ ...event, time: undefined }))?.event;
+  const storedAt = async ({ event }: StoredEvent) =>
+    (await subject.store.findByName({ ...event, time: undefined }, 1))[0]!.storedAt;
+  let original: readonly StoredEvent[];
+  /** The events of Ann are erased. Each shares its time with one of Bob's, but for the last, which has none. */
+  let expected: readonly StoredEvent[];
+  let firstStoredAt: bigint;
+
+  beforeAll(async () => {
+    await subject.clear();
+    original = await commit(
+      subject,
+      ["ann", "bob", "ann", "bob", "ann"].map((name, offset) => ({
+        topic,
+        offset: BigInt(offset),
+        time: offset === 4 ? undefined : new Date(now - (offset >> 1)).toISOString(),
+        subject: name,
+        datacontenttype: "application/json",
+        extensions: new Map([
+          ["n", name],
+          ["severitytext", name === "ann" ? "ERROR" : "INFO"],
+          ["tags", name],
+          ["tenant", "acme"],
+        ]),
+        data: Buffer.from(JSON.stringify({ name })),
+      })),
+    );
+    await subject.optimize();
+    firstStoredAt = await storedAt(original[0]!);
+    const isAnn = ({ event }: StoredEvent): boolean => event.subject === "ann";
+    await erase(subject, original.filter(isAnn), ERASE_TIME);
+    expected = original.map((each) => (isAnn(each) ? toErased(each, ERASE_TIME) : each));
+  });
+
+  test("every read returns the erased form, and other events are unchanged", async () => {
+    const { db, store } = subject;
+    expect(expected[0]!.event).toMatchObject({ data: undefined, extensions: new Map([["tenant", "acme"]]) });
+    expect(await transaction(db, (tx) => store.fetch(tx, original.map(keyOf)))).toEqual(expected);
+    expect(await get(original[0]!)).toEqual(expected[0]);
+    expect(await storedAt(original[0]!)).toBe(firstStoredAt);
+
+    const query = { filter: undefined, now, order: "time", after: undefined } as const;
+    const inOrder = createOracle(expected)(undefined);
+    expect((await Array.fromAsync(store.export(query))).flatMap(({ events }) => events)).toEqual(inOrder);
+    const { events: listed } = await store.page({ ...query, size: 9 });
+    expect(listed.map(({ eraseTime }) => eraseTime)).toEqual(inOrder.map(({ eraseTime }) => eraseTime));
+
+    const range = { from: new Map([[0, 0n]]), to: new Map([[0, 5n]]), bytes: 1_000_000 };
+    expect((await store.readLog(topic, range)).events.map(({ stored }) => stored)).toEqual(expected);
+    expect(
+      await store.countStored({ topic, partition: 0, from: 0n, to: 5n, logSince: "-infinity" }),
+    ).toMatchObject({ count: 5n });
+  });
+
+  test.each([
+    "ann",
+    'data.name = "ann"',
+    'subject = "ann"',
+    "ext.n:*",
+    "severity >= ERROR",
+    "NOT bob",
+    'ext.tenant = "acme"',
+  ])("the filter %s sees only what remains", async (text) => {
+    const query = { filter: filterOf(text), now, order: "time", after: undefined, size: 9 } as const;
+    const { events } = await subject.store.page(query);
+    expect(offsetsOf(events)).toEqual(offsetsOf(createOracle(expected)(query.filter)));
+  });
+
+  test("facets count only what remains", async () => {
+    const query = { filter: filterOf('ext.tenant = "acme"'), now, order: "time", values: 20 } as const;
+    const { value } = await subject.store.facets({ ...query, fields: FACET_FIELDS });
+    expect(value.map(({ values }) => values)).toEqual(FACET_FIELDS.map((each) => facetOf(expected, each)));
+  });
+
+  test("erasing again, or erasing an event that is not stored, changes nothing", async () => {
+    const absent = sketchEvent({ offset: 9n });
+    await erase(subject, [original[0]!, absent], ERASE_TIME + 1);
+    expect(await get(original[0]!)).toEqual(expected[0]);
+    expect(await get(absent)).toBeUndefined();
+  });
+
+  test("writing an erased event again does not bring its content back", async () => {
+    const again = original[0]!;
+    expect((await write(subject, [again])).written).toEqual([]);
+    expect(await get(again)).toEqual(expected[0]);
+  });
+
+  test("an event that is written in its erased form keeps the mark", async () => {
+    const erased = toErased(sketchEvent({ offset: 10n }), ERASE_TIME);
+    await write(subject, [erased]);
+    expect(await get(erased)).toEqual(erased);
+  });
+}
