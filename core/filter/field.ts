@@ -21,6 +21,15 @@ const FIELDS: Readonly<Record<string, Field>> = {
 };
 const NAMES = [...Object.keys(FIELDS), "ext", "data"];
 
+/** The fields that describe the installation, and would tell a tenant about the others. */
+const HIDDEN_FROM_TENANTS: readonly string[] = ["principal", "partition", "offset"];
+const TENANT_FIELDS = NAMES.filter((name) => !HIDDEN_FROM_TENANTS.includes(name));
+
+/** The fields that a tenant's filters and templates may use. Undefined for the operator, who may use all. */
+export function allowedFieldsOf(tenant: string | undefined): readonly string[] | undefined {
+  return tenant === undefined ? undefined : TENANT_FIELDS;
+}
+
 /** Whether a word is the name of a field, or starts like the path of one. */
 export function isFieldName(word: string): boolean {
   return Object.hasOwn(FIELDS, word) || /^(?:data|ext)\../.test(word);
@@ -111,7 +120,8 @@ function fieldOf(
     const fields =
       scanner.allowedFields?.join(", ") ?? `${NAMES.slice(0, -2).join(", ")}, ext.NAME, data.PATH`;
     // Probably a pasted URL.
-    const isText = scanner.allowedFields === undefined && scanner.text[position + name.length] === ":";
+    const isText =
+      scanner.allowedFields?.includes("data") !== false && scanner.text[position + name.length] === ":";
     const hint = isText ? ". To search for text that contains a colon, put it in quotes" : "";
     scanner.report(
       position,

@@ -32,7 +32,7 @@ export const MAX_CONDITIONS = 64;
  * On failure, returns every error found. Each has `position` in its metadata (an offset in UTF-16 units) and, if
  * applicable, `expected` and `suggestion`.
  *
- * @param allowedFields restricts the filter to these fields and disables full-text search.
+ * @param allowedFields restricts the filter to these fields. Full-text search needs "data".
  */
 export function parseFilter(text: string, allowedFields?: readonly string[]): Result<Filter | undefined> {
   return parse(createScanner(text, allowedFields));
@@ -256,7 +256,7 @@ function takePhrase(scanner: Scanner): Filter | undefined {
 }
 
 function textFilter(scanner: Scanner, { position, runs }: Literal): Filter | undefined {
-  if (scanner.allowedFields !== undefined) {
+  if (scanner.allowedFields?.includes("data") === false) {
     const expected = `a condition on one of ${scanner.allowedFields.join(", ")}`;
     scanner.report(position, "Full-text search is not supported here.", { expected });
     return undefined;

@@ -6,7 +6,7 @@ import { type Result } from "../reason.ts";
  */
 export interface Scanner {
   readonly text: string;
-  /** If set, only these fields may be used and full-text search is disabled. */
+  /** If set, only these fields may be used. Full-text search needs "data". */
   readonly allowedFields: readonly string[] | undefined;
   /** If true, text that resembles another query language is taken literally instead of being rejected. */
   readonly isStored: boolean;

@@ -12,6 +12,7 @@ import { decodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.
 import { tagsOf } from "#core/search/tags.ts";
 import { floorMicros, isTimestampInRange } from "#core/encoding/timestamp.ts";
 import { decodeUtf8 } from "#core/encoding/utf8.ts";
+import { type Visibility } from "#core/tenants/visibility.ts";
 import {
   type CloudEvent as CloudEventMessage,
   type CloudEvent_CloudEventAttributeValue as AttributeValue,
@@ -161,6 +162,13 @@ export function toEventMessage(stored: StoredView, json = false): Event {
     dataTypeUrl: data?.protoType ?? "",
     ...(stored.eraseTime !== undefined && { eraseTime: fromMillis(stored.eraseTime) }),
   };
+}
+
+/** Removes what a tenant may not know of an event: its position and its principal. */
+export function shownTo({ tenant }: Pick<Visibility, "tenant">, message: Event): Event {
+  if (tenant === undefined) return message;
+  const { position: _, ...shown } = message;
+  return { ...shown, principal: "" };
 }
 
 /** Adds `data_preview` to an event message, if the start of its payload is text. */
