@@ -11,6 +11,8 @@ export function costOf(filter: Filter): Cost {
       return filter.of.map(costOf).reduce((a, b) => (a > b ? a : b));
     case "not":
       return costOf(filter.of);
+    case "visible":
+      return 0;
     case "text":
       return 2;
     default:

@@ -1,4 +1,5 @@
 import { INCOMPLETE_TERM } from "../search/terms.ts";
+import { isVisible } from "../tenants/visibility.ts";
 import { cheapestFirst } from "./cost.ts";
 import { decimalOf } from "./decimal.ts";
 import { type ExaminedEvent, type JsonNode } from "./examine.ts";
@@ -41,6 +42,8 @@ export function createEvaluator(filter: Filter | undefined): Evaluator {
       const matches = createEvaluator(filter.of);
       return (event, now) => !matches(event, now);
     }
+    case "visible":
+      return ({ stored }) => isVisible(stored.event, filter.to);
     default:
       return conditionEvaluator(filter);
   }

@@ -24,6 +24,8 @@ function printed(filter: Filter): string {
       if (isEquality && of.field.kind !== "tags") return `${printedField(of.field)} != ${printedValue(of)}`;
       return `NOT ${printedInside(of)}`;
     }
+    case "visible":
+      throw new Error("A restricted filter has no text.");
     default:
       return printedCondition(filter);
   }

@@ -1,4 +1,5 @@
 import { type ANY_ELEMENT } from "../search/terms.ts";
+import { type TenantVisibility } from "../tenants/visibility.ts";
 
 // The filter syntax tree. It is parsed from text, printed in canonical form, evaluated in memory and compiled to SQL.
 // The logic is two-valued: a comparison with a missing value or a value of another type is false, and `not` inverts
@@ -11,7 +12,14 @@ export type Filter =
       /** Two or more, none of the parent's kind. */ readonly of: readonly Filter[];
     }
   | { readonly kind: "not"; /** Never another `not`. */ readonly of: Filter }
+  | Visible
   | Condition;
+
+/** The events that a tenant sees. It has no syntax: only a store adds it, with `restrictFilter`. */
+export interface Visible {
+  readonly kind: "visible";
+  readonly to: TenantVisibility;
+}
 
 /** A leaf of the filter tree. */
 export type Condition = Comparison | Glob | Presence | Text;

@@ -20,6 +20,7 @@ function testsOnly(filter: Filter, field: Field): boolean {
       return filter.of.every((each) => testsOnly(each, field));
     case "not":
       return testsOnly(filter.of, field);
+    case "visible":
     case "text":
       return false;
     default:

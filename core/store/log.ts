@@ -1,6 +1,7 @@
 import { type LogPosition } from "../event.ts";
 import { type ExaminedEvent } from "../filter/examine.ts";
 import { type LogOffsets } from "../tail/cursor.ts";
+import { type AllEvents, type Visibility } from "../tenants/visibility.ts";
 import { type SearchQuery } from "./search.ts";
 
 /**
@@ -56,6 +57,8 @@ export interface StoredOffsets {
 
 /** The input of {@link EventLog.readLog}. */
 export interface LogQuery {
+  /** Tails share what is read, and each checks `isVisible`. */
+  readonly visibility: AllEvents;
   readonly from: LogOffsets;
   readonly to: LogOffsets;
   /** The read stops at about this size. Each event counts as its payload plus 1 KiB. */
@@ -80,6 +83,7 @@ export interface SinceQuery {
 
 /** The input of {@link EventLog.offsetsOfNewest}. */
 export interface NewestQuery extends SearchQuery {
+  readonly visibility: Visibility;
   readonly count: number;
   /** The exclusive end of the search. */
   readonly to: LogOffsets;

@@ -1,21 +1,36 @@
 import { type EventIdentity } from "../event-name.ts";
 import { type EventSummary, type LogPosition, type StoredEvent } from "../event.ts";
+import { type AllEvents, type Visibility } from "../tenants/visibility.ts";
 import { type FullKey } from "./writer.ts";
 
-/** Finds single events by name or position. */
+/** Finds single events by name or position. An event that is not visible is treated as if it were not stored. */
 export interface EventLookup {
   /** Returns the event with its payload, or undefined if there is none. */
-  get(key: EventKey, signal?: AbortSignal): Promise<FoundEvent | undefined>;
+  get(key: EventKey, visibility: Visibility, signal?: AbortSignal): Promise<FoundEvent | undefined>;
   /** Returns the time of the event that each key selects, in order; undefined where there is none. */
-  timesOf(keys: readonly EventKey[], signal?: AbortSignal): Promise<readonly (bigint | undefined)[]>;
+  timesOf(
+    keys: readonly EventKey[],
+    visibility: Visibility,
+    signal?: AbortSignal,
+  ): Promise<readonly (bigint | undefined)[]>;
   /** Returns the type of each event, in order; undefined where there is none. */
-  typesOf(keys: readonly FullKey[], signal?: AbortSignal): Promise<readonly (string | undefined)[]>;
+  typesOf(
+    keys: readonly FullKey[],
+    visibility: Visibility,
+    signal?: AbortSignal,
+  ): Promise<readonly (string | undefined)[]>;
   /** Returns the first `limit` events with a name, in the order of acceptance. With a time, only that event. */
-  findByName(key: EventKey, limit: number, signal?: AbortSignal): Promise<readonly EventRecord[]>;
+  findByName(
+    key: EventKey,
+    limit: number,
+    visibility: Visibility,
+    signal?: AbortSignal,
+  ): Promise<readonly EventRecord[]>;
   /** Returns up to `limit` events stored from these positions, including those of a topic that was since recreated. */
   findAt(
     positions: readonly LogPosition[],
     limit: number,
+    visibility: AllEvents,
     signal?: AbortSignal,
   ): Promise<readonly EventRecord[]>;
 }

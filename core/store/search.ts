@@ -2,8 +2,14 @@ import { occurredAt } from "../event-time.ts";
 import { type EventSummary, type StoredEvent } from "../event.ts";
 import { type TimeBounds } from "../filter/time-bounds.ts";
 import { type Filter } from "../filter/tree.ts";
+import { type AllEvents, type Visibility } from "../tenants/visibility.ts";
 
-/** Finds and summarizes events by filter. The matches are exactly those of core's evaluator. */
+/**
+ * Finds and summarizes events by filter. The matches are exactly the visible events that core's evaluator accepts.
+ *
+ * Apart from its speed, no result depends on events that are not visible. In particular, a tenant's partial result ends
+ * at the time of an event that the tenant sees.
+ */
 export interface EventSearch {
   /**
    * Returns up to `size` matches without payloads. If the budget runs out, the page has fewer events, perhaps none, but
@@ -51,6 +57,7 @@ export type EventOrder = "time desc" | "time";
 
 /** Selects events in an order. */
 export interface OrderedQuery extends SearchQuery {
+  readonly visibility: Visibility;
   readonly order: EventOrder;
   /** If set, a query that takes longer returns what it has for the first part of the order, instead of failing. */
   readonly budgetMs?: number | undefined;
@@ -142,6 +149,7 @@ export interface Bucket {
 
 /** The input of {@link EventSearch.overview}. */
 export interface OverviewQuery {
+  readonly visibility: AllEvents;
   /** The start of the first hour and the end of the last, in hours since 1970. */
   readonly firstHour: number;
   readonly endHour: number;
@@ -174,6 +182,7 @@ export interface Overview {
 
 /** The input of {@link EventSearch.listTypes}. */
 export interface TypeQuery {
+  readonly visibility: AllEvents;
   /** Only types after this one. */
   readonly after: string;
   /** Only types that contain this text, without regard to the case of ASCII letters. */

@@ -3,6 +3,7 @@ import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliver
 import { type EventIdentity } from "#core/event-name.ts";
 import { type ChildName } from "#core/subscriptions/name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { microsSql } from "../db/columns.ts";
 import { and, desc, eq, inArray, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
@@ -59,7 +60,7 @@ export async function listDeliveries(
   const ofSubscription = subscription === undefined ? undefined : eq(subscriptions.key, subscription);
   if (event !== undefined) {
     // The index of deliveries starts with the event's time, which a name does not have.
-    const found = await store.get(event, signal);
+    const found = await store.get(event, ALL_EVENTS, signal);
     if (found === undefined) return [];
     const shownState = sql`case when ${subscriptions.deletedAt} is not null and ${deliveries.finishedAt} is null
       then 'CANCELLED' else ${deliveries.state} end`;

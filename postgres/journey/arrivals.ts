@@ -1,6 +1,7 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
@@ -59,7 +60,7 @@ export async function arrivalsOf(
     events.map(({ source }) => source),
     events.map(({ id }) => id),
     encodeArray("timestamptz", times),
-    encodeArray("timestamptz", await store.timesOf(events, signal)),
+    encodeArray("timestamptz", await store.timesOf(events, ALL_EVENTS, signal)),
     events.map((event) => eventHash(event)),
   ];
   const rows = await read<Row>(db, { name: "journey.arrivals", text: ARRIVALS, values }, signal);

@@ -2,6 +2,7 @@ import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type EventLookup, type EventRecord } from "#core/store/lookup.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -164,8 +165,8 @@ export async function factsByName(
 ): Promise<NamedFacts> {
   const query = <R extends object>(name: StatementName, values: readonly unknown[]) =>
     read<R>(db, { name: `journey.${name}`, text: STATEMENTS[name], values: [...values] }, signal);
-  const named = await store.findByName({ source, id }, MAX_ROWS + 1, signal);
-  const keyed = time === undefined ? [] : await store.findByName({ source, id, time }, 1, signal);
+  const named = await store.findByName({ source, id }, MAX_ROWS + 1, ALL_EVENTS, signal);
+  const keyed = time === undefined ? [] : await store.findByName({ source, id, time }, 1, ALL_EVENTS, signal);
   const duplicates = await query<DuplicateRow>("duplicates", [source, id]);
   const deadLetters = await query<DeadLetterRow>("deadLetters", asStored({ source, id }));
   const isKnown = named.slice(0, MAX_ROWS).some(({ eventTime }) => eventTime === time);
@@ -193,7 +194,7 @@ export async function factsByPosition(
   const at = encodePositions(positions);
   const query = <R extends object>(name: StatementName, ...more: readonly string[]) =>
     read<R>(db, { name: `journey.${name}`, text: STATEMENTS[name], values: [...at, ...more] }, signal);
-  const stored = await store.findAt(positions, MAX_ROWS + 1, signal);
+  const stored = await store.findAt(positions, MAX_ROWS + 1, ALL_EVENTS, signal);
   const duplicates = await query<DuplicateRow>("duplicatesAt");
   const deadLetters = await query<DeadLetterRow>("deadLettersAt", group);
   const forward = await query<ReplayRow>("replaysOf", group);

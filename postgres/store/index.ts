@@ -1,5 +1,7 @@
+import { restrictFilter } from "#core/filter/restrict.ts";
 import { type Covered, type OrderedQuery, type SearchQuery } from "#core/store/search.ts";
 import { type EventStore, StoreUnavailableError } from "#core/store/store.ts";
+import { type Visibility } from "#core/tenants/visibility.ts";
 
 import { isTransientReadError } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
@@ -48,7 +50,8 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
   const summarizing = <Query extends OrderedQuery, T>(
     summarize: (db: Database, query: NoInfer<Query>, signal?: AbortSignal) => Promise<T>,
   ) =>
-    reading(async (_, query: Query, signal?: AbortSignal): Promise<Covered<T>> => {
+    reading(async (_, request: Query, signal?: AbortSignal): Promise<Covered<T>> => {
+      const query = restricted(request);
       const ofPart = (part: SearchQuery, limited?: AbortSignal) =>
         summarize(db, { ...query, ...part }, limited);
       const budget = budgetOf(query);
@@ -56,11 +59,11 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
       return summarizeWithin(db, query, budget, ofPart, signal);
     });
   return {
-    page: (query, signal) => searchPage(db, query, budgetOf(query), signal).catch(throwReadError),
+    page: (query, signal) => searchPage(db, restricted(query), budgetOf(query), signal).catch(throwReadError),
     payloadStarts: reading(payloadStarts),
     async *export(query, signal) {
       try {
-        yield* exportEvents(db, query, budgetOf(query), signal);
+        yield* exportEvents(db, restricted(query), budgetOf(query), signal);
       } catch (error) {
         throwReadError(error);
       }
@@ -82,7 +85,8 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     logFloor: reading(logFloor),
     readLog: reading(readLog),
     offsetsSince: reading(offsetsSince),
-    offsetsOfNewest: reading(offsetsOfNewest),
+    offsetsOfNewest: (topic, query, signal) =>
+      offsetsOfNewest(db, topic, restricted(query), signal).catch(throwReadError),
     areStored: reading(areStored),
     countStored: reading(countStored),
     retained: reading(retained),
@@ -94,6 +98,11 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     listKeys,
     erase: eraseEvents,
   };
+}
+
+/** Behind this file, a query's visibility is a condition of its filter, which the planner treats like any other. */
+function restricted<Query extends SearchQuery & { readonly visibility: Visibility }>(query: Query): Query {
+  return { ...query, filter: restrictFilter(query.filter, query.visibility) };
 }
 
 function throwReadError(error: unknown): never {

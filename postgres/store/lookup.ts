@@ -3,6 +3,7 @@ import { type LogPosition } from "#core/event.ts";
 import { idTerm } from "#core/search/terms.ts";
 import { type EventKey, type EventRecord, type FoundEvent } from "#core/store/lookup.ts";
 import { type FullKey } from "#core/store/writer.ts";
+import { type AllEvents, type Visibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
@@ -17,46 +18,66 @@ import {
   toStoredEvent,
   toSummary,
 } from "./event-row.ts";
+import { isVisibleSql } from "./filter/compile.ts";
 import { INCOMPLETE } from "./filter/text.ts";
 import { isStorable } from "./filter/values.ts";
 
 // Implements EventLookup.
 
-const BY_KEY = `from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`;
+/** SQL: whether a row is visible. A statement that uses it starts its values with {@link valuesOf}. */
+const IS_VISIBLE = `($1::text is null or ${isVisibleSql("$1", "$2::text[]")})`;
+
+function valuesOf(visibility: Visibility): readonly unknown[] {
+  return visibility.tenant === undefined ? [null, null] : [visibility.tenant, [...visibility.publicTypes]];
+}
+
+const NAMED = `from events.event where ${IS_VISIBLE} and source = $3 and id = $4`;
+const BY_KEY = `${NAMED} and occurred_at = $5::timestamptz`;
 // The id's term finds its rows, except those with incomplete terms.
-const BY_NAME = `from events.event where source = $1 and id = $2 and (terms @> $3::int4[] or ${INCOMPLETE})`;
+const BY_NAME = `${NAMED} and (terms @> $5::int4[] or ${INCOMPLETE})`;
 const AS_ACCEPTED = `order by receive_time, partition, "offset"`;
 
 /** Selects up to `limit` rows with a key's name, the first accepted first. */
-function selectNamed(name: string, columns: string, { source, id, time }: EventKey, limit: number) {
+function selectNamed(
+  name: string,
+  columns: string,
+  { source, id, time }: EventKey,
+  limit: number,
+  visibility: Visibility,
+) {
   return time === undefined
     ? {
         name: `${name}.${limit}`,
         text: `select ${columns} ${BY_NAME} ${AS_ACCEPTED} limit ${limit}`,
-        values: [source, id, [idTerm(id)]],
+        values: [...valuesOf(visibility), source, id, [idTerm(id)]],
       }
     : {
         name: `${name}.at`,
         text: `select ${columns} ${BY_KEY}`,
-        values: [source, id, encodeTimestamptz(time)],
+        values: [...valuesOf(visibility), source, id, encodeTimestamptz(time)],
       };
 }
 
 const OTHER_TIMES = `
-select ${microsSql("occurred_at")} as micros from (select * ${BY_NAME} and occurred_at <> $4::timestamptz offset 0) as event
+select ${microsSql("occurred_at")} as micros from (select * ${BY_NAME} and occurred_at <> $6::timestamptz offset 0) as event
 order by occurred_at limit 100`;
 
 export async function getEvent(
   db: Database,
   key: EventKey,
+  visibility: Visibility,
   signal?: AbortSignal,
 ): Promise<FoundEvent | undefined> {
   const { source, id } = key;
   if (!isStorable(source) || !isStorable(id)) return undefined;
-  const [row] = await read<EventRow>(db, selectNamed("lookup.get", EVENT_COLUMNS, key, 1), signal);
+  const [row] = await read<EventRow>(
+    db,
+    selectNamed("lookup.get", EVENT_COLUMNS, key, 1, visibility),
+    signal,
+  );
   if (row === undefined) return undefined;
   const event = toStoredEvent(row);
-  const values = [source, id, [idTerm(id)], encodeTimestamptz(occurredAt(event))];
+  const values = [...valuesOf(visibility), source, id, [idTerm(id)], encodeTimestamptz(occurredAt(event))];
   const others = await read<{ micros: string }>(
     db,
     { name: "lookup.other-times", text: OTHER_TIMES, values },
@@ -67,22 +88,26 @@ export async function getEvent(
 
 const TIMES = `
 select ${microsSql("occurred_at")} as micros
-from unnest($1::text[], $2::text[], $3::timestamptz[], $4::int4[]) with ordinality as wanted (source, id, time, term, nth)
+from unnest($3::text[], $4::text[], $5::timestamptz[], $6::int4[]) with ordinality as wanted (source, id, time, term, nth)
 left join lateral (
-  (select occurred_at from events.event where source = wanted.source and id = wanted.id and occurred_at = wanted.time)
+  (select occurred_at from events.event
+    where ${IS_VISIBLE} and source = wanted.source and id = wanted.id and occurred_at = wanted.time)
   union all
   (select occurred_at from events.event
-    where wanted.time is null and source = wanted.source and id = wanted.id and (terms @> array[term] or ${INCOMPLETE})
+    where wanted.time is null and ${IS_VISIBLE} and source = wanted.source and id = wanted.id
+      and (terms @> array[term] or ${INCOMPLETE})
     ${AS_ACCEPTED} limit 1)
 ) as stored on true order by nth`;
 
 export async function timesOf(
   db: Database,
   keys: readonly EventKey[],
+  visibility: Visibility,
   signal?: AbortSignal,
 ): Promise<readonly (bigint | undefined)[]> {
   const times = keys.map(({ time }) => time);
   const values = [
+    ...valuesOf(visibility),
     keys.map(({ source }) => source),
     keys.map(({ id }) => id),
     encodeArray("timestamptz", times),
@@ -97,16 +122,18 @@ export async function timesOf(
 }
 
 const TYPES = `
-select (select type from events.event where occurred_at = wanted.time and source = wanted.source and id = wanted.id)
-from unnest($1::timestamptz[], $2::text[], $3::text[]) with ordinality as wanted (time, source, id, nth) order by nth`;
+select (select type from events.event where ${IS_VISIBLE} and occurred_at = wanted.time and source = wanted.source and id = wanted.id)
+from unnest($3::timestamptz[], $4::text[], $5::text[]) with ordinality as wanted (time, source, id, nth) order by nth`;
 
 export async function typesOf(
   db: Database,
   keys: readonly FullKey[],
+  visibility: Visibility,
   signal?: AbortSignal,
 ): Promise<readonly (string | undefined)[]> {
   const times = keys.map((key) => key.occurredAt);
   const values = [
+    ...valuesOf(visibility),
     encodeArray("timestamptz", times),
     keys.map(({ source }) => source),
     keys.map(({ eventId }) => eventId),
@@ -130,9 +157,14 @@ export async function findByName(
   db: Database,
   key: EventKey,
   limit: number,
+  visibility: Visibility,
   signal?: AbortSignal,
 ): Promise<readonly EventRecord[]> {
-  const rows = await read<RecordRow>(db, selectNamed("lookup.named", RECORD_COLUMNS, key, limit), signal);
+  const rows = await read<RecordRow>(
+    db,
+    selectNamed("lookup.named", RECORD_COLUMNS, key, limit, visibility),
+    signal,
+  );
   return rows.map(toRecord);
 }
 
@@ -140,6 +172,7 @@ export async function findAt(
   db: Database,
   positions: readonly LogPosition[],
   limit: number,
+  _: AllEvents,
   signal?: AbortSignal,
 ): Promise<readonly EventRecord[]> {
   // The lateral join forces one index lookup per position, whatever the planner estimates.

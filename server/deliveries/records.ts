@@ -1,6 +1,7 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { type ChildName, parseChildName } from "#core/subscriptions/name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Delivery, type DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -46,7 +47,7 @@ export function createRecordMethods(
       views.map(({ id }) => id),
       options,
     );
-    const types = await store.typesOf(views, options.signal);
+    const types = await store.typesOf(views, ALL_EVENTS, options.signal);
     return views.map((view, index) => {
       const own = attempts.get(view.id) ?? [];
       return toDeliveryMessage(

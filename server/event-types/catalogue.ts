@@ -4,6 +4,7 @@ import { formatEventTypeName } from "#core/event-types/name.ts";
 import { compareStrings } from "#core/filter/strings.ts";
 import { type EventSearch } from "#core/store/search.ts";
 import { quote } from "#core/violations.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type EventType, EventTypeSchema } from "#gen/weir/v1/event_type_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
@@ -43,7 +44,10 @@ export async function listTypes(
   const described = await listDescribedTypes(database, range, signal);
   const bytesOf = new Map(described.map(({ type, bytes }) => [type, bytes]));
   const among = describedOnly ? [...bytesOf.keys()] : undefined;
-  const counts = await store.listTypes({ ...range, among, since: recentStart() }, signal);
+  const counts = await store.listTypes(
+    { ...range, visibility: ALL_EVENTS, among, since: recentStart() },
+    signal,
+  );
   const all = [...new Set([...bytesOf.keys(), ...counts.keys()])].toSorted(compareStrings);
   let bytes = 0;
   const types = all.slice(0, size).filter((type) => (bytes += bytesOf.get(type) ?? 0) <= MAX_PAGE_BYTES);
@@ -62,7 +66,14 @@ export async function lookUpType(
   type: string,
   signal: AbortSignal,
 ): Promise<{ readonly description: TypeDescription; readonly count: number | undefined }> {
-  const query = { after: "", containing: "", among: [type], limit: 1, since: recentStart() };
+  const query = {
+    visibility: ALL_EVENTS,
+    after: "",
+    containing: "",
+    among: [type],
+    limit: 1,
+    since: recentStart(),
+  };
   return {
     description: (await findDescription(database, type, signal)) ?? undescribed(type),
     count: (await store.listTypes(query, signal)).get(type),

@@ -10,6 +10,7 @@ import {
   type EventSearch,
   type ScanQuery,
 } from "#core/store/search.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type CheckEventsResponseSchema } from "#gen/weir/v1/event_type_pb.ts";
 import { valueOf } from "../rpc/errors.ts";
 import { type SearchQuery } from "../search/query.ts";
@@ -35,6 +36,7 @@ export async function samplePayloads(
 ): Promise<Payload[]> {
   const query = (order: EventOrder, ...more: readonly Filter[]): ScanQuery => ({
     filter: allOf([isType(type), ...more]),
+    visibility: ALL_EVENTS,
     now: Date.now(),
     order,
     after: undefined,
@@ -91,7 +93,7 @@ export async function checkEvents(
     nextPageToken: query.continueAt(next).nextPageToken,
   });
   for await (const { events, next } of store.export(
-    { ...query, filter, budgetMs: SEARCH_BUDGET_MS },
+    { ...query, filter, visibility: ALL_EVENTS, budgetMs: SEARCH_BUDGET_MS },
     signal,
   )) {
     const payloads = events.map(({ event }) => payloadOf(event));

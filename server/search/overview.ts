@@ -3,6 +3,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import { type Violation } from "#core/reason.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type EventSearch, MAX_BUCKETS, type TopValues } from "#core/store/search.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type GetOverviewRequest, type OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { createReadRunner, type ReadsOptions } from "./reads.ts";
@@ -38,9 +39,16 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
       )!;
       const advice = "Request a shorter time range.";
       const [totals, alerts] = await runRead({ method: "overview", signal, advice }, async () => [
-        await store.overview({ ...range, intervalHours, values: VALUES }, signal),
+        await store.overview({ ...range, visibility: ALL_EVENTS, intervalHours, values: VALUES }, signal),
         await store.page(
-          { filter: alertsOf(range), now, order: "time desc", after: undefined, size: ALERTS },
+          {
+            filter: alertsOf(range),
+            visibility: ALL_EVENTS,
+            now,
+            order: "time desc",
+            after: undefined,
+            size: ALERTS,
+          },
           signal,
         ),
       ]);

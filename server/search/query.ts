@@ -7,7 +7,7 @@ import { readFilter } from "../rpc/filter.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
 /** A validated search. Its `now` is when the first page was requested. */
-export interface SearchQuery extends Omit<ScanQuery, "budgetMs"> {
+export interface SearchQuery extends Omit<ScanQuery, "budgetMs" | "visibility"> {
   /** Returns the response fields that say where to continue. */
   continueAt(this: void, next: Continuation): ContinuationFields;
 }

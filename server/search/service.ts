@@ -6,6 +6,7 @@ import { type Violation } from "#core/reason.ts";
 import { type EventKey } from "#core/store/lookup.ts";
 import { type EventSearch } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import {
   type GetEventRequest,
   type SearchEventsRequest,
@@ -69,7 +70,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const page = runRead(
         { method: "search", signal, advice: timeoutAdvice(store.adviceFor(query), request) },
         async () => {
-          const found = await store.page({ ...query, size, budgetMs }, signal);
+          const found = await store.page({ ...query, visibility: ALL_EVENTS, size, budgetMs }, signal);
           const starts = request.withPreview
             ? await store.payloadStarts(found.events, PREVIEW_BYTES, signal)
             : [];
@@ -77,7 +78,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
         },
       );
       // The page has already requested its permit, so its summaries cannot overtake it.
-      const summarized = summarize(summaries, { ...query, budgetMs }, wanted, signal);
+      const summarized = summarize(summaries, { ...query, visibility: ALL_EVENTS, budgetMs }, wanted, signal);
       const { events, next, starts } = await page;
       return {
         events: events.map((event, index) => withPreview(toEventMessage(event), starts[index])),
@@ -90,7 +91,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const key = readKey(request);
       const { signal } = context;
       const found = await runRead({ method: "get", signal }, async () => {
-        const event = await store.get(key, signal);
+        const event = await store.get(key, ALL_EVENTS, signal);
         if (event === undefined) throw notFound(request);
         return event;
       });
@@ -126,7 +127,11 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
         using permit = await exportSemaphore.acquire(signal);
         if (permit === undefined) throw exportCapacityReached();
         const budgetMs = request.allowPartial ? options.budgetMs : undefined;
-        yield* exportMessages(exportStore.export({ ...query, budgetMs }, signal), query, wantsJson(context));
+        yield* exportMessages(
+          exportStore.export({ ...query, visibility: ALL_EVENTS, budgetMs }, signal),
+          query,
+          wantsJson(context),
+        );
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);
         throw toReadError(cause, schema, timeoutAdvice(store.adviceFor(query), request)) ?? cause;

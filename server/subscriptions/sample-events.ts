@@ -7,6 +7,7 @@ import { type EventLookup } from "#core/store/lookup.ts";
 import { SUBSCRIPTION_EVENT_PREFIX } from "#core/subscriptions/subscription.ts";
 import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
 import { quote } from "#core/violations.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findDescription } from "#postgres/event-types/descriptions.ts";
 import { requireScope } from "../auth/auth.ts";
@@ -33,7 +34,7 @@ export function createSampleFinder(
     const key = parseEventName(name);
     if (!key.ok) throwIfInvalid(key.violations.map((violation) => ({ ...violation, field: "event" })));
     const isStorable = key.ok && !(key.value.source + key.value.id).includes("\0");
-    const found = isStorable && (await withPermit(signal, () => store.get(key.value, signal)));
+    const found = isStorable && (await withPermit(signal, () => store.get(key.value, ALL_EVENTS, signal)));
     if (found) return found.event;
     const message = `Event ${quote(name)} was not found. If it was just accepted, it may not be stored yet.`;
     throw toConnectError({ code: Code.NotFound, reason: "EVENT_NOT_FOUND", message });

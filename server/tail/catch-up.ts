@@ -1,5 +1,6 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type EventLog, type LogFloor } from "#core/store/log.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { atMost, furthest, hasReached } from "./offsets.ts";
@@ -87,7 +88,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       const canCache = makeRoom();
       const read = await store.readLog(
         topic,
-        { from, to: stored, bytes: canCache ? READ_BYTES : MESSAGE_BYTES },
+        { visibility: ALL_EVENTS, from, to: stored, bytes: canCache ? READ_BYTES : MESSAGE_BYTES },
         signal,
       );
       telemetry.count("weir.tail.reads", { by: "catch_up" });

@@ -1,5 +1,6 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type EventLog, type LogProgress } from "#core/store/log.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -61,7 +62,12 @@ export function createTailReader(options: TailReaderOptions): TailReader {
     try {
       while (following === subscription && ring.end !== undefined && !hasReached(ring.end, target)) {
         const from = ring.end;
-        const chunk = await store.readLog(topic, { from, to: target, bytes: READ_BYTES });
+        const chunk = await store.readLog(topic, {
+          visibility: ALL_EVENTS,
+          from,
+          to: target,
+          bytes: READ_BYTES,
+        });
         telemetry.count("weir.tail.reads", { by: "reader" });
         if (isFailing) log.info("Reading new events for tails has recovered");
         isFailing = false;

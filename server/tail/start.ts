@@ -1,5 +1,6 @@
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
 import { type EventLog } from "#core/store/log.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { type CursorOf } from "./cursors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
@@ -105,5 +106,9 @@ async function search(
   if (permit === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
   if (start.at === "time") return store.offsetsSince(topic, { time: start.time, to }, signal);
   if (start.at !== "last") return to;
-  return store.offsetsOfNewest(topic, { filter, now, count: start.count, to, lookBack: LOOK_BACK }, signal);
+  return store.offsetsOfNewest(
+    topic,
+    { filter, visibility: ALL_EVENTS, now, count: start.count, to, lookBack: LOOK_BACK },
+    signal,
+  );
 }

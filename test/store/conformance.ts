@@ -7,6 +7,7 @@ import { testLookups } from "./lookups.ts";
 import { testPages } from "./pages.ts";
 import { testRetention } from "./retention.ts";
 import { testSearches } from "./searches.ts";
+import { testTenants } from "./tenants.ts";
 import { testTypes } from "./types.ts";
 import { testWriting } from "./writing.ts";
 
@@ -20,6 +21,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     log: testLog,
     types: testTypes,
     erasing: testErasing,
+    tenants: testTenants,
     retention: testRetention,
   };
   describe.each(Object.entries(parts))("%s", (_, defineTests) => {

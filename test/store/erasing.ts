@@ -4,6 +4,7 @@ import { beforeAll, expect, test } from "vitest";
 import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { sketchEvent } from "../postgres/fixture.ts";
@@ -25,9 +26,9 @@ const ERASE_TIME = 1_800_000_000_123;
 export function testErasing(subject: StoreUnderTest): void {
   const [topic, now] = [`events-${randomUUID()}`, Date.now()];
   const get = async ({ event }: StoredEvent) =>
-    (await subject.store.get({ ...event, time: undefined }))?.event;
+    (await subject.store.get({ ...event, time: undefined }, ALL_EVENTS))?.event;
   const storedAt = async ({ event }: StoredEvent) =>
-    (await subject.store.findByName({ ...event, time: undefined }, 1))[0]!.storedAt;
+    (await subject.store.findByName({ ...event, time: undefined }, 1, ALL_EVENTS))[0]!.storedAt;
   let original: readonly StoredEvent[];
   /** The events of Ann are erased. Each shares its time with one of Bob's, but for the last, which has none. */
   let expected: readonly StoredEvent[];
@@ -66,13 +67,24 @@ export function testErasing(subject: StoreUnderTest): void {
     expect(await get(original[0]!)).toEqual(expected[0]);
     expect(await storedAt(original[0]!)).toBe(firstStoredAt);
 
-    const query = { filter: undefined, now, order: "time", after: undefined } as const;
+    const query = {
+      visibility: ALL_EVENTS,
+      filter: undefined,
+      now,
+      order: "time",
+      after: undefined,
+    } as const;
     const inOrder = createOracle(expected)(undefined);
     expect((await Array.fromAsync(store.export(query))).flatMap(({ events }) => events)).toEqual(inOrder);
     const { events: listed } = await store.page({ ...query, size: 9 });
     expect(listed.map(({ eraseTime }) => eraseTime)).toEqual(inOrder.map(({ eraseTime }) => eraseTime));
 
-    const range = { from: new Map([[0, 0n]]), to: new Map([[0, 5n]]), bytes: 1_000_000 };
+    const range = {
+      visibility: ALL_EVENTS,
+      from: new Map([[0, 0n]]),
+      to: new Map([[0, 5n]]),
+      bytes: 1_000_000,
+    };
     expect((await store.readLog(topic, range)).events.map(({ stored }) => stored)).toEqual(expected);
     expect(
       await store.countStored({ topic, partition: 0, from: 0n, to: 5n, logSince: "-infinity" }),
@@ -88,13 +100,26 @@ export function testErasing(subject: StoreUnderTest): void {
     "NOT bob",
     'ext.tenant = "acme"',
   ])("the filter %s sees only what remains", async (text) => {
-    const query = { filter: filterOf(text), now, order: "time", after: undefined, size: 9 } as const;
+    const query = {
+      visibility: ALL_EVENTS,
+      filter: filterOf(text),
+      now,
+      order: "time",
+      after: undefined,
+      size: 9,
+    } as const;
     const { events } = await subject.store.page(query);
     expect(offsetsOf(events)).toEqual(offsetsOf(createOracle(expected)(query.filter)));
   });
 
   test("facets count only what remains", async () => {
-    const query = { filter: filterOf('ext.tenant = "acme"'), now, order: "time", values: 20 } as const;
+    const query = {
+      visibility: ALL_EVENTS,
+      filter: filterOf('ext.tenant = "acme"'),
+      now,
+      order: "time",
+      values: 20,
+    } as const;
     const { value } = await subject.store.facets({ ...query, fields: FACET_FIELDS });
     expect(value.map(({ values }) => values)).toEqual(FACET_FIELDS.map((each) => facetOf(expected, each)));
   });

@@ -5,6 +5,7 @@ import { beforeAll, expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { commitBatches } from "#postgres/persist/commit.ts";
 
@@ -71,7 +72,7 @@ export function testLog(subject: StoreUnderTest): void {
       fc.asyncProperty(fc.integer({ min: 1, max: 20_000 }), async (bytes) => {
         const found: StoredEvent[] = [];
         for (let from = offsets(0n, 0n); [...end].some(([partition, to]) => from.get(partition)! < to);) {
-          const chunk = await subject.store.readLog(topic, { from, to: end, bytes });
+          const chunk = await subject.store.readLog(topic, { visibility: ALL_EVENTS, from, to: end, bytes });
           expect(chunk.next).not.toEqual(from);
           expect(chunk.events.length).toBeLessThanOrEqual(Math.ceil(bytes / 2_000));
           found.push(...chunk.events.map(({ stored }) => stored));
@@ -87,6 +88,7 @@ export function testLog(subject: StoreUnderTest): void {
 
   test("a read stays between its offsets", async () => {
     const chunk = await subject.store.readLog(topic, {
+      visibility: ALL_EVENTS,
       from: offsets(1n, 3n),
       to: offsets(5n, 3n),
       bytes: 1e6,
@@ -103,7 +105,14 @@ export function testLog(subject: StoreUnderTest): void {
   });
 
   test("the newest matches are found across partitions, within the look-back", async () => {
-    const query = { filter: filterOf("type = even"), now: 0, count: 2, to: end, lookBack: 100n };
+    const query = {
+      visibility: ALL_EVENTS,
+      filter: filterOf("type = even"),
+      now: 0,
+      count: 2,
+      to: end,
+      lookBack: 100n,
+    };
     expect(await subject.store.offsetsOfNewest(topic, query)).toEqual(offsets(6n, 2n));
     expect(await subject.store.offsetsOfNewest(topic, { ...query, count: 9, lookBack: 3n })).toEqual(
       offsets(6n, 0n),
@@ -127,6 +136,7 @@ export function testLog(subject: StoreUnderTest): void {
   test("the overview counts the events by type and source", async () => {
     const firstHour = Math.floor(start / 3_600_000);
     const overview = await subject.store.overview({
+      visibility: ALL_EVENTS,
       firstHour,
       endHour: firstHour + 1,
       intervalHours: 1,
@@ -150,13 +160,15 @@ export function testLog(subject: StoreUnderTest): void {
       values: [topic],
     });
     const { store } = subject;
-    expect(await store.readLog(topic, { from: offsets(), to: end, bytes: 1e6 })).toEqual({
+    expect(
+      await store.readLog(topic, { visibility: ALL_EVENTS, from: offsets(), to: end, bytes: 1e6 }),
+    ).toEqual({
       events: [],
       next: end,
     });
     expect(await store.areStored(topic, [{ partition: 0, offset: 0n }])).toEqual([false]);
     const range = { topic, partition: 0, from: 0n, to: 7n, logSince: rows[0]!.since };
     expect(await store.countStored(range)).toEqual({ count: 0n, ranges: [] });
-    expect(await store.findAt([events[0]![0]!.position], 10)).toHaveLength(1);
+    expect(await store.findAt([events[0]![0]!.position], 10, ALL_EVENTS)).toHaveLength(1);
   });
 }

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { sketchEvent } from "../postgres/fixture.ts";
@@ -21,21 +22,25 @@ export function testLookups(subject: StoreUnderTest): void {
       named("2026-11-02T00:00:00Z", 1_000, 8n),
     ];
     await insert([late, early, tied]);
-    const first = await subject.store.get({ source: "/named", id: "x" });
+    const first = await subject.store.get({ source: "/named", id: "x" }, ALL_EVENTS);
     expect(first).toEqual({ event: early, otherTimes: [occurredAt(late), occurredAt(tied)] });
-    const other = await subject.store.get({ source: "/named", id: "x", time: occurredAt(late) });
+    const other = await subject.store.get({ source: "/named", id: "x", time: occurredAt(late) }, ALL_EVENTS);
     expect(other).toEqual({ event: late, otherTimes: [occurredAt(tied), occurredAt(early)] });
 
     const name = { source: "/named", id: "x" };
     const keys = [{ ...name, time: occurredAt(tied) }, { ...name, time: 1n }, name];
-    expect(await subject.store.timesOf(keys)).toEqual([occurredAt(tied), undefined, occurredAt(early)]);
+    expect(await subject.store.timesOf(keys, ALL_EVENTS)).toEqual([
+      occurredAt(tied),
+      undefined,
+      occurredAt(early),
+    ]);
     const fullKeys = [1n, occurredAt(tied)].map((time) => ({
       occurredAt: time,
       source: "/named",
       eventId: "x",
     }));
-    expect(await subject.store.typesOf(fullKeys)).toEqual([undefined, tied.event.type]);
-    const records = await subject.store.findByName(name, 2);
+    expect(await subject.store.typesOf(fullKeys, ALL_EVENTS)).toEqual([undefined, tied.event.type]);
+    const records = await subject.store.findByName(name, 2, ALL_EVENTS);
     expect(records.map(({ eventTime }) => eventTime)).toEqual([early, tied].map(occurredAt));
   });
 
@@ -51,11 +56,14 @@ export function testLookups(subject: StoreUnderTest): void {
         }),
       ),
     );
-    const found = await subject.store.get({
-      source: "/many",
-      id: "x",
-      time: BigInt(seconds[0]!) * 1_000_000n,
-    });
+    const found = await subject.store.get(
+      {
+        source: "/many",
+        id: "x",
+        time: BigInt(seconds[0]!) * 1_000_000n,
+      },
+      ALL_EVENTS,
+    );
     expect(found?.otherTimes).toEqual(seconds.slice(1, 101).map((second) => BigInt(second) * 1_000_000n));
   });
 
@@ -67,7 +75,7 @@ export function testLookups(subject: StoreUnderTest): void {
       { source: "/there", id: "x\0" },
       { source: "/there", id: "x", time: 1n },
     ])
-      expect(await subject.store.get(key)).toBeUndefined();
+      expect(await subject.store.get(key, ALL_EVENTS)).toBeUndefined();
   });
 
   test("the start of a payload is read for a listed event", async () => {
@@ -79,6 +87,7 @@ export function testLookups(subject: StoreUnderTest): void {
       ),
     );
     const { events } = await subject.store.page({
+      visibility: ALL_EVENTS,
       filter: undefined,
       now: 0,
       order: "time",
@@ -107,7 +116,7 @@ export function testLookups(subject: StoreUnderTest): void {
       eventId: "x",
     }));
     const wanted = [keys[3]!, { ...keys[3]!, eventId: "gone" }, keys[0]!];
-    expect(await subject.store.typesOf(wanted)).toEqual([
+    expect(await subject.store.typesOf(wanted, ALL_EVENTS)).toEqual([
       events[3]!.event.type,
       undefined,
       events[0]!.event.type,

@@ -5,6 +5,7 @@ import { occurredAt } from "#core/event-time.ts";
 import { type EventSummary, type StoredEvent } from "#core/event.ts";
 import { type Continuation, type Cursor, type EventOrder, type ScanQuery } from "#core/store/search.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { sketchEvent } from "../postgres/fixture.ts";
 import { NOW } from "./filter-values.ts";
@@ -18,7 +19,7 @@ import {
 } from "./fixture.ts";
 import { haystack, haystackFilters, TIE, TIED } from "./haystack.ts";
 
-const ALL = { filter: undefined, now: 0 };
+const ALL = { visibility: ALL_EVENTS, filter: undefined, now: 0 };
 
 const idsOf = (events: readonly EventSummary[] | readonly StoredEvent[]): string[] =>
   events.map(({ event }) => event.id);
@@ -99,7 +100,7 @@ export function testPages(subject: StoreUnderTest): void {
       expect(await from(time, "time desc")).toHaveLength(1);
       expect(await from(-time, "time")).toHaveLength(1);
       expect(await from(-time, "time desc")).toEqual([]);
-      expect(await subject.store.get({ source: "/now", id: "x", time })).toBeUndefined();
+      expect(await subject.store.get({ source: "/now", id: "x", time }, ALL_EVENTS)).toBeUndefined();
     },
   );
 
@@ -118,7 +119,7 @@ export function testPages(subject: StoreUnderTest): void {
       const sizes = fc.integer({ min: 50, max: 300 });
       await fc.assert(
         fc.asyncProperty(haystackFilters, orders, sizes, budgets, async (filter, order, size, budgetMs) => {
-          const { events } = await follow({ filter, now: NOW, order, size, budgetMs });
+          const { events } = await follow({ ...ALL, filter, now: NOW, order, size, budgetMs });
           expect(offsetsOf(events)).toEqual(offsetsOf(matching(filter, order)));
         }),
         { numRuns: 80 },
@@ -129,7 +130,15 @@ export function testPages(subject: StoreUnderTest): void {
       const hints = fc.constantFrom(1, 30, 101, 2 ** 32 - 1);
       await fc.assert(
         fc.asyncProperty(haystackFilters, orders, hints, async (filter, order, hint) => {
-          const { events } = await follow({ filter, now: NOW, order, size: 500, budgetMs: 60_000, hint });
+          const { events } = await follow({
+            ...ALL,
+            filter,
+            now: NOW,
+            order,
+            size: 500,
+            budgetMs: 60_000,
+            hint,
+          });
           expect(offsetsOf(events)).toEqual(offsetsOf(matching(filter, order)));
         }),
         { numRuns: 10 },
@@ -140,7 +149,7 @@ export function testPages(subject: StoreUnderTest): void {
       "every call advances among events that share one time: %s",
       async (order) => {
         const filter = filterOf(`time = "${TIE}" id = "*99"`);
-        const { events, calls } = await follow({ filter, now: NOW, order, size: 50, budgetMs: 0 });
+        const { events, calls } = await follow({ ...ALL, filter, now: NOW, order, size: 50, budgetMs: 0 });
         expect(offsetsOf(events)).toEqual(offsetsOf(matching(filter, order)));
         expect(calls).toBe(Math.ceil(TIED / subject.minEvents));
       },
@@ -150,7 +159,7 @@ export function testPages(subject: StoreUnderTest): void {
       await fc.assert(
         fc.asyncProperty(haystackFilters, orders, budgets, async (filter, order, budgetMs) => {
           const batches = await Array.fromAsync(
-            subject.store.export({ filter, now: NOW, order, after: undefined, budgetMs }),
+            subject.store.export({ ...ALL, filter, now: NOW, order, after: undefined, budgetMs }),
           );
           expect(batches.flatMap(({ events }) => events)).toEqual(matching(filter, order));
         }),
@@ -163,6 +172,7 @@ export function testPages(subject: StoreUnderTest): void {
       await fc.assert(
         fc.asyncProperty(haystackFilters, orders, budgets, async (filter, order, budgetMs) => {
           const { value, bounds } = await subject.store.count({
+            ...ALL,
             filter,
             now: NOW,
             order,

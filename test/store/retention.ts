@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 
 import { offsetsOf, type StoreUnderTest } from "./fixture.ts";
 import { commit } from "./log.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -23,7 +24,16 @@ export function testRetention(subject: StoreUnderTest): void {
         new AbortController().signal,
       );
       return offsetsOf(
-        (await store.page({ filter: undefined, now, order: "time", after: undefined, size: 9 })).events,
+        (
+          await store.page({
+            visibility: ALL_EVENTS,
+            filter: undefined,
+            now,
+            order: "time",
+            after: undefined,
+            size: 9,
+          })
+        ).events,
       );
     };
     expect(await maintenance.retentionTime(daysAgo(-400))).toEqual(daysAgo(1));
@@ -33,7 +43,7 @@ export function testRetention(subject: StoreUnderTest): void {
     expect(await store.retained(topic)).toMatchObject({ hasRemovedEvents: false });
 
     expect(await expire(daysAgo(-1))).toEqual([1n]);
-    expect(await store.get({ source: "/test", id: old!.event.id })).toBeUndefined();
+    expect(await store.get({ source: "/test", id: old!.event.id }, ALL_EVENTS)).toBeUndefined();
     expect(await store.logFloor(topic)).toEqual({
       offsets: new Map([[0, 1n]]),
       receiveTime: old!.acceptTime,

@@ -7,6 +7,7 @@ import { examine } from "#core/filter/examine.ts";
 import { withoutField } from "#core/filter/without-field.ts";
 import { cursorOf, type EventOrder, MAX_BUCKETS } from "#core/store/search.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { sketchEvent } from "../postgres/fixture.ts";
 import { filters, storedEvents } from "./filter-cases.ts";
@@ -25,7 +26,7 @@ import {
 
 const EVENTS = 300;
 const RUNS = 2_000;
-const ALL = { filter: undefined, now: NOW, order: "time", after: undefined } as const;
+const ALL = { visibility: ALL_EVENTS, filter: undefined, now: NOW, order: "time", after: undefined } as const;
 
 const orders = fc.constantFrom<EventOrder[]>("time", "time desc");
 const optionalFilter = fc.option(filters, { nil: undefined, freq: 10 });
@@ -72,7 +73,7 @@ export function testSearches(subject: StoreUnderTest): void {
         sizes,
         async (filter, order, from, size) => {
           const start = matching(undefined)[from];
-          const query = { filter, now: NOW, order, after: start && cursorOf(start) };
+          const query = { ...ALL, filter, order, after: start && cursorOf(start) };
           const expected = matching(filter, order, query.after);
           const { events, next } = await subject.store.page({ ...query, size });
           expect(offsetsOf(events)).toEqual(offsetsOf(expected.slice(0, size)));

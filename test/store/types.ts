@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { type TypeQuery } from "#core/store/search.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { type StoreUnderTest } from "./fixture.ts";
 import { commit } from "./log.ts";
@@ -28,7 +29,13 @@ export function testTypes(subject: StoreUnderTest): void {
         .map((sketch, offset) => ({ ...sketch, topic, offset: BigInt(offset) })),
     );
     const list = async (query: Partial<TypeQuery>): Promise<string> => {
-      const all = { after: "", containing: "", limit: 9, since: BigInt(today) * 1_000n };
+      const all = {
+        visibility: ALL_EVENTS,
+        after: "",
+        containing: "",
+        limit: 9,
+        since: BigInt(today) * 1_000n,
+      };
       return [...(await subject.store.listTypes({ ...all, ...query }))]
         .map((each) => each.join("="))
         .join(" ");

@@ -5,6 +5,7 @@ import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { type EventSketch, sketchEvent } from "../postgres/fixture.ts";
@@ -25,7 +26,7 @@ export function testWriting(subject: StoreUnderTest): void {
     );
     expect(await insert(a!, b!)).toEqual([a]);
     expect(await insert(c!)).toEqual([]);
-    expect((await subject.store.get({ source: "/test", id: "twice" }))?.event).toEqual(a);
+    expect((await subject.store.get({ source: "/test", id: "twice" }, ALL_EVENTS))?.event).toEqual(a);
   });
 
   test.each<readonly [string, Partial<EventSketch>, { readonly differs: boolean }]>([
@@ -108,6 +109,7 @@ export function testWriting(subject: StoreUnderTest): void {
       expect(repeated.filter(({ isSamePosition, differs }) => isSamePosition || differs)).toEqual([]);
     }
     const { events } = await subject.store.page({
+      visibility: ALL_EVENTS,
       filter: filterOf('id = "contended *"'),
       now: 0,
       order: "time",
@@ -228,7 +230,7 @@ export function testWriting(subject: StoreUnderTest): void {
         await insert(...events);
         for (const each of events) {
           const { source, id } = each.event;
-          const found = await subject.store.get({ source, id, time: occurredAt(each) });
+          const found = await subject.store.get({ source, id, time: occurredAt(each) }, ALL_EVENTS);
           expect(found).toEqual({
             event: each,
             otherTimes: [],
@@ -237,6 +239,7 @@ export function testWriting(subject: StoreUnderTest): void {
           const {
             events: [listed],
           } = await subject.store.page({
+            visibility: ALL_EVENTS,
             filter: undefined,
             now: 0,
             order: "time",

@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import { getEvent } from "#postgres/store/lookup.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
@@ -14,7 +15,7 @@ import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./be
 const soon = { timeout: 30_000, interval: 50 };
 
 async function stored(bench: Bench, { event }: AcceptedEvent): Promise<StoredEvent | undefined> {
-  return (await getEvent(bench.db, { source: event.source, id: event.id }))?.event;
+  return (await getEvent(bench.db, { source: event.source, id: event.id }, ALL_EVENTS))?.event;
 }
 
 describe("the persist role", () => {

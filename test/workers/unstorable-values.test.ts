@@ -6,6 +6,7 @@ import { getEvent } from "#postgres/store/lookup.ts";
 import { type OutgoingRecord } from "#kafka/ports.ts";
 
 import { accepted, eventRecord, eventRecords, openBench } from "./bench.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
 
@@ -28,7 +29,7 @@ test("a payload that PostgreSQL's text and jsonb cannot hold is stored byte for 
   await using worker = bench.work();
   await expect.poll(() => bench.committed(0), soon).toBe(BigInt(events.length));
   for (const { event } of events) {
-    const found = await getEvent(bench.db, { source: event.source, id: event.id });
+    const found = await getEvent(bench.db, { source: event.source, id: event.id }, ALL_EVENTS);
     expect(Buffer.compare(found!.event.event.data!.bytes, event.data!.bytes)).toBe(0);
   }
   expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);

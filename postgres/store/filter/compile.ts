@@ -14,6 +14,7 @@ import {
   type TagsField,
   type TimeField,
 } from "#core/filter/tree.ts";
+import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { encodeTimestamptz } from "../../db/binary-format.ts";
 import { compareData, hasData, matchData } from "./data.ts";
@@ -50,9 +51,18 @@ export function compileFilter(filter: Filter, options: CompileOptions): string {
         .join(" or ")})`;
     case "not":
       return `(${compileFilter(filter.of, options)}) is not true`;
+    case "visible": {
+      const { bind } = options.parameters;
+      return `(${isVisibleSql(bind(filter.to.tenant, "text"), bind([...filter.to.publicTypes], "text[]"))})`;
+    }
     default:
       return compileCondition(filter, options);
   }
+}
+
+/** SQL: core's `isVisible` for a row, given expressions for the tenant and the array of public types. */
+export function isVisibleSql(tenant: string, publicTypes: string): string {
+  return `extensions ->> '${TENANT_EXTENSION}' = ${tenant} and type = any(${publicTypes})`;
 }
 
 // Null counts as false. SQL's `and` and `or` preserve that, and `is not true` handles it.

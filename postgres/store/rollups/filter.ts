@@ -41,6 +41,7 @@ function isDecidedByRollups(filter: Filter, columns: Set<"type" | "source">): bo
       return filter.of.every((each) => isDecidedByRollups(each, columns));
     case "not":
       return isDecidedByRollups(filter.of, columns);
+    case "visible":
     case "text":
       return false;
     default:

@@ -1,3 +1,4 @@
+import { isRestricted } from "#core/filter/restrict.ts";
 import { type Field } from "#core/filter/tree.ts";
 import { withoutField } from "#core/filter/without-field.ts";
 import { type Facet, type FacetField, type FacetRequest, type SearchQuery } from "#core/store/search.ts";
@@ -7,7 +8,7 @@ import { SEVERITY_RANGE } from "../event-row.ts";
 import { createParameters, type Parameters } from "../../db/parameters.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
-import { type Counts, findInGroupsIfFaster, mostFrequent, tally } from "./row-groups/search.ts";
+import { type Counts, countMatches, findInGroupsIfFaster, mostFrequent, tally } from "./row-groups/search.ts";
 import { matchedRollups, rollupFilterIfFaster, type RollupQuery } from "../rollups/matches.ts";
 import { estimateEvents } from "./planner/plan.ts";
 import { selectAll, selectNewest } from "./sql.ts";
@@ -42,11 +43,13 @@ export async function facetEvents(
 async function countInGroups(
   db: Database,
   sets: readonly FieldSet[],
-  { now, fields, values }: FacetQuery,
+  { filter, now, fields, values, candidates }: FacetQuery,
   signal: AbortSignal | undefined,
 ): Promise<readonly Facet[] | undefined> {
   const found = await findInGroupsIfFaster(db, { sets, now }, signal);
   if (found === undefined) return undefined;
+  // Whether row groups are used depends on everyone's events, so a tenant must get the same sample as without them.
+  if (isRestricted(filter) && found.some((each) => countMatches(each) > candidates)) return undefined;
   return fields.map((field) => {
     const set = sets.findIndex((each) => each.fields.includes(field));
     const counts = tally(found[set]!, field);

@@ -1,3 +1,4 @@
+import { isRestricted } from "#core/filter/restrict.ts";
 import { type Cursor } from "#core/store/search.ts";
 import { QueryTimeoutError } from "../../db/errors.ts";
 import { createParameters } from "../../db/parameters.ts";
@@ -9,7 +10,7 @@ import { type PageQuery, rangeOf } from "./planner/plan.ts";
 import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
 import { between, type TimeRange } from "./planner/time-range.ts";
 import { advanceBy } from "./planner/timeline.ts";
-import { selectNth } from "./sql.ts";
+import { selectNth, selectNthVisible } from "./sql.ts";
 
 // A search with a time budget first runs as one statement, like any other. If that is too slow, it is cancelled, and the
 // events are read in slices: consecutive parts of the sort order, each sized by the speed of the one before. A slice
@@ -88,7 +89,7 @@ export async function* readSlices<T extends { readonly isFull: boolean }>(
     const result = await tryWithin(isSmall ? Infinity : ms, signal, async (limited) => {
       const through = await findSliceEnd(db, { ...query, after }, rows, budget, limited);
       const slice = { ...query, after, through };
-      const isOrderedScan = isSmall || isShort(rangeOf(slice));
+      const isOrderedScan = (isSmall && !isRestricted(query.filter)) || isShort(rangeOf(slice));
       return { found: await readSlice({ ...slice, isOrderedScan }, limited), through };
     }).catch((error: unknown) => {
       if (!(error instanceof QueryTimeoutError) || error.isLocked || rows === 1) throw error;
@@ -135,7 +136,7 @@ export async function tryWithin<T>(
 
 /**
  * The position about `rows` events after the query's cursor, whether they match or not; undefined if its time range has
- * fewer. It is always past the cursor.
+ * fewer. It is always past the cursor. For a tenant only visible events count, because it is told where a slice ends.
  */
 export async function findSliceEnd(
   db: Database,
@@ -144,14 +145,19 @@ export async function findSliceEnd(
   { minRows }: Budget,
   signal: AbortSignal | undefined,
 ): Promise<Cursor | undefined> {
+  const statistics = await storeStatistics(db);
+  const isOfTenant = isRestricted(query.filter);
   const estimated =
-    rows > MAX_COUNTED_RATIO * minRows && estimateSliceEnd(query, rows, await storeStatistics(db));
+    !isOfTenant && rows > MAX_COUNTED_RATIO * minRows && estimateSliceEnd(query, rows, statistics);
   if (estimated !== false) return estimated;
   const parameters = createParameters();
   const columns = `${microsSql("occurred_at")} as micros, partition, "offset"`;
+  const text = isOfTenant
+    ? selectNthVisible(columns, query, rows, statistics, parameters)
+    : selectNth(columns, query, rows, parameters);
   const [row] = await read<{ micros: string; partition: number; offset: string }>(
     db,
-    parameters.statement(selectNth(columns, query, rows, parameters)),
+    parameters.statement(text),
     signal,
   );
   return row && { occurredAt: BigInt(row.micros), partition: row.partition, offset: BigInt(row.offset) };

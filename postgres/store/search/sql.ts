@@ -1,5 +1,6 @@
 import type pg from "pg";
 
+import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type EventOrder, type SearchQuery } from "#core/store/search.ts";
 
@@ -139,6 +140,27 @@ export function selectNth(
   const conditions = where(PAGE_INDEX_PREDICATE, compileCursors(query, parameters), inRange);
   const keys = `select occurred_at, partition, "offset" from events.event${conditions} order by ${orderBy(query.order)}`;
   return `select ${columns} from (${keys} offset ${parameters.bind(n - 1, "int8")} limit 1) as event`;
+}
+
+/** SQL: like {@link selectNth} for a restricted filter, but counts only the events that the tenant sees. */
+export function selectNthVisible(
+  columns: string,
+  query: Omit<PageQuery, "limit">,
+  n: number,
+  statistics: StoreStatistics,
+  parameters: Parameters,
+): string {
+  const of = conjunctsOf(query.filter!).filter(
+    (each) => each.kind === "visible" || (each.kind === "compare" && each.field.kind === "time"),
+  );
+  const first: PageQuery = { ...query, filter: { kind: "and", of }, limit: n };
+  const keys = selectEvents(
+    `occurred_at, partition, "offset"`,
+    first,
+    planSearch(first, statistics),
+    parameters,
+  );
+  return `select ${columns} from (${keys}) as event offset ${parameters.bind(n - 1, "int8")}`;
 }
 
 /** The receive_time bounds, as a condition that event_skewed_idx checks without fetching the row. */

@@ -2,6 +2,7 @@ import { beforeAll, expect, test } from "vitest";
 
 import { type LogPosition } from "#core/event.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import {
   countUnread,
@@ -79,17 +80,17 @@ test.each(Object.entries(CASES))("%s reads only a range of its index", async (na
 test.each<[string, (store: EventLookup) => Promise<unknown>, RegExp]>([
   [
     "name",
-    (store) => store.findByName({ source: "/a", id: "id15" }, MAX_ROWS),
+    (store) => store.findByName({ source: "/a", id: "id15" }, MAX_ROWS, ALL_EVENTS),
     /^event_(\d{4}_\d{2}|default)_terms_blocks_of_idx$/,
   ],
   [
     "name and time",
-    (store) => store.findByName({ source: "/a", id: "id0", time: BigInt(NOW) * 1_000n }, 1),
+    (store) => store.findByName({ source: "/a", id: "id0", time: BigInt(NOW) * 1_000n }, 1, ALL_EVENTS),
     /^event_\d{4}_\d{2}_pkey$/,
   ],
   [
     "position",
-    (store) => store.findAt([{ topic: "events", partition: 3, offset: 15n }], MAX_ROWS),
+    (store) => store.findAt([{ topic: "events", partition: 3, offset: 15n }], MAX_ROWS, ALL_EVENTS),
     /^event_(\d{4}_\d{2}|default)_partition_offset_idx$/,
   ],
 ])("an event's lookup by %s reads only a range of its index", async (_, lookUp, index) => {

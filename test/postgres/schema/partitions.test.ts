@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import {
   analyzeNewPartitions,
@@ -115,7 +116,7 @@ test("rows in the default partition are counted, and move when their monthly par
   expect(await countDefaultRows(suite.db)).toBe(before + 2);
   for (const stored of events) {
     const { source, id } = stored.event;
-    expect((await getEvent(suite.db, { source, id }))?.event).toEqual(stored);
+    expect((await getEvent(suite.db, { source, id }, ALL_EVENTS))?.event).toEqual(stored);
   }
   const again = await transaction(suite.db, (tx) => insertEvents(tx, events));
   expect(again.written).toEqual([]);

@@ -11,6 +11,7 @@ import {
 } from "#core/search/searchable.ts";
 import { INCOMPLETE_TERM, termsOf } from "#core/search/terms.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 import { getEvent } from "#postgres/store/lookup.ts";
 
@@ -100,7 +101,9 @@ test("the search migration backfills the payload form and terms of existing even
       events.map(({ event }, index) => (index % 2 === 0 ? [...termsOf(event)] : [INCOMPLETE_TERM])),
     );
     for (const { event } of events)
-      expect((await getEvent(db, { source: event.source, id: event.id }))?.event.event).toEqual(event);
+      expect((await getEvent(db, { source: event.source, id: event.id }, ALL_EVENTS))?.event.event).toEqual(
+        event,
+      );
   } finally {
     rmSync(folder, { recursive: true });
   }

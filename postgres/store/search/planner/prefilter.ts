@@ -85,6 +85,8 @@ function approximate(filter: Filter, side: "above" | "below", rules: KeyRules): 
       const of = approximate(filter.of, side === "above" ? "below" : "above", rules);
       return of && { kind: "not", of };
     }
+    case "visible":
+      return undefined;
     default:
       if (rules.decides(filter)) return filter;
       return side === "above" ? rules.implied(filter) : undefined;

@@ -25,6 +25,7 @@ import {
   type TermSegment,
   wordTerms,
 } from "#core/search/terms.ts";
+import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { type Parameters } from "../../../db/parameters.ts";
 
@@ -55,6 +56,8 @@ export function requiredTerms(filter: Filter): RequiredTerms | undefined {
     }
     case "not":
       return undefined;
+    case "visible":
+      return requireAll(extensionTerms(TENANT_EXTENSION, filter.to.tenant));
     default:
       return termsOfCondition(filter);
   }

@@ -3,6 +3,7 @@ import { createEvaluator } from "#core/filter/evaluate.ts";
 import { fullTextOf } from "#core/filter/full-text.ts";
 import { microsOf } from "#core/filter/time-bounds.ts";
 import { type Condition, type Filter, type Operator, type TimeValue } from "#core/filter/tree.ts";
+import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { allRows, filterByCode, type RowIndexes, within, without } from "./row-indexes.ts";
 
@@ -57,6 +58,13 @@ export function createGroupFilter(filter: Filter | undefined, now: number): Grou
     case "not": {
       const inner = createGroupFilter(filter.of, now);
       return inner && not(inner);
+    }
+    case "visible": {
+      const { tenant, publicTypes } = filter.to;
+      return allOf([
+        columnFilter(`ext.${TENANT_EXTENSION}`, (value) => value === tenant),
+        columnFilter("type", (value) => publicTypes.has(value!)),
+      ]);
     }
     default:
       return createConditionFilter(filter, now);

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
@@ -349,7 +350,8 @@ test("the list of types is complete beyond the limit of an hour, whether or not 
     await rollUpAll(db);
   }
   await storeRound(2);
-  const page = await listTypes(db, { after: typeAt(MAX_VALUES - 11), containing: "", limit: 25, since: 0n });
+  const query = { visibility: ALL_EVENTS, containing: "", limit: 25, since: 0n };
+  const page = await listTypes(db, { ...query, after: typeAt(MAX_VALUES - 11) });
   expect([...page]).toEqual(Array.from({ length: 25 }, (_, index) => [typeAt(MAX_VALUES - 10 + index), 3]));
 });
 

@@ -2,6 +2,7 @@ import { beforeAll, expect, test } from "vitest";
 
 import { parseFilter } from "#core/filter/parse.ts";
 import { type FacetField, type SearchQuery } from "#core/store/search.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { facetEvents } from "#postgres/store/search/facets.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
@@ -388,9 +389,9 @@ test("getEvent uses the id's term, or the primary key if given a time", async ()
     "select source, (extract(epoch from occurred_at) * 1000000)::int8 as micros from events.event where id = 'id7-3'",
   );
   const { source, micros } = rows[0]!;
-  expect(await indexesOf(await nodesOf((at) => getEvent(at, { source, id: "id7" })))).toEqual([
-    "event_terms_idx",
-  ]);
-  const keyed = await nodesOf((at) => getEvent(at, { source, id: "id7-3", time: BigInt(micros) }));
+  const named = await nodesOf((at) => getEvent(at, { source, id: "id7" }, ALL_EVENTS));
+  expect(await indexesOf(named)).toEqual(["event_terms_idx"]);
+  const key = { source, id: "id7-3", time: BigInt(micros) };
+  const keyed = await nodesOf((at) => getEvent(at, key, ALL_EVENTS));
   expect(await indexesOf(keyed)).toEqual(["event_pkey", "event_terms_idx"]);
 });

@@ -8,6 +8,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { getEvent } from "#postgres/store/lookup.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../../fixture.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 const suite = useDatabase();
 
@@ -29,7 +30,7 @@ test("listing events reads no payloads", async () => {
   const page = await searchEvents(db, { ...ALL, order: "time desc", after: undefined, limit: 500 });
   expect(page.map(({ dataSize }) => dataSize)).toContain(200_000);
   expect(await payloadBlocks()).toBe(before);
-  expect((await getEvent(db, { source: "/large", id: "x" }))?.event).toEqual(event);
+  expect((await getEvent(db, { source: "/large", id: "x" }, ALL_EVENTS))?.event).toEqual(event);
   expect(await payloadBlocks()).toBeGreaterThan(before);
 });
 
@@ -40,7 +41,7 @@ test("searchEvents and getEvent fail with a timeout error at the pool's statemen
   await holder.query("lock table events.event in access exclusive mode");
   const searched = searchEvents(db, { ...ALL, order: "time", after: undefined, limit: 1 });
   await expect(searched).rejects.toBeInstanceOf(QueryTimeoutError);
-  await expect(getEvent(db, { source: "/a", id: "b" })).rejects.toBeInstanceOf(QueryTimeoutError);
+  await expect(getEvent(db, { source: "/a", id: "b" }, ALL_EVENTS)).rejects.toBeInstanceOf(QueryTimeoutError);
   await holder.query("rollback");
   holder.release();
   // On a busy machine, the short timeout can also end a search that is not blocked.

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { dataTerms, INCOMPLETE_TERM, termsOf, wordTerms } from "#core/search/terms.ts";
 import { type Written } from "#core/store/writer.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
@@ -65,7 +66,9 @@ test("COPY and INSERT both store an event's terms and payload form, and the even
   );
   await suite.db.pool.query("update events.event set terms = $1 where id = 'Termed-2'", [[INCOMPLETE_TERM]]);
   for (const { event } of events)
-    expect((await getEvent(suite.db, { source: event.source, id: event.id }))?.event.event).toEqual(event);
+    expect(
+      (await getEvent(suite.db, { source: event.source, id: event.id }, ALL_EVENTS))?.event.event,
+    ).toEqual(event);
 });
 
 test("the row of an event without a time is keyed by its accept time", async () => {
@@ -73,7 +76,7 @@ test("the row of an event without a time is keyed by its accept time", async () 
   const other = sketchEvent({ id: "timeless", offset: 2n, time: undefined, acceptTime: 1_796_000_000_124 });
   expect(await insert(record)).toEqual([record]);
   expect(await insert(record, other)).toEqual([other]);
-  const found = await getEvent(suite.db, { source: "/test", id: "timeless" });
+  const found = await getEvent(suite.db, { source: "/test", id: "timeless" }, ALL_EVENTS);
   expect(found).toEqual({ event: record, otherTimes: [1_796_000_000_124_000n] });
 });
 

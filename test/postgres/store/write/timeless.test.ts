@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { type PersistResult } from "#postgres/persist/commit.ts";
@@ -55,7 +56,7 @@ test("a retry is stored once, across Kafka partitions and months, and is recorde
   expect(await store(first)).toMatchObject({ written: 1, duplicates: 1, conflicts: 0 });
   expect(await store(second)).toMatchObject({ written: 1, duplicates: 2, conflicts: 1 });
   expect(await store(first)).toMatchObject({ written: 0, duplicates: 1, redelivered: 1 });
-  expect(await getEvent(suite.db, { source: "/test", id: "retried" })).toMatchObject({
+  expect(await getEvent(suite.db, { source: "/test", id: "retried" }, ALL_EVENTS)).toMatchObject({
     event: first[0],
     otherTimes: [],
   });
