@@ -22,6 +22,8 @@ export const ALL_SCOPES = [
   "subscriptions.write",
   "deliveries.pull",
   "types.write",
+  "tenants.read",
+  "tenants.write",
 ] as const;
 
 const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope SCOPES] [--sub NAME] [--ttl DURATION]

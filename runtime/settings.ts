@@ -15,6 +15,7 @@ import { PRODUCER } from "./settings/producer.ts";
 import { PROGRESS } from "./settings/progress.ts";
 import { SEARCH } from "./settings/search.ts";
 import { TAIL } from "./settings/tail.ts";
+import { TENANTS } from "./settings/tenants.ts";
 import { TOPICS } from "./settings/topics.ts";
 import { TRACING } from "./settings/tracing.ts";
 import { WEBHOOKS } from "./settings/webhooks.ts";
@@ -40,6 +41,7 @@ export const SETTINGS: {
   readonly tail: typeof TAIL;
   readonly admin: typeof ADMIN;
   readonly console: typeof CONSOLE;
+  readonly tenants: typeof TENANTS;
   readonly workers: typeof WORKERS;
   readonly maintenance: typeof MAINTENANCE;
   readonly webhooks: typeof WEBHOOKS;
@@ -62,6 +64,7 @@ export const SETTINGS: {
   tail: TAIL,
   admin: ADMIN,
   console: CONSOLE,
+  tenants: TENANTS,
   workers: WORKERS,
   maintenance: MAINTENANCE,
   webhooks: WEBHOOKS,

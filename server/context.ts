@@ -1,4 +1,5 @@
 import { type EventStore } from "#core/store/store.ts";
+import { type TenantLimits } from "#core/tenants/limits.ts";
 import { loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { type Topic, topicTable } from "#kafka/admin/topics.ts";
@@ -8,6 +9,8 @@ import { createProgress, type Progress } from "#postgres/log/progress.ts";
 // oxlint-disable-next-line no-restricted-imports -- the one place where the server chooses its event store
 import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { findOwnLimits } from "#postgres/tenants/tenants.ts";
+import { findTokens } from "#postgres/tenants/tokens.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 import { createSchemaRunner, type SchemaRunner } from "./event-types/schema-runner.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
@@ -16,6 +19,8 @@ import { openOutboxes, type Outboxes } from "./outbox/outboxes.ts";
 import { createAdminLimiter, type AdminLimiter } from "./rpc/admin-limiter.ts";
 import { createErrorMapper, type ErrorMapper } from "./rpc/error-mapper.ts";
 import { createSemaphore } from "./semaphore.ts";
+import { createTokenLookup } from "./tenants/token-lookup.ts";
+import { createTenantTokens, type TenantTokens } from "./tenants/tokens.ts";
 
 /** The groups of settings that the server reads. */
 export const SETTINGS = [
@@ -29,6 +34,7 @@ export const SETTINGS = [
   "tail",
   "admin",
   "console",
+  "tenants",
   "kafka",
   "topics",
   "producer",
@@ -66,6 +72,9 @@ export interface ServerContext extends ServerProcess {
   readonly adminLimiter: AdminLimiter;
   /** Runs the JSON Schemas of event types. */
   readonly schemaRunner: SchemaRunner;
+  readonly tenantTokens: TenantTokens;
+  /** Reads the current limits of a tenant from the admin pool. */
+  readonly tenantLimits: (tenant: string, signal?: AbortSignal) => Promise<TenantLimits>;
   readonly mapError: ErrorMapper;
   /** Aborted with a SHUTTING_DOWN error when the server begins to stop. */
   readonly streamsEnd: AbortSignal;
@@ -119,6 +128,14 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
       schema,
     ),
     schemaRunner: resources.use(createSchemaRunner()),
+    tenantTokens: createTenantTokens(
+      createTokenLookup((hashes) => findTokens(adminDatabase, hashes), log.scope("tokens")),
+      config.tenants.limits,
+    ),
+    tenantLimits: async (tenant, signal) => ({
+      ...config.tenants.limits,
+      ...(await findOwnLimits(adminDatabase, tenant, signal)),
+    }),
     mapError: createErrorMapper(log.scope("request"), config.http.readLimitBytes),
     streamsEnd: streamsEnd.signal,
   };

@@ -17,6 +17,7 @@ import { searchFeature } from "./search/feature.ts";
 import { createServer } from "./server.ts";
 import { subscriptionsFeature } from "./subscriptions/feature.ts";
 import { tailFeature } from "./tail/feature.ts";
+import { tenantsFeature } from "./tenants/feature.ts";
 
 const FEATURES: readonly Feature[] = [
   ingestFeature,
@@ -29,6 +30,7 @@ const FEATURES: readonly Feature[] = [
   deadLettersFeature,
   subscriptionsFeature,
   deliveriesFeature,
+  tenantsFeature,
   consoleFeature,
   deliveryMonitorFeature,
   outboxFeature,

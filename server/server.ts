@@ -12,6 +12,7 @@ import { createHttpRoutes, type HttpRoute } from "./http/http-routes.ts";
 import { createServing } from "./http/serving.ts";
 import { addReflection } from "./rpc/reflection.ts";
 import { createRpc } from "./rpc/rpc.ts";
+import { createTenantLimiter } from "./tenants/limiter.ts";
 import { createTopicSetup } from "./topic-setup.ts";
 
 /**
@@ -24,9 +25,12 @@ export async function createServer(process: ServerProcess, features: readonly Fe
 
   // First, so that an unusable token key fails the start before any client is created.
   const keys = createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: log.scope("tokens") });
-  const authorize = createAuthorize(createJwtAuthenticate({ ...jwt, keys }));
 
   const context = await createServerContext(process);
+  const authorize = createAuthorize(
+    context.tenantTokens.authenticateOr(createJwtAuthenticate({ ...jwt, keys })),
+  );
+  const tenantLimiter = createTenantLimiter(config.search.queueWaitMs);
   const topics = createTopicSetup({
     admin: context.kafkaAdmin,
     topics: config.topics,
@@ -54,6 +58,10 @@ export async function createServer(process: ServerProcess, features: readonly Fe
       for (const service of rpcServices) service.register(router);
       health.register(router);
       addReflection(router);
+    },
+    admitTenant(tenant, method, call) {
+      context.tenantTokens.watch(tenant, call);
+      return tenantLimiter.admit(tenant, method, call.signal);
     },
     fastPaths: parts.flatMap((part) => part.fastPath ?? []),
     readLimitBytes: http.readLimitBytes,

@@ -17,12 +17,12 @@ import {
   type HandlerContext,
 } from "@connectrpc/connect";
 import { type Reason } from "#core/reason.ts";
-import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { formatTenantName } from "#core/tenants/name.ts";
 import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
 import { endEntry, startEntry } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
-import { callerOf } from "../auth/auth.ts";
+import { callerOf, tenantIdOf } from "../auth/auth.ts";
 import { causeOf, abortErrorOf } from "../http/deadlines.ts";
 import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { methodName } from "../rpc/call.ts";
@@ -49,14 +49,19 @@ export interface AuditOptions {
   readonly log: Logger;
 }
 
-const AUDITED: readonly string[] = ["admin.write", "subscriptions.write", "types.write"] satisfies Scope[];
+const AUDITED: readonly string[] = [
+  "admin.write",
+  "subscriptions.write",
+  "types.write",
+  "tenants.write",
+] satisfies Scope[];
 const MAX_REQUEST_CHARACTERS = 64 * 1024;
 const SHOWN_CHARACTERS = 4 * 1024;
 
 type Handler = (request: Message, context: HandlerContext) => unknown;
 
 /**
- * Wraps a router so that every call with the scope admin.write, subscriptions.write or types.write gets an audit entry. The entry is
+ * Wraps a router so that every call with one of the AUDITED scopes gets an audit entry. The entry is
  * written before the handler runs and is updated with the result. If it cannot be written, the handler does not run. A request's `dry_run`
  * field defaults to true. Fields marked `debug_redact` are left out.
  */
@@ -98,7 +103,7 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
     const entry = {
       principal: callerOf(context).principal,
       method: methodName(method),
-      ...describe(method, request),
+      ...describe(method, request, tenantIdOf(context)),
     };
     let id: bigint;
     try {
@@ -136,14 +141,20 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
 function describe(
   method: DescMethod,
   request: Message,
+  tenant: string | undefined,
 ): { readonly resource: string; readonly dryRun: boolean; readonly detail: Record<string, JsonValue> } {
   const fields = request as CommonFields;
+  const resource = resourceOf(fields);
   const redacted = clone(method.input, request);
   redact(reflect(method.input, redacted));
   const json = toReadable(method, redacted);
   const text = JSON.stringify(json);
   return {
-    resource: resourceOf(fields),
+    // A tenant may leave its own name out of a subscription's.
+    resource:
+      tenant === undefined
+        ? resource
+        : resource.replace(/^(?=subscriptions\/)/, `${formatTenantName(tenant)}/`),
     dryRun:
       fields.validateOnly === true || (method.input.field["dryRun"] !== undefined && fields.dryRun !== false),
     detail:
@@ -160,15 +171,23 @@ interface CommonFields extends Message {
   readonly subscription?: string | { readonly name: string };
   readonly subscriptionId?: string;
   readonly eventType?: string | { readonly name: string };
+  readonly tenant?: { readonly name: string };
   readonly dryRun?: boolean;
   readonly validateOnly?: boolean;
 }
 
-function resourceOf({ name, names, parent, subscription, subscriptionId, eventType }: CommonFields): string {
+function resourceOf(fields: CommonFields): string {
+  const { name, names, parent, subscription, subscriptionId, eventType, tenant } = fields;
   if (typeof eventType === "object") return eventType.name;
   if (names?.length === 1) return names[0]!;
-  if (subscriptionId !== undefined) return formatSubscriptionName(subscriptionId);
-  return name ?? parent ?? (typeof subscription === "object" ? subscription.name : subscription) ?? "";
+  if (subscriptionId !== undefined) return `${parent ? `${parent}/` : ""}subscriptions/${subscriptionId}`;
+  return (
+    name ??
+    tenant?.name ??
+    parent ??
+    (typeof subscription === "object" ? subscription.name : subscription) ??
+    ""
+  );
 }
 
 function redact(message: ReflectMessage): void {

@@ -6,37 +6,70 @@ import {
   type HandlerContext,
 } from "@connectrpc/connect";
 import { type PullScope } from "#core/scope-claims.ts";
+import { type TenantLimits } from "#core/tenants/limits.ts";
+import { TenantAccess } from "#gen/weir/v1/options_pb.ts";
 import { type Failure, toConnectError } from "../rpc/errors.ts";
 import { type Access, includesScope, mayCall, type Scope } from "./scopes.ts";
 
 /** Who makes a request. */
 export interface Caller {
-  /** The token's subject. */
+  /** The token's subject, or the name of a tenant token. */
   readonly principal: string;
   /** Those of Weir's scopes that the token grants. */
   readonly scopes: ReadonlySet<string>;
   /** When the token stops being accepted (`exp` plus the leeway), in epoch milliseconds. */
   readonly expiresAt: number;
+  /** Set if the token is a tenant's. The caller may then reach only what belongs to this tenant. */
+  readonly tenant?: CallerTenant;
+}
+
+/** The tenant of a tenant token, as it was at most a minute ago. */
+export interface CallerTenant {
+  readonly id: string;
+  readonly displayName: string;
+  readonly limits: TenantLimits;
+  /** Whether the token can only read. */
+  readonly readOnly: boolean;
+  /** The hash by which the token is checked again while a call lasts. */
+  readonly tokenDigest: string;
 }
 
 /** The caller of a method or route that needs no token. */
 const ANONYMOUS: Caller = { principal: "", scopes: new Set(), expiresAt: Infinity };
 
-/** Identifies the caller by an Authorization header, or says why it cannot. Rejects only on internal errors. */
+/** Identifies the caller by an Authorization header, or says why it cannot. Rejects only if it cannot find out. */
 export type Authenticate = (header: string | null | undefined) => Promise<Caller | Failure>;
 
-/** Returns the caller of a request, or rejects with the ConnectError to send back. */
-export type Authorize = (header: string | null | undefined, access: Access) => Promise<Caller>;
+/**
+ * Returns the caller of a request, or rejects with the ConnectError to send back.
+ *
+ * @param tenants which tenant tokens are allowed. Default: none.
+ */
+export type Authorize = (
+  header: string | null | undefined,
+  access: Access,
+  tenants?: TenantAccess,
+) => Promise<Caller>;
 
 /** Creates the check that every RPC and HTTP request passes before its body is read (invariant 1). */
 export function createAuthorize(authenticate: Authenticate): Authorize {
-  return async (header, access) => {
+  return async (header, access, tenants) => {
     if (access === "open") return ANONYMOUS;
     const caller = await authenticate(header);
     if ("reason" in caller) throw toConnectError(caller);
-    if (!mayCall(caller.scopes, access)) throw scopeMissing(access);
+    if (caller.tenant !== undefined) checkTenantAccess(caller.tenant, tenants);
+    else if (!mayCall(caller.scopes, access)) throw scopeMissing(access);
     return caller;
   };
+}
+
+function checkTenantAccess({ readOnly }: CallerTenant, allowed: TenantAccess | undefined): void {
+  if (allowed === TenantAccess.READ || (allowed === TenantAccess.WRITE && !readOnly)) return;
+  const [reason, message] =
+    allowed === TenantAccess.WRITE
+      ? (["TOKEN_READ_ONLY", "The token is read-only. Use one that can make changes."] as const)
+      : (["TENANT_TOKEN_DENIED", "This call is not available with a tenant token."] as const);
+  throw toConnectError({ code: Code.PermissionDenied, reason, message });
 }
 
 /** The context key of an RPC's caller. Handlers read it with {@link callerOf}. */
@@ -47,6 +80,11 @@ type Context = Pick<HandlerContext, "values">;
 /** The caller of an RPC. */
 export function callerOf({ values }: Context): Caller {
   return values.get(callerKey);
+}
+
+/** The id of the tenant that an RPC is limited to, or undefined if the caller is the operator. */
+export function tenantIdOf(context: Context): string | undefined {
+  return callerOf(context).tenant?.id;
 }
 
 /** Whether the caller has a scope besides the method's own. */

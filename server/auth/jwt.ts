@@ -5,6 +5,7 @@ import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { readScopes, type ScopeClaims } from "#core/scope-claims.ts";
 import { type Failure } from "../rpc/errors.ts";
 import { type Authenticate, type Caller } from "./auth.ts";
+import { createCallerCache } from "./caller-cache.ts";
 import { isKnownScope } from "./scopes.ts";
 import { KeysUnavailableError, type TokenKeys } from "./token-keys.ts";
 
@@ -32,37 +33,22 @@ const MAX_PRINCIPAL_BYTES = 256;
  * Verified tokens are cached, because checking a signature costs far more than a lookup. The TTL limits how long a
  * revoked key keeps working.
  */
-const MAX_CACHED = 10_000;
 const CACHE_TTL_MS = 60_000;
 
 /** Creates a token verifier that caches the tokens it has verified. */
 export function createJwtAuthenticate(options: JwtOptions): Authenticate {
   const now = options.now ?? Date.now;
   const verify = createVerify(options, now);
-  const cache = new Map<string, { readonly caller: Caller; readonly since: number }>();
+  const cache = createCallerCache(CACHE_TTL_MS);
 
   return async (header) => {
     const token = bearerToken(header);
     if (typeof token !== "string") return token;
     const digest = hash("sha256", token, "base64");
     const known = cache.get(digest);
-    // The TTL uses the monotonic clock, which cannot be set back.
-    if (
-      known !== undefined &&
-      known.caller.expiresAt > now() &&
-      performance.now() - known.since < CACHE_TTL_MS
-    )
-      return known.caller;
+    if (known !== undefined && known.expiresAt > now()) return known;
     const verified = await verify(token);
-    if ("reason" in verified) return verified;
-    cache.delete(digest);
-    cache.set(digest, { caller: verified, since: performance.now() });
-    if (cache.size > MAX_CACHED) {
-      for (const oldest of cache.keys()) {
-        cache.delete(oldest);
-        break;
-      }
-    }
+    if (!("reason" in verified)) cache.set(digest, verified);
     return verified;
   };
 }

@@ -1,6 +1,6 @@
 import { type DescMethod, getOption, hasOption } from "@bufbuild/protobuf";
 import { isPullScope, type PullScope } from "#core/scope-claims.ts";
-import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
+import { scope as scopeOption, tenant_access, TenantAccess } from "#gen/weir/v1/options_pb.ts";
 
 /** Every scope that a token can carry. */
 export const SCOPES = [
@@ -12,6 +12,8 @@ export const SCOPES = [
   "subscriptions.write",
   "deliveries.pull",
   "types.write",
+  "tenants.read",
+  "tenants.write",
 ] as const;
 
 /** One of SCOPES. */
@@ -20,7 +22,17 @@ export type Scope = (typeof SCOPES)[number];
 const INCLUDED_IN: Readonly<Partial<Record<Scope, Scope>>> = {
   "admin.read": "admin.write",
   "subscriptions.read": "subscriptions.write",
+  "tenants.read": "tenants.write",
 };
+
+/** The scopes whose methods can be opened to tenant tokens, and how. Publishing and administration cannot. */
+const TENANT_ACCESS: Readonly<Record<string, TenantAccess>> = {
+  "events.read": TenantAccess.READ,
+  "subscriptions.read": TenantAccess.READ,
+  "tenants.read": TenantAccess.READ,
+  "subscriptions.write": TenantAccess.WRITE,
+  "deliveries.pull": TenantAccess.WRITE,
+} satisfies Partial<Record<Scope, TenantAccess>>;
 
 /** What a method or route requires: a token with this scope, or no token ("open"). */
 export type Access = Scope | "open";
@@ -38,6 +50,8 @@ const OPEN_PATHS: ReadonlySet<string> = new Set([
   "/",
   "/console",
   "/console/*",
+  "/portal",
+  "/portal/*",
 ]);
 
 /** Whether the service with this full name can be called without a token. */
@@ -69,6 +83,25 @@ export function methodAccess(methods: Iterable<DescMethod>): ReadonlyMap<DescMet
     return { subject: method, scope, open: isOpenService(method.parent.typeName), describe };
   });
   return resolveAccess(listed, "give it the option (weir.v1.scope)");
+}
+
+/**
+ * Returns the methods that are open to tenant tokens by their proto option (weir.v1.tenant_access).
+ *
+ * @throws AccessError listing every method whose option does not suit its scope.
+ */
+export function tenantMethods(methods: Iterable<DescMethod>): ReadonlyMap<DescMethod, TenantAccess> {
+  const opened = [...methods]
+    .map((method) => [method, getOption(method, tenant_access)] as const)
+    .filter(([, access]) => access !== TenantAccess.UNSPECIFIED);
+  const problems = opened
+    .filter(([method, access]) => TENANT_ACCESS[getOption(method, scopeOption)] !== access)
+    .map(
+      ([method]) =>
+        `${method.parent.typeName}.${method.name} has a tenant_access that does not suit its scope`,
+    );
+  if (problems.length > 0) throw new AccessError(problems);
+  return new Map(opened);
 }
 
 /** The parts of an HTTP route that decide access. */

@@ -45,7 +45,7 @@ export async function serveCall(
   try {
     const held = options.bodies.open();
     const isStream = method.methodKind !== "unary";
-    const universal = universalRequestOf(request, response, { ...begun, held }, options.bodies, isStream);
+    const universal = universalRequestOf(request, response, { ...begun, held }, options.bodies);
     if (universal === undefined) return await reject(addressInvalid());
     clampDeadline(universal.header, isStream, options.deadlines);
     const { header } = universal;
@@ -75,7 +75,6 @@ function universalRequestOf(
   response: ServerResponse,
   begun: Pick<Call, "startedAt" | "span" | "held">,
   bodies: BodyBudget,
-  isStream: boolean,
 ): (UniversalServerRequest & { readonly body: AsyncIterable<Uint8Array> }) | undefined {
   const values = createContextValues();
   let universal: UniversalServerRequest;
@@ -88,9 +87,9 @@ function universalRequestOf(
   const { signal } = universal;
   const isClientGone = (): boolean => signal.aborted || isReset(response);
   const over = (): void => markCallEnded(response);
-  const early = isStream ? new AbortController() : undefined;
-  const abort = (reason: unknown): void => early?.abort(reason);
-  if (early !== undefined) onAbort(signal, () => abort(signal.reason));
+  const early = new AbortController();
+  const abort = (reason: unknown): void => early.abort(reason);
+  onAbort(signal, () => abort(signal.reason));
   const call: Call = { ...begun, isClientGone, signal, abort, markEnded: over, read: false };
   values.set(callKey, call);
   async function* body(): AsyncGenerator<Uint8Array> {
@@ -106,7 +105,7 @@ function universalRequestOf(
     }
     held.release();
   }
-  return { ...universal, signal: early?.signal ?? signal, body: body() };
+  return { ...universal, signal: early.signal, body: body() };
 }
 
 /** Passes the trace context to the handler in the headers, which is far cheaper than AsyncLocalStorage. */

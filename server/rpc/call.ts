@@ -22,7 +22,7 @@ export interface Call {
   signal: AbortSignal;
   /** The memory that a compressed message holds until it is parsed. */
   readonly held: HeldBody;
-  /** Ends a stream early. Its handler's signal is aborted, and the client gets `reason` as the error. */
+  /** Ends the call early. Its handler's signal is aborted, and the client gets `reason` as the error. */
   readonly abort: (reason: unknown) => void;
   /** Marks the call as ended. connect-node ends the response only after the client has read what precedes the end. */
   readonly markEnded: () => void;

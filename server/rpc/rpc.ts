@@ -7,7 +7,7 @@ import {
 } from "@connectrpc/connect";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Tracer } from "#runtime/tracing.ts";
-import { type Authorize, callerKey } from "../auth/auth.ts";
+import { type Authorize, callerKey, type CallerTenant } from "../auth/auth.ts";
 import { type BodyBudget, createBodyBudget } from "../http/body-budget.ts";
 import { createCallDeadlines } from "./call-deadlines.ts";
 import { COMPRESSIONS } from "./compressions.ts";
@@ -18,8 +18,8 @@ import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { checkQuery } from "./message-limits.ts";
 import { startRpcSpan } from "../http/request-span.ts";
 import { serveCall } from "./adapter.ts";
-import { callKey, measureCall, methodName, onAbort, outcomeOf } from "./call.ts";
-import { isOpenService, methodAccess } from "../auth/scopes.ts";
+import { type Call, callKey, measureCall, methodName, onAbort, outcomeOf } from "./call.ts";
+import { isOpenService, methodAccess, tenantMethods } from "../auth/scopes.ts";
 import { createInterceptor } from "./interceptor.ts";
 import { createStreamRegistry } from "./streams.ts";
 import { type FastPath, canUseFastPath, serveFastPath, type UnaryMethod, unaryMethods } from "./fast-path.ts";
@@ -29,6 +29,8 @@ export interface RpcOptions {
   /** Registers the services. */
   readonly routes: (router: ConnectRouter) => void;
   readonly authorize: Authorize;
+  /** Runs for each authorised call of a tenant, before its body is read. It rejects to turn the call away. */
+  readonly admitTenant?: (tenant: CallerTenant, method: DescMethod, call: Call) => Promise<void>;
   readonly mapError: ErrorMapper;
   readonly telemetry: Telemetry;
   /** Creates a span for every call of a method that needs a token. */
@@ -96,8 +98,9 @@ export function createRpc(options: RpcOptions): Rpc {
       const needed = access.get(method);
       if (needed === undefined) throw new Error("The method was registered after startup");
       const header = context.requestHeader.get("authorization");
-      const caller = await abortable(options.authorize(header, needed), signal);
+      const caller = await abortable(options.authorize(header, needed, forTenants.get(method)), signal);
       values.set(callerKey, caller);
+      if (caller.tenant !== undefined) await options.admitTenant?.(caller.tenant, method, call);
       if (context.requestMethod === "GET") {
         const { readLimitBytes } = needed === "open" ? openOptions : options;
         await checkQuery(context.url, method.input, readLimitBytes, call.held.hold);
@@ -132,6 +135,7 @@ export function createRpc(options: RpcOptions): Rpc {
   };
   options.routes(observeServices(router, onService));
   const access = methodAccess(router.handlers.map(({ method }) => method));
+  const forTenants = tenantMethods(access.keys());
   const openOptions = {
     ...options,
     readLimitBytes: OPEN_MESSAGE_BYTES,

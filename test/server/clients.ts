@@ -18,6 +18,8 @@ import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
+import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
 
 import { type WeirError, weirErrorOf } from "../../sdk/rpc/error.ts";
 import { DETAIL_TYPES } from "../../server/rpc/errors.ts";
@@ -35,6 +37,8 @@ export interface Clients {
   readonly tail: Client<typeof TailService>;
   readonly subscriptions: Client<typeof SubscriptionService>;
   readonly deliveries: Client<typeof DeliveryService>;
+  readonly eventTypes: Client<typeof EventTypeService>;
+  readonly tenants: Client<typeof TenantService>;
   readonly overview: Client<typeof OverviewService>;
   readonly deadLetters: Client<typeof DeadLetterAdminService>;
   readonly audit: Client<typeof AuditService>;
@@ -61,6 +65,8 @@ export function createClients(
     tail: createClient(TailService, transport),
     subscriptions: createClient(SubscriptionService, transport),
     deliveries: createClient(DeliveryService, transport),
+    eventTypes: createClient(EventTypeService, transport),
+    tenants: createClient(TenantService, transport),
     overview: createClient(OverviewService, transport),
     deadLetters: createClient(DeadLetterAdminService, transport),
     audit: createClient(AuditService, transport),

@@ -9,4 +9,5 @@ export const RELAXED_LIMITS: Readonly<Record<string, string>> = {
   WEIR_READ_DATABASE_STATEMENT_TIMEOUT: "20s",
   WEIR_SEARCH_PARTIAL_BUDGET: "10s",
   WEIR_SEARCH_QUEUE_WAIT: "20s",
+  WEIR_TENANT_LIMITS: "requests_per_second=10000",
 };

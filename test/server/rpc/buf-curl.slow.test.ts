@@ -5,9 +5,11 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type Receiver, startReceiver } from "../../deliveries/receiver.ts";
+import { createTenantClients } from "../../support/tenants.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { publish, sql } from "../dead-letters/poison.ts";
 import { OUTBOX_METHODS, poisonedOutbox } from "./outbox-methods.ts";
+import { TENANT_METHODS } from "./tenant-methods.ts";
 import { DELIVERY_METHODS, deliverySetup, type MethodCase } from "./delivery-methods.ts";
 
 const ROOT = join(import.meta.dirname, "../../..");
@@ -99,6 +101,7 @@ function consumer(): string {
 const METHODS: Readonly<Record<string, MethodCase>> = {
   ...DELIVERY_METHODS,
   ...OUTBOX_METHODS,
+  ...TENANT_METHODS,
   "grpc.health.v1.Health/Check": [{ service: "weir.v1.IngestService" }, { status: "SERVING" }],
   "grpc.health.v1.Health/List": [{}, { statuses: { "": { status: "SERVING" } } }],
   "weir.admin.v1.AuditService/ListAuditEntries": [{}, {}],
@@ -244,6 +247,8 @@ const STREAMS = [
   "weir.v1.TailService/TailEvents",
 ];
 
+const CURRENT_TENANT = "weir.v1.TenantService/GetCurrentTenant";
+
 const SOURCES = [
   ["reflection only", ["--reflect"]],
   ["reflection v1alpha", ["--reflect", "--reflect-protocol", "grpc-v1alpha"]],
@@ -255,7 +260,7 @@ const SOURCES = [
 describe("buf curl", () => {
   it("lists every method, and each has a test", async () => {
     const listed = (await buf("--list-methods", weir.baseUrl)).trim().split("\n");
-    expect(listed.toSorted()).toEqual([...Object.keys(METHODS), ...STREAMS].toSorted());
+    expect(listed.toSorted()).toEqual([...Object.keys(METHODS), ...STREAMS, CURRENT_TENANT].toSorted());
   });
 
   for (const [source, flags] of SOURCES) {
@@ -269,6 +274,13 @@ describe("buf curl", () => {
       });
     });
   }
+
+  it("calls with a tenant token", async () => {
+    const { token: secret } = await createTenantClients(weir, "globex");
+    expect(await curl(["--reflect"], CURRENT_TENANT, {}, secret)).toMatchObject({
+      tenant: { name: "tenants/globex" },
+    });
+  });
 
   it.each(["grpc", "grpcweb"])("calls with --protocol %s", async (protocol) => {
     const [message, expected] = METHODS["weir.v1.SearchService/GetEvent"]!;

@@ -2,16 +2,58 @@
 // @generated from file weir/v1/options.proto (package weir.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenExtension, GenFile } from "@bufbuild/protobuf/codegenv2";
-import { extDesc, fileDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenEnum, GenExtension, GenFile } from "@bufbuild/protobuf/codegenv2";
+import { enumDesc, extDesc, fileDesc } from "@bufbuild/protobuf/codegenv2";
 import type { MethodOptions } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_descriptor } from "@bufbuild/protobuf/wkt";
+import type { UnknownEnum } from "@bufbuild/protobuf";
 
 /**
  * Describes the file weir/v1/options.proto.
  */
 export const file_weir_v1_options: GenFile = /*@__PURE__*/
-  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjE6NgoFc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjxjAMgASgJUgVzY29wZWIGcHJvdG8z", [file_google_protobuf_descriptor]);
+  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjEqXgoMVGVuYW50QWNjZXNzEh0KGVRFTkFOVF9BQ0NFU1NfVU5TUEVDSUZJRUQQABIWChJURU5BTlRfQUNDRVNTX1JFQUQQARIXChNURU5BTlRfQUNDRVNTX1dSSVRFEAI6NgoFc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjxjAMgASgJUgVzY29wZTpcCg10ZW5hbnRfYWNjZXNzEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMY8owDIAEoDjIVLndlaXIudjEuVGVuYW50QWNjZXNzUgx0ZW5hbnRBY2Nlc3NiBnByb3RvMw", [file_google_protobuf_descriptor]);
+
+/**
+ * Which tenant tokens may call a method.
+ *
+ * @generated from enum weir.v1.TenantAccess
+ */
+export const TenantAccess = {
+  /**
+   * None.
+   *
+   * @generated from enum value: TENANT_ACCESS_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED: 0,
+
+  /**
+   * All of them.
+   *
+   * @generated from enum value: TENANT_ACCESS_READ = 1;
+   */
+  READ: 1,
+
+  /**
+   * Those that are not read-only.
+   *
+   * @generated from enum value: TENANT_ACCESS_WRITE = 2;
+   */
+  WRITE: 2,
+} as const;
+
+/**
+ * Which tenant tokens may call a method.
+ *
+ * @generated from enum weir.v1.TenantAccess
+ */
+export type TenantAccess = (typeof TenantAccess)[keyof typeof TenantAccess] | UnknownEnum;
+
+/**
+ * Describes the enum weir.v1.TenantAccess.
+ */
+export const TenantAccessSchema: GenEnum<TenantAccess> = /*@__PURE__*/
+  enumDesc(file_weir_v1_options, 0);
 
 /**
  * The scope that a token must carry to call the method, such as "events.write". The server does not start if a method
@@ -21,4 +63,12 @@ export const file_weir_v1_options: GenFile = /*@__PURE__*/
  */
 export const scope: GenExtension<MethodOptions, string> = /*@__PURE__*/
   extDesc(file_weir_v1_options, 0);
+
+/**
+ * Opens the method to tenant tokens, which are denied otherwise. Its handler must keep them to their own tenant.
+ *
+ * @generated from extension: weir.v1.TenantAccess tenant_access = 50802;
+ */
+export const tenant_access: GenExtension<MethodOptions, TenantAccess> = /*@__PURE__*/
+  extDesc(file_weir_v1_options, 1);
 

@@ -1,0 +1,28 @@
+import { type TenantLimits } from "#core/tenants/limits.ts";
+
+import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { boolean, jsonb, pgSchema, primaryKey, text } from "../../db/drizzle.ts";
+
+const admin = pgSchema("admin");
+
+/** One row per tenant that has had a token or has been updated. */
+export const tenants = admin.table("tenant", {
+  id: text().primaryKey(),
+  displayName: text("display_name").notNull().default(""),
+  limits: jsonb().$type<Partial<TenantLimits>>().notNull().default({}),
+});
+
+/** One row per tenant token. */
+export const tenantTokens = admin.table(
+  "tenant_token",
+  {
+    id: int8().generatedAlwaysAsIdentity(),
+    tenant: text().notNull(),
+    hash: bytea().notNull(),
+    readOnly: boolean("read_only").notNull(),
+    description: text().notNull(),
+    createdAt: timestampMicros("created_at").notNull(),
+    expiresAt: timestampMicros("expires_at").notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.tenant, table.id] })],
+);

@@ -1,0 +1,76 @@
+import { and, desc, eq, gt, inArray, lt, sql } from "../db/drizzle.ts";
+import { orm, ormRead } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { transaction } from "../db/tx.ts";
+import { tenants, tenantTokens } from "../schema/tables/tenants.ts";
+
+/** A stored tenant token. Times are in microseconds since 1970. */
+export type TokenRow = typeof tenantTokens.$inferSelect;
+
+/** A token with its tenant. */
+export interface FoundToken {
+  readonly token: TokenRow;
+  readonly tenant: typeof tenants.$inferSelect;
+}
+
+/**
+ * Each new token removes more than one old one, so the table needs no other maintenance. Expired tokens are kept for a
+ * week, so that their holders learn why they stopped working.
+ */
+const REMOVE_EXPIRED = `delete from admin.tenant_token where (tenant, id) in (
+  select tenant, id from admin.tenant_token where expires_at < now() - interval '7 days'
+  order by expires_at limit 20 for update skip locked)`;
+
+/** Stores a token, and a row for its tenant if there is none. */
+export function createToken(db: Database, values: Omit<TokenRow, "id">): Promise<TokenRow> {
+  return transaction(db, async (tx) => {
+    const id = values.tenant;
+    // The update locks an existing row, so that the tenant cannot be deleted before the token refers to it.
+    await orm(tx).insert(tenants).values({ id }).onConflictDoUpdate({ target: tenants.id, set: { id } });
+    const [row] = await orm(tx).insert(tenantTokens).values(values).returning();
+    await tx.query({ text: REMOVE_EXPIRED });
+    return row!;
+  });
+}
+
+/** Returns the tokens with these hashes, including expired ones. */
+export function findTokens(db: Database, hashes: readonly Uint8Array[]): Promise<readonly FoundToken[]> {
+  return ormRead(db)
+    .select({ token: tenantTokens, tenant: tenants })
+    .from(tenantTokens)
+    .innerJoin(tenants, eq(tenants.id, tenantTokens.tenant))
+    .where(inArray(tenantTokens.hash, hashes));
+}
+
+/** Lists a tenant's tokens that have not expired, newest first. With `before`, only those with a lower id. */
+export function listTokens(
+  db: Database,
+  tenant: string,
+  { before, limit }: { readonly before: bigint | undefined; readonly limit: number },
+  signal?: AbortSignal,
+): Promise<readonly TokenRow[]> {
+  return ormRead(db, signal)
+    .select()
+    .from(tenantTokens)
+    .where(
+      and(
+        eq(tenantTokens.tenant, tenant),
+        gt(tenantTokens.expiresAt, sql`now()`),
+        before === undefined ? undefined : lt(tenantTokens.id, before),
+      ),
+    )
+    .orderBy(desc(tenantTokens.id))
+    .limit(limit);
+}
+
+/** Deletes a token and returns it, or undefined if there is none. */
+export async function deleteToken(
+  db: Database,
+  { tenant, id }: Pick<TokenRow, "tenant" | "id">,
+): Promise<TokenRow | undefined> {
+  const [row] = await orm(db.pool)
+    .delete(tenantTokens)
+    .where(and(eq(tenantTokens.tenant, tenant), eq(tenantTokens.id, id)))
+    .returning();
+  return row;
+}

@@ -1,0 +1,64 @@
+import {
+  DEFAULT_TENANT_LIMITS,
+  limitName,
+  MAX_TENANT_LIMIT,
+  TENANT_LIMITS,
+  type TenantLimits,
+} from "#core/tenants/limits.ts";
+
+import { flag, listOf, text, url } from "./schemas.ts";
+import { type Group } from "./setting.ts";
+
+/** How the server treats tenants. */
+export interface TenantsConfig {
+  readonly tenantsOnly: boolean;
+  /** Without a slash at the end. */
+  readonly publicUrl: string | undefined;
+  readonly limits: TenantLimits;
+}
+
+const limitEntry = text.transform((entry, context) => {
+  const [, name, value] = /^(\w+) *= *(\d+)$/.exec(entry) ?? [];
+  const limit = TENANT_LIMITS.find((each) => limitName(each) === name);
+  if (limit === undefined || Number(value) > MAX_TENANT_LIMIT) {
+    const names = TENANT_LIMITS.map(limitName).join(", ");
+    const message = `must be NAME=NUMBER, with a number up to ${MAX_TENANT_LIMIT} and one of the names ${names}`;
+    context.addIssue({ code: "custom", message });
+  }
+  return [limit, Number(value)] as const;
+});
+
+/** The settings behind {@link TenantsConfig}. */
+export const TENANTS: Group<TenantsConfig> = {
+  title: "Server: tenants",
+  settings: {
+    tenantsOnly: {
+      name: "WEIR_TENANTS_ONLY",
+      schema: flag,
+      default: "false",
+      unit: "true or false",
+      description:
+        "Whether the server accepts only tenant tokens and serves only the portal, as one on the public internet should. /metrics then needs WEIR_METRICS_PORT.",
+    },
+    publicUrl: {
+      name: "WEIR_PUBLIC_URL",
+      schema: url("https:", "http:")
+        .refine((value) => !/[?#@]/.test(value), "must have no query, fragment, user name or password")
+        .transform((value) => value.replace(/\/+$/, "")),
+      unit: "URL",
+      description:
+        "Where tenants reach Weir, such as https://events.example.com. Portal links begin with it. Unset: the address that CreateTenantToken was sent to.",
+    },
+    limits: {
+      name: "WEIR_TENANT_LIMITS",
+      schema: listOf(limitEntry).transform((entries): TenantLimits => ({
+        ...DEFAULT_TENANT_LIMITS,
+        ...Object.fromEntries(entries),
+      })),
+      default: TENANT_LIMITS.map((limit) => `${limitName(limit)}=${DEFAULT_TENANT_LIMITS[limit]}`).join(", "),
+      unit: "list of NAME=NUMBER",
+      description: "The limits of a tenant that has none of its own. List only those that you change.",
+    },
+  },
+  build: (values) => values,
+};

@@ -1,0 +1,15 @@
+import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { type ServerContext } from "../context.ts";
+import { type FeatureParts, rpcService } from "../feature.ts";
+import { createTenantService } from "./service.ts";
+
+/** Tenants and their tokens. */
+export function tenantsFeature(context: ServerContext): FeatureParts {
+  const service = createTenantService({
+    database: context.adminDatabase,
+    withPermit: context.adminLimiter,
+    tokens: context.tenantTokens,
+    config: context.config.tenants,
+  });
+  return { rpcServices: [rpcService(TenantService, ["postgresql"], service)] };
+}

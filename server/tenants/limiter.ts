@@ -1,0 +1,143 @@
+import { type DescMethod, getOption } from "@bufbuild/protobuf";
+import { Code, type ConnectError } from "@connectrpc/connect";
+import { limitName, type TenantLimit, type TenantLimits } from "#core/tenants/limits.ts";
+import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
+import { scope } from "#gen/weir/v1/options_pb.ts";
+import { SearchService } from "#gen/weir/v1/search_pb.ts";
+import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { TailService } from "#gen/weir/v1/tail_pb.ts";
+import { type CallerTenant } from "../auth/auth.ts";
+import { onAbort } from "../rpc/call.ts";
+import { toConnectError } from "../rpc/errors.ts";
+import { createSemaphore, type Semaphore } from "../semaphore.ts";
+
+/** Keeps each tenant within its share of one server process. */
+export interface TenantLimiter {
+  /**
+   * Counts a call against its tenant's limits, until `signal` is aborted.
+   *
+   * @throws ConnectError TENANT_LIMIT if it exceeds one.
+   */
+  admit(tenant: Pick<CallerTenant, "id" | "limits">, method: DescMethod, signal: AbortSignal): Promise<void>;
+  /** How many tenants it remembers. One is forgotten a minute or two after its last call has ended. */
+  readonly size: number;
+}
+
+/** These calls use what all tenants and the operator share a few of, so their limits cannot be raised. */
+const FIXED_LIMITS = { exports: 1, tests: 4, calls: 4 } as const;
+
+type Limit = TenantLimit | keyof typeof FIXED_LIMITS;
+
+const UNITS: Readonly<Record<Limit, string>> = {
+  subscriptions: "subscriptions",
+  recoveries: "running recoveries",
+  searches: "concurrent searches",
+  tails: "open tails",
+  pulls: "concurrent pulls",
+  testsPerMinute: "tests per minute",
+  requestsPerSecond: "requests per second",
+  exports: "concurrent exports",
+  tests: "concurrent tests",
+  calls: "concurrent calls",
+};
+
+/** The calls that can last long. No call waits for one of these to end. */
+const LONG_CALLS = new Map<DescMethod, Limit>([
+  [TailService.method.tailEvents, "tails"],
+  [SearchService.method.waitForEvent, "tails"],
+  [SearchService.method.exportEvents, "exports"],
+  [DeliveryService.method.pullDeliveries, "pulls"],
+  [SubscriptionService.method.testSubscription, "tests"],
+]);
+
+/** Enough for a page that asks about each of a tenant's subscriptions at once. */
+const QUEUE = 50;
+/** A change is written to the audit log, takes locks and may contact an endpoint. */
+const CHANGE_COST = 10;
+const BURST_MS = 10_000;
+const MINUTE_MS = 60_000;
+
+/** A token bucket, as the time on the monotonic clock at which it is full again. */
+interface Bucket {
+  fullAt: number;
+}
+
+interface Usage {
+  readonly requestsPerSecond: Bucket;
+  readonly testsPerMinute: Bucket;
+  readonly semaphores: Map<Limit, { readonly concurrency: number; readonly semaphore: Semaphore }>;
+  openCalls: number;
+}
+
+/** The error for a tenant that has reached a limit. A retry can help only if `retryAfterMs` is given. */
+export function tenantLimitReached(limit: Limit, value: number, retryAfterMs?: number): ConnectError {
+  const canRetry = retryAfterMs !== undefined && value > 0;
+  return toConnectError({
+    code: Code.ResourceExhausted,
+    reason: "TENANT_LIMIT",
+    message: `Too many ${UNITS[limit]}: the limit is ${value}. ${canRetry ? "Retry later" : "Use fewer, or ask for a higher limit"}.`,
+    metadata: { name: limitName(limit), limit: String(value) },
+    ...(canRetry && { retryAfterMs }),
+  });
+}
+
+/** Creates a limiter. Short calls beyond a limit wait for up to `waitMs`. `now` is the monotonic clock. */
+export function createTenantLimiter(
+  waitMs: number,
+  now: () => number = () => performance.now(),
+): TenantLimiter {
+  const usages = new Map<string, Usage>();
+  let sweptAt = now();
+
+  function usageOf(tenant: string): Usage {
+    if (now() - sweptAt >= MINUTE_MS) {
+      sweptAt = now();
+      for (const [id, { openCalls, requestsPerSecond, testsPerMinute }] of usages)
+        if (openCalls === 0 && Math.max(requestsPerSecond.fullAt, testsPerMinute.fullAt) <= sweptAt)
+          usages.delete(id);
+    }
+    const usage = usages.get(tenant) ?? {
+      requestsPerSecond: { fullAt: 0 },
+      testsPerMinute: { fullAt: 0 },
+      semaphores: new Map(),
+      openCalls: 0,
+    };
+    usages.set(tenant, usage);
+    return usage;
+  }
+
+  function spend(usage: Usage, limits: TenantLimits, limit: TenantLimit & keyof Usage, cost: number): void {
+    const [periodMs, burstMs] = limit === "testsPerMinute" ? [MINUTE_MS, MINUTE_MS] : [1_000, BURST_MS];
+    const time = now();
+    const debtMs = Math.max(usage[limit].fullAt - time, 0) + (cost * periodMs) / limits[limit];
+    if (debtMs > burstMs) throw tenantLimitReached(limit, limits[limit], debtMs - burstMs);
+    usage[limit].fullAt = time + debtMs;
+  }
+
+  function semaphoreOf({ semaphores }: Usage, limit: Limit, concurrency: number, queue: number): Semaphore {
+    // After a limit has changed, the calls that were already open do not count against it.
+    if (semaphores.get(limit)?.concurrency !== concurrency)
+      semaphores.set(limit, { concurrency, semaphore: createSemaphore({ concurrency, queue, waitMs }) });
+    return semaphores.get(limit)!.semaphore;
+  }
+
+  return {
+    async admit({ id, limits }, method, signal) {
+      const usage = usageOf(id);
+      const needed = getOption(method, scope);
+      const limit = LONG_CALLS.get(method) ?? (needed === "events.read" ? "searches" : "calls");
+      spend(usage, limits, "requestsPerSecond", needed === "subscriptions.write" ? CHANGE_COST : 1);
+      if (limit === "tests") spend(usage, limits, "testsPerMinute", 1);
+      usage.openCalls += 1;
+      onAbort(signal, () => (usage.openCalls -= 1));
+      const concurrency = { ...FIXED_LIMITS, ...limits }[limit];
+      const queue = LONG_CALLS.has(method) || concurrency === 0 ? 0 : QUEUE;
+      const permit = await semaphoreOf(usage, limit, concurrency, queue).acquire(signal);
+      if (permit === undefined) throw tenantLimitReached(limit, concurrency, 1_000);
+      onAbort(signal, () => permit[Symbol.dispose]());
+    },
+    get size() {
+      return usages.size;
+    },
+  };
+}

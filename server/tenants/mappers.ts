@@ -1,0 +1,69 @@
+import { create } from "@bufbuild/protobuf";
+import { limitName, MAX_TENANT_LIMIT, TENANT_LIMITS, type TenantLimits } from "#core/tenants/limits.ts";
+import { createViolationCollector, quote, type ViolationCollector } from "#core/violations.ts";
+import { type Tenant, TenantSchema, type TenantToken, TenantTokenSchema } from "#gen/weir/v1/tenant_pb.ts";
+import { type TenantChanges, type TenantView } from "#postgres/tenants/tenants.ts";
+import { type TokenRow } from "#postgres/tenants/tokens.ts";
+import { valueOf } from "../rpc/errors.ts";
+import { fromMicros } from "../rpc/mappers.ts";
+import { formatTenantName, formatTokenName } from "#core/tenants/name.ts";
+
+const MAX_LABEL_LENGTH = 200;
+const PATHS = ["display_name", "limits", ...TENANT_LIMITS.map((limit) => `limits.${limitName(limit)}`), "*"];
+
+export function toTenantMessage({ id, ...view }: TenantView, defaults: TenantLimits): Tenant {
+  const effectiveLimits = { ...defaults, ...view.limits };
+  return create(TenantSchema, { ...view, name: formatTenantName(id), effectiveLimits });
+}
+
+export function toTokenMessage(row: TokenRow): TenantToken {
+  return create(TenantTokenSchema, {
+    name: formatTokenName(row),
+    description: row.description,
+    readOnly: row.readOnly,
+    createTime: fromMicros(row.createdAt),
+    expireTime: fromMicros(row.expiresAt),
+  });
+}
+
+/** Adds a violation unless a text is one short line. */
+export function checkLabel(text: string, field: string, violations: ViolationCollector): void {
+  if (text.length > MAX_LABEL_LENGTH || /\p{Cc}/u.test(text)) {
+    const description = `Use at most ${MAX_LABEL_LENGTH} characters, without line breaks or other control characters.`;
+    violations.add(field, "INVALID_REQUEST", description);
+  }
+}
+
+/**
+ * Returns the fields of `tenant` that the mask selects (AIP-134). An empty mask selects those that are set.
+ *
+ * @throws ConnectError listing every violation.
+ */
+export function readChanges({ displayName, limits }: Tenant, mask: readonly string[]): TenantChanges {
+  const violations = createViolationCollector();
+  for (const path of mask.filter((each) => !PATHS.includes(each)))
+    violations.add(
+      "update_mask",
+      "INVALID_REQUEST",
+      `${quote(path)} cannot be updated. Use: ${PATHS.join(", ")}.`,
+    );
+  const selects = (isSet: boolean, ...paths: readonly string[]): boolean =>
+    mask.length === 0 ? isSet : ["*", ...paths].some((path) => mask.includes(path));
+
+  const hasName = selects(displayName !== "", "display_name");
+  if (hasName) checkLabel(displayName, "tenant.display_name", violations);
+  const changed = TENANT_LIMITS.flatMap((limit) => {
+    const [value, path] = [limits?.[limit] ?? null, `limits.${limitName(limit)}`];
+    if (!selects(value !== null, "limits", path)) return [];
+    if (value !== null && (value < 0 || value > MAX_TENANT_LIMIT))
+      violations.add(
+        `tenant.${path}`,
+        "INVALID_REQUEST",
+        `Must be from 0 to ${MAX_TENANT_LIMIT}, but is ${value}.`,
+      );
+    return [[limit, value] as const];
+  });
+  return valueOf(
+    violations.result(() => ({ ...(hasName && { displayName }), limits: Object.fromEntries(changed) })),
+  );
+}

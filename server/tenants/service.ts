@@ -1,0 +1,167 @@
+import { create } from "@bufbuild/protobuf";
+import { Code, type ServiceImpl } from "@connectrpc/connect";
+import { formatTenantName, parseTenantName, parseTokenName } from "#core/tenants/name.ts";
+import { isTenantId } from "#core/tenants/tenant.ts";
+import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
+import { TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { changeSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
+import {
+  deleteTenant,
+  getTenant,
+  listSubscriptionIds,
+  listTenants,
+  updateTenant,
+} from "#postgres/tenants/tenants.ts";
+import { createToken, deleteToken, listTokens } from "#postgres/tenants/tokens.ts";
+import { type TenantsConfig } from "#runtime/settings/tenants.ts";
+import { auditKey } from "../audit/interceptor.ts";
+import { callerOf, requireScope } from "../auth/auth.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { readDuration } from "../rpc/durations.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { fromMillis } from "../rpc/mappers.ts";
+import { readPageSize } from "../rpc/page-size.ts";
+import { checkLabel, readChanges, toTenantMessage, toTokenMessage } from "./mappers.ts";
+import { generateSecret, type TenantTokens } from "./tokens.ts";
+
+/** Dependencies of TenantService. */
+export interface TenantServiceOptions {
+  readonly database: Database;
+  readonly withPermit: AdminLimiter;
+  readonly tokens: Pick<TenantTokens, "refresh">;
+  readonly config: TenantsConfig;
+}
+
+const HOUR_MS = 3_600_000;
+const TTL_RANGE = { min: 1_000, max: 366 * 24 * HOUR_MS };
+
+/** Implements weir.v1.TenantService. */
+export function createTenantService(options: TenantServiceOptions): ServiceImpl<typeof TenantService> {
+  const { database, withPermit, tokens, config } = options;
+
+  return {
+    async createTenantToken({ parent, ttl, readOnly, description }, context) {
+      requireScope(context, "events.read");
+      const tenant = valueOf(parseTenantName(parent, "parent"));
+      const violations = createViolationCollector();
+      const ttlMs = readDuration(ttl, "ttl", TTL_RANGE, violations) ?? HOUR_MS;
+      checkLabel(description, "description", violations);
+      const createdAt = valueOf(violations.result(() => BigInt(Date.now()) * 1_000n));
+      const { secret, hash } = generateSecret();
+      const values = {
+        tenant,
+        hash,
+        readOnly,
+        description,
+        createdAt,
+        expiresAt: createdAt + BigInt(ttlMs) * 1_000n,
+      };
+      const token = toTokenMessage(await withPermit(context.signal, () => createToken(database, values)));
+      context.values.get(auditKey)!.outcome = { token: token.name };
+      const base = config.publicUrl ?? new URL(context.url).origin;
+      return { token, secret, portalUrl: `${base}/portal/#token=${secret}` };
+    },
+
+    async listTenantTokens(request, { signal }) {
+      const tenant = valueOf(parseTenantName(request.parent, "parent"));
+      const { size, after } = readPage(request, (id) => /^[1-9]\d{0,17}$/.test(id));
+      const page = { before: after === "" ? undefined : BigInt(after), limit: size + 1 };
+      const rows = await withPermit(signal, () => listTokens(database, tenant, page, signal));
+      return { tokens: rows.slice(0, size).map(toTokenMessage), nextPageToken: nextPageToken(rows, size) };
+    },
+
+    async deleteTenantToken({ name }, { signal }) {
+      const token = valueOf(parseTokenName(name));
+      const row = await withPermit(signal, () => deleteToken(database, token));
+      tokens.refresh(token.tenant);
+      if (row !== undefined) return { token: toTokenMessage(row) };
+      const message = `${name} does not exist. It may have been deleted, or have expired.`;
+      throw toConnectError({ code: Code.NotFound, reason: "TENANT_TOKEN_NOT_FOUND", message });
+    },
+
+    async listTenants(request, { signal }) {
+      const violations = createViolationCollector();
+      checkLabel(request.query, "query", violations);
+      const { size, after } = readPage(request, isTenantId, violations);
+      const page = { after, containing: request.query, limit: size + 1 };
+      const views = await withPermit(signal, () => listTenants(database, page, signal));
+      return {
+        tenants: views.slice(0, size).map((view) => toTenantMessage(view, config.limits)),
+        nextPageToken: nextPageToken(views, size),
+      };
+    },
+
+    async getTenant({ name }, { signal }) {
+      const id = valueOf(parseTenantName(name));
+      const view = await withPermit(signal, () => getTenant(database, id, signal));
+      return { tenant: toTenantMessage(view, config.limits) };
+    },
+
+    getCurrentTenant(_, context) {
+      const { tenant, principal, expiresAt } = callerOf(context);
+      if (tenant === undefined) {
+        const message = "This call describes a tenant token, and the token is not one. Use GetTenant.";
+        throw toConnectError({ code: Code.PermissionDenied, reason: "TENANT_TOKEN_REQUIRED", message });
+      }
+      const { id, displayName, limits, readOnly } = tenant;
+      return {
+        tenant: { name: formatTenantName(id), displayName, effectiveLimits: limits },
+        token: { name: principal, readOnly, expireTime: fromMillis(expiresAt) },
+      };
+    },
+
+    updateTenant({ tenant = create(TenantSchema), updateMask }, { signal }) {
+      const id = valueOf(parseTenantName(tenant.name, "tenant.name"));
+      const changes = readChanges(tenant, updateMask?.paths ?? []);
+      return withPermit(signal, async () => {
+        await updateTenant(database, id, changes);
+        tokens.refresh(id);
+        return { tenant: toTenantMessage(await getTenant(database, id), config.limits) };
+      });
+    },
+
+    deleteTenant({ name, dryRun = true }, { signal, values }) {
+      const id = valueOf(parseTenantName(name));
+      return withPermit(signal, async () => {
+        const { tokenCount, subscriptionCount } = await getTenant(database, id, signal);
+        values.get(auditKey)!.outcome = { tokenCount, subscriptionCount };
+        if (!dryRun) {
+          // Tokens first, so that the tenant does not add subscriptions meanwhile.
+          await deleteTenant(database, id);
+          tokens.refresh(id);
+          for (const subscription of await listSubscriptionIds(database, id)) {
+            signal.throwIfAborted();
+            await changeSubscription(database, subscription, deleteSubscription);
+          }
+        }
+        return { tokenCount, subscriptionCount, dryRun };
+      });
+    },
+  };
+}
+
+/**
+ * Reads the size of a page, and the id after which it starts, or "".
+ *
+ * @throws ConnectError listing the violations of these fields, and those that were already collected.
+ */
+function readPage(
+  { pageSize, pageToken }: { readonly pageSize: number; readonly pageToken: string },
+  isId: (text: string) => boolean,
+  violations: ViolationCollector = createViolationCollector(),
+): { readonly size: number; readonly after: string } {
+  const size = readPageSize(pageSize);
+  for (const { field, reason, description } of size.violations) violations.add(field, reason, description);
+  const after = Buffer.from(pageToken, "base64url").toString();
+  if (pageToken !== "" && !isId(after)) {
+    const description = "Invalid page token. Pass the next_page_token of the previous page unchanged.";
+    violations.add("page_token", "INVALID_PAGE_TOKEN", description);
+  }
+  return valueOf(violations.result(() => ({ size: size.value, after })));
+}
+
+/** `rows` has one row more than the page if there is another page. */
+function nextPageToken(rows: readonly { readonly id: string | bigint }[], size: number): string {
+  return rows.length > size ? Buffer.from(String(rows[size - 1]!.id)).toString("base64url") : "";
+}

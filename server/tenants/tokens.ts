@@ -1,0 +1,103 @@
+import { hash, randomBytes } from "node:crypto";
+import { Code } from "@connectrpc/connect";
+import { type TenantLimits } from "#core/tenants/limits.ts";
+import { type FoundToken } from "#postgres/tenants/tokens.ts";
+import { type Authenticate, type Caller, type CallerTenant } from "../auth/auth.ts";
+import { createCallerCache } from "../auth/caller-cache.ts";
+import { type Scope } from "../auth/scopes.ts";
+import { type Call, onAbort } from "../rpc/call.ts";
+import { type Failure, toConnectError } from "../rpc/errors.ts";
+import { formatTokenName } from "#core/tenants/name.ts";
+import { type LookUpToken } from "./token-lookup.ts";
+
+/** Verifies tenant tokens. Whatever needs the database rejects with the look-up's error while it is unavailable. */
+export interface TenantTokens {
+  /** Identifies the holders of tenant tokens, and passes every other header to `others`. */
+  readonly authenticateOr: (others: Authenticate) => Authenticate;
+  /** Keeps checking the token of a call until the call ends, and aborts the call if the token fails. */
+  readonly watch: (tenant: CallerTenant, call: Pick<Call, "signal" | "abort">) => void;
+  /** Applies a change to a tenant or its tokens in this process at once. Other processes notice it by themselves. */
+  readonly refresh: (tenant: string) => void;
+}
+
+/** Lets secret scanners recognise a leaked token, and tells it from a JSON Web Token. */
+const PREFIX = "weir_tt_";
+const BEARER = new RegExp(`^Bearer +(${PREFIX}\\S*) *$`, "i");
+
+/** How long a token is trusted, and how often open calls check theirs. A deleted one works for at most twice as long. */
+export const RECHECK_MS = 15_000;
+
+const READ_SCOPES = new Set<Scope>(["events.read", "subscriptions.read"]);
+const WRITE_SCOPES = new Set<Scope>([...READ_SCOPES, "subscriptions.write", "deliveries.pull"]);
+
+const UNKNOWN: Failure = {
+  code: Code.Unauthenticated,
+  reason: "TOKEN_INVALID",
+  message: "The token is unknown. It may have expired or been deleted. Get a new one.",
+};
+const EXPIRED: Failure = {
+  code: Code.Unauthenticated,
+  reason: "TOKEN_EXPIRED",
+  message: "The token has expired. Get a new one.",
+};
+
+/** Makes the secret of a new token, and the hash to store. With 256 random bits, it needs no salt or slow hash. */
+export function generateSecret(): { readonly secret: string; readonly hash: Uint8Array } {
+  const secret = PREFIX + randomBytes(32).toString("hex");
+  return { secret, hash: hash("sha256", secret, "buffer") };
+}
+
+/** Creates the verifier of a server. `defaults` are the limits of a tenant that has none of its own. */
+export function createTenantTokens(lookUp: LookUpToken, defaults: TenantLimits): TenantTokens {
+  const cache = createCallerCache(RECHECK_MS);
+  const watched = new Map<() => void, string>();
+  let refreshes = 0;
+
+  async function load(digest: string): Promise<Caller | undefined> {
+    const before = refreshes;
+    const found = await lookUp(digest);
+    const caller = found && toCaller(found, digest, defaults);
+    // Otherwise it may have been read before the change.
+    if (caller !== undefined && refreshes === before) cache.set(digest, caller);
+    return caller;
+  }
+
+  async function verify(digest: string): Promise<Caller | Failure> {
+    const caller = cache.get(digest) ?? (await load(digest));
+    if (caller === undefined) return UNKNOWN;
+    return caller.expiresAt > Date.now() ? caller : EXPIRED;
+  }
+
+  return {
+    authenticateOr: (others) => (header) => {
+      const secret = BEARER.exec(header ?? "")?.[1];
+      return secret === undefined ? others(header) : verify(hash("sha256", secret));
+    },
+    watch({ id, tokenDigest }, call) {
+      const check = (): void =>
+        void verify(tokenDigest).then((caller) => {
+          if ("reason" in caller) call.abort(toConnectError(caller));
+        }, call.abort);
+      const timer = setInterval(check, RECHECK_MS);
+      watched.set(check, id);
+      onAbort(call.signal, () => {
+        clearInterval(timer);
+        watched.delete(check);
+      });
+    },
+    refresh(id) {
+      refreshes += 1;
+      cache.deleteWhere(({ tenant }) => tenant?.id === id);
+      for (const [check, tenant] of watched) if (tenant === id) check();
+    },
+  };
+}
+
+function toCaller({ token, tenant }: FoundToken, tokenDigest: string, defaults: TenantLimits): Caller {
+  return {
+    principal: formatTokenName(token),
+    scopes: token.readOnly ? READ_SCOPES : WRITE_SCOPES,
+    expiresAt: Number(token.expiresAt / 1_000n),
+    tenant: { ...tenant, limits: { ...defaults, ...tenant.limits }, readOnly: token.readOnly, tokenDigest },
+  };
+}
