@@ -18,7 +18,8 @@ export type FailureReason =
   | "EXPIRED"
   | "EVENT_REMOVED"
   | "CANCELLED"
-  | "SUBSCRIPTION_DELETED";
+  | "SUBSCRIPTION_DELETED"
+  | "TYPE_NOT_PUBLIC";
 
 /** See AttemptOutcome in proto/weir/v1/delivery.proto. */
 export type AttemptOutcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED" | "THROTTLED" | "GONE";

@@ -4,10 +4,12 @@ import {
   and,
   eq,
   exists,
+  gt,
   inArray,
   isNotNull,
   isNull,
   lt,
+  lte,
   notExists,
   or,
   type SQL,
@@ -16,6 +18,7 @@ import {
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { attempts, deliveries, deliveryWorkers, queues, subscriptions } from "../schema/tables/deliveries.ts";
+import { IS_PRIVATE, queuesWithPrivateTypes, TYPE_NOT_PUBLIC } from "./private-types.ts";
 import { expireLeases, IS_LEASE_EXPIRED } from "./pull.ts";
 import { type LockedQueue, withQueue } from "./queue.ts";
 import { finish, QUEUED_DELIVERY } from "./transitions.ts";
@@ -32,6 +35,7 @@ export interface DeliveryRetention {
 }
 
 const BATCH = 1_000;
+const RETENTION_PAGE = 5_000;
 
 /** SQL: an unfinished delivery, in the form that delivery_state_idx serves. */
 export const IS_UNFINISHED: SQL = inArray(deliveries.state, ["PENDING", "RETRYING"]);
@@ -56,25 +60,47 @@ async function cancelBatch(locked: LockedQueue): Promise<number> {
   return finish(locked, unfinished, { state: "CANCELLED", failureReason: "SUBSCRIPTION_DELETED" });
 }
 
-/** Fails deliveries that have waited too long, and removes old finished ones, deleted subscriptions and dead workers. */
+/** Cancels tenants' unfinished deliveries of event types that are no longer public. */
+export async function cancelPrivate(db: Database, signal: AbortSignal): Promise<void> {
+  const isHidden = and(IS_UNFINISHED, sql.raw(IS_PRIVATE))!;
+  const cancel = async (locked: LockedQueue): Promise<number> =>
+    finish(locked, await selectBatch(locked, isHidden), TYPE_NOT_PUBLIC);
+  await drain(db, await queuesWithPrivateTypes(db), cancel, signal);
+}
+
+/**
+ * Fails deliveries that have waited too long, and removes old finished ones, deleted subscriptions and dead workers. One
+ * call covers {@link RETENTION_PAGE} subscriptions, so that its cost does not grow with their number.
+ *
+ * @param after what the last call returned.
+ */
 export async function applyRetention(
   db: Database,
   retention: DeliveryRetention,
   signal: AbortSignal,
-): Promise<void> {
+  after = 0,
+): Promise<number> {
+  const [last] = await orm(db.pool)
+    .select({ key: subscriptions.key })
+    .from(subscriptions)
+    .where(gt(subscriptions.key, after))
+    .orderBy(subscriptions.key)
+    .offset(RETENTION_PAGE - 1)
+    .limit(1);
+  const inPage = and(gt(subscriptions.key, after), last && lte(subscriptions.key, last.key));
   const isExpired = and(
     olderThan(["PENDING", "RETRYING"], deliveries.queuedAt, retention.expiryMs),
     isNull(deliveries.leasedAt),
   )!;
   const expire = async (locked: LockedQueue): Promise<number> =>
     finish(locked, await selectBatch(locked, isExpired), { state: "FAILED", failureReason: "EXPIRED" });
-  await drain(db, await subscriptionsWith(db, isExpired), expire, signal);
+  await drain(db, await subscriptionsWith(db, isExpired, inPage), expire, signal);
 
   for (const isOld of [
     olderThan(["DELIVERED", "COALESCED"], deliveries.finishedAt, retention.deliveredMs),
     olderThan(["FAILED", "CANCELLED"], deliveries.finishedAt, retention.failedMs),
   ])
-    await drain(db, await subscriptionsWith(db, isOld), (locked) => purge(locked, isOld), signal);
+    await drain(db, await subscriptionsWith(db, isOld, inPage), (locked) => purge(locked, isOld), signal);
 
   const unused = await orm(db.pool)
     .select({ key: subscriptions.key })
@@ -84,6 +110,7 @@ export async function applyRetention(
   await orm(db.pool)
     .delete(deliveryWorkers)
     .where(lt(deliveryWorkers.aliveUntil, sql`now()`));
+  return last?.key ?? 0;
 }
 
 /** No time of a delivery is before its creation, so the condition on created_at changes nothing but lets the index serve. */

@@ -7,6 +7,7 @@ import { type Tx } from "../db/tx.ts";
 import { eventByKey, type EventRow, toStoredEvent } from "../store/joins.ts";
 import { IS_BLOCKED } from "./ordering.ts";
 import { earlier, type QueuePosition } from "./position.ts";
+import { IS_PRIVATE, TYPE_NOT_PUBLIC } from "./private-types.ts";
 import { type DeliveryUpdate, endWithoutAttempt, type QueuedDelivery } from "./transitions.ts";
 
 /** A delivery that may be attempted now, with its event. */
@@ -32,7 +33,7 @@ export interface DueBatch {
   readonly ready: readonly DueDelivery[];
   /** The first delivery that waits for its order key. It stays in the way until it is parked. */
   readonly blockedFrom: QueuePosition | undefined;
-  /** Updates that fail the due deliveries whose event is no longer stored. They stay in the way until these are applied. */
+  /** Updates that end the due deliveries whose event is gone or hidden from their tenant. They stay in the way until these are applied. */
   readonly orphans: readonly DeliveryUpdate[];
   /** The time until more may be due: 0 if the batch was cut off, undefined if nothing else is scheduled. */
   readonly nextDueMs: number | undefined;
@@ -64,6 +65,7 @@ interface Row extends Omit<EventRow, "topic"> {
   readonly attempt_count: number;
   readonly schedule_start: number;
   readonly is_blocked: boolean;
+  readonly is_private: boolean;
   /** It is within the size limit. */
   readonly fits: boolean;
   /** Null if the event was not found or not looked up. */
@@ -74,7 +76,7 @@ interface Row extends Omit<EventRow, "topic"> {
 const READ = `
 select key, revision, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
   due.id as delivery, position, ${microsSql("due_at")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
-  due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, fits, event.*
+  due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, fits, event.*
 from (
   select key, revision, next_due_ms, front.*,
     sum(case when is_blocked then 0 else data_size end) over (rows unbounded preceding) - data_size < ${MAX_READ_BYTES} as fits
@@ -89,7 +91,7 @@ from (
   ) as queue
   left join lateral (
     select id, position, due_at, queued_at, order_key, coalesce_key, occurred_at, source, event_id, state, attempt_count,
-      schedule_start, data_size, ${IS_BLOCKED} as is_blocked
+      schedule_start, data_size, ${IS_BLOCKED} as is_blocked, ${IS_PRIVATE} as is_private
     from delivery.delivery
     where subscription = key and (due_at, position) >= (queue.time, queue.place) and due_at <= statement_timestamp()
       and leased_at is null and id not in (select unnest((select $5::int8[])))
@@ -143,7 +145,8 @@ function toBatch({ limit }: DueRequest, rows: readonly Row[]): DueBatch {
       attemptCount: row.attempt_count,
       scheduleStart: row.schedule_start,
     };
-    if (row.topic === null)
+    if (row.is_private) orphans.push(endWithoutAttempt(delivery, TYPE_NOT_PUBLIC));
+    else if (row.topic === null)
       orphans.push(endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EVENT_REMOVED" }));
     else
       ready.push({

@@ -42,7 +42,7 @@ export const DELIVERY: Group<DeliveryConfig> = {
       default: "2000",
       unit: "requests",
       description:
-        "The most requests that a worker has in flight in the fast lane. Each webhook can always have four. A request counts once for each 256 KiB of payload.",
+        "The most requests that a worker has in flight in the fast lane. Each tenant, and each of the operator's webhooks, can always have four. A request counts once for each 256 KiB of payload.",
     },
     slowSlots: {
       name: "WEIR_DELIVERY_SLOW_LANE",

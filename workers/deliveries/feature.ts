@@ -13,7 +13,7 @@ import { createDeliverRole } from "./role.ts";
 import { createScheduler } from "./scheduler.ts";
 import { createSlotPool } from "./slots.ts";
 
-/** Slots that every webhook in the fast lane can have, so that it keeps going before stuck ones are moved out. */
+/** Slots that every tenant, and each of the operator's webhooks, can have in the fast lane, so that it keeps going before stuck ones are moved out. */
 const RESERVED_SLOTS = 4;
 
 /** The deliver role: sends webhooks, and looks after the deliveries of all subscriptions. */

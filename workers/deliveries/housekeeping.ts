@@ -2,6 +2,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import {
   applyRetention,
   cancelDeleted,
+  cancelPrivate,
   type DeliveryRetention,
   expirePullLeases,
 } from "#postgres/deliveries/cleanup.ts";
@@ -12,7 +13,7 @@ import { type Keyring } from "#webhooks/keyring.ts";
 import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 
 const MINUTE_MS = 60_000;
-/** Nothing waits for these tasks: a pull expires its own leases, and a deleted subscription sends nothing. */
+/** Nothing waits for these tasks: a pull expires its own leases, and what is to be cancelled is not sent. */
 const POLL_MS = 5_000;
 
 /** The background tasks that keep the delivery tables correct and small. Any number of workers can run them. */
@@ -28,6 +29,7 @@ export function createHousekeeping(
     retention.deliveredMs,
     retention.failedMs,
   );
+  let retainedUpTo = 0;
 
   function reencrypt(secrets: Uint8Array, subscription: string): Uint8Array | undefined {
     try {
@@ -43,9 +45,12 @@ export function createHousekeeping(
     createPeriodicTask("Cancelling the deliveries of deleted subscriptions", POLL_MS, log, (signal) =>
       cancelDeleted(db, signal),
     ),
-    createPeriodicTask("Delivery retention", retentionIntervalMs, log, (signal) =>
-      applyRetention(db, retention, signal),
+    createPeriodicTask("Cancelling tenants' deliveries of private types", POLL_MS, log, (signal) =>
+      cancelPrivate(db, signal),
     ),
+    createPeriodicTask("Delivery retention", retentionIntervalMs, log, async (signal) => {
+      retainedUpTo = await applyRetention(db, retention, signal, retainedUpTo);
+    }),
     createPeriodicTask("Re-encrypting secrets", MINUTE_MS, log, async () => {
       if (keyring.currentKeyId !== undefined) await reencryptSecrets(db, keyring.currentKeyId, reencrypt);
     }),

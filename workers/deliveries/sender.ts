@@ -69,7 +69,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
   const { lanes, settings, telemetry } = options;
   const { outboundFor, keyring, origin } = options.webhooks;
   const inFlight = new Set<Sending>();
-  const held: Record<Lane, number> = { FAST: 0, SLOW: 0 };
+  const holder = initial.subscription.tenant ?? initial.subscription.key;
   const pacer = createPacer();
   let current = prepare(initial);
 
@@ -103,8 +103,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     const slots = slotsFor(stored.event.data?.bytes.byteLength ?? 0);
     const probe = health.circuit.state !== "CLOSED";
     pacer.started(now, lane === "SLOW" ? Math.min(perSecond, settings.slowPerSecond) : perSecond);
-    lanes[lane].acquire(slots);
-    held[lane] += slots;
+    lanes[lane].acquire(holder, slots);
     const sending = post(
       webhookId(subscription.uid, delivery.source, delivery.eventId, occurredAt(stored)),
       stored,
@@ -112,7 +111,6 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     inFlight.add(sending);
 
     const sent = await sending.sent;
-    held[lane] -= slots;
     if (inFlight.delete(sending)) {
       const attempt = { ...sent.attempt, probe };
       health.observe(delivery, attempt, sent.retryAfterMs);
@@ -124,7 +122,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       const queued = { id, position, orderKey, source, eventId, state, attemptCount, scheduleStart };
       events.onUpdate({ delivery: queued, attempt, transition, revision: subscription.revision });
     }
-    lanes[lane].release(slots);
+    lanes[lane].release(holder, slots);
     events.onChange();
   }
 
@@ -141,7 +139,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       if (state !== "CLOSED" && inFlight.size > 0) return Infinity;
       const now = performance.now();
       const lane = tracker.lane(now);
-      if (inFlight.size < maxInFlight && lanes[lane].isAvailable(held[lane], events.onChange))
+      if (inFlight.size < maxInFlight && lanes[lane].isAvailable(holder, events.onChange))
         return pacer.waitMs(now);
       tracker.full(now);
       return Infinity;

@@ -1,24 +1,32 @@
 import { expect, it, vi } from "vitest";
 
-import { createSlotPool, type SlotPool, slotsFor } from "./slots.ts";
+import { createSlotPool, type Holder, type SlotPool, slotsFor } from "./slots.ts";
 
-function takeAll(pool: SlotPool, onFree = () => {}): number {
+function takeAll(pool: SlotPool, holder: Holder, onFree = () => {}): number {
   let held = 0;
-  for (; pool.isAvailable(held, onFree); held += 1) pool.acquire(1);
+  for (; pool.isAvailable(holder, onFree); held += 1) pool.acquire(holder, 1);
   return held;
 }
 
 it("lets each webhook take at most what it leaves free, apart from its reserved slots", () => {
   const pool = createSlotPool(64, 4);
-  expect(Array.from({ length: 6 }, () => takeAll(pool))).toEqual([32, 16, 8, 4, 4, 4]);
+  expect(Array.from({ length: 6 }, (_, key) => takeAll(pool, key))).toEqual([32, 16, 8, 4, 4, 4]);
+});
+
+it("gives a tenant's second webhook only what its first has released", () => {
+  const pool = createSlotPool(64, 4);
+  expect([takeAll(pool, "acme"), takeAll(pool, "acme")]).toEqual([32, 0]);
+  pool.release("acme", 5);
+  expect([takeAll(pool, "acme"), takeAll(pool, "globex")]).toEqual([5, 16]);
 });
 
 it("wakes a waiting webhook once when slots are released", () => {
   const pool = createSlotPool(2, 0);
   const onFree = vi.fn<() => void>();
-  takeAll(pool, onFree);
-  pool.release(1);
-  pool.release(0);
+  takeAll(pool, 1);
+  takeAll(pool, 2, onFree);
+  pool.release(1, 1);
+  pool.release(2, 1);
   expect(onFree).toHaveBeenCalledOnce();
 });
 

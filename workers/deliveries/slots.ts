@@ -1,14 +1,17 @@
 import { takeFirst } from "./take-first.ts";
 
+/** Who holds slots: a tenant for all its webhooks, by its id, or one of the operator's webhooks, by its key. */
+export type Holder = string | number;
+
 /** A worker's bounded share of connections for one lane. */
 export interface SlotPool {
   /**
-   * Whether a webhook that already holds `held` slots may take more. If not, `onFree` is called once, when slots are
-   * released and it is among the longest waiting. A webhook may hold only as many slots as remain free, so a few stuck endpoints cannot take them all.
+   * Whether a holder may take more slots. If not, `onFree` is called once, when slots are released and it is among the
+   * longest waiting. A holder may have only as many slots as remain free, so a few stuck endpoints cannot take them all.
    */
-  isAvailable(held: number, onFree: () => void): boolean;
-  acquire(slots: number): void;
-  release(slots: number): void;
+  isAvailable(holder: Holder, onFree: () => void): boolean;
+  acquire(holder: Holder, slots: number): void;
+  release(holder: Holder, slots: number): void;
   readonly used: number;
 }
 
@@ -23,24 +26,30 @@ export function slotsFor(payloadBytes: number): number {
   return Math.max(1, Math.ceil(payloadBytes / SLOT_BYTES));
 }
 
-/** @param reserved every webhook may hold this many slots, even if the pool is exhausted. */
+/** @param reserved every holder may have this many slots, even if the pool is exhausted. */
 export function createSlotPool(capacity: number, reserved: number): SlotPool {
   let used = 0;
+  const heldBy = new Map<Holder, number>();
   const waiting = new Set<() => void>();
   return {
     get used() {
       return used;
     },
-    isAvailable(held, onFree) {
+    isAvailable(holder, onFree) {
+      const held = heldBy.get(holder) ?? 0;
       if (held < reserved || held < capacity - used) return true;
       waiting.add(onFree);
       return false;
     },
-    acquire(slots) {
+    acquire(holder, slots) {
       used += slots;
+      heldBy.set(holder, (heldBy.get(holder) ?? 0) + slots);
     },
-    release(slots) {
+    release(holder, slots) {
       used -= slots;
+      const held = heldBy.get(holder)! - slots;
+      if (held > 0) heldBy.set(holder, held);
+      else heldBy.delete(holder);
       // In order of arrival. Those that still get nothing join the end again.
       for (const onFree of takeFirst(waiting, WOKEN_AT_ONCE)) onFree();
     },

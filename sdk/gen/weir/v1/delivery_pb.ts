@@ -46,7 +46,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
 
   /**
    * Why it failed or was cancelled: REJECTED (a 4xx status), RETRIES_EXHAUSTED, EXPIRED (unfinished for 30 days),
-   * EVENT_REMOVED, CANCELLED or SUBSCRIPTION_DELETED.
+   * EVENT_REMOVED, CANCELLED, SUBSCRIPTION_DELETED or TYPE_NOT_PUBLIC (a tenant may no longer see the event).
    *
    * @generated from field: string failure_reason = 4;
    */

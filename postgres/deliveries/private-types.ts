@@ -1,0 +1,27 @@
+import { type Database } from "../db/pool.ts";
+import { type Ending } from "./transitions.ts";
+
+// A tenant's delivery has its event's type, and may be sent only while that type is public.
+
+/** SQL: the row `delivery` is a tenant's, and its type is no longer public. */
+export const IS_PRIVATE = `(delivery.event_type is not null
+  and (select public from admin.event_type where type = delivery.event_type) is not true)`;
+
+/** How such a delivery ends. */
+export const TYPE_NOT_PUBLIC: Ending = { state: "CANCELLED", failureReason: "TYPE_NOT_PUBLIC" };
+
+// Each step of the recursion jumps to the next type in delivery_type_idx, so a backlog of public types costs nothing.
+const QUEUES = `
+with recursive types (event_type) as (
+  select min(event_type) from delivery.delivery where finished_at is null
+  union all
+  select (select min(event_type) from delivery.delivery where finished_at is null and event_type > types.event_type)
+  from types where event_type is not null
+)
+select distinct subscription as key from delivery.delivery
+where finished_at is null and event_type = any(array(select event_type from types as delivery where ${IS_PRIVATE}))`;
+
+/** Finds the subscriptions that have unfinished deliveries of a type that is no longer public. */
+export async function queuesWithPrivateTypes(db: Database): Promise<readonly { readonly key: number }[]> {
+  return (await db.pool.query<{ key: number }>({ name: "deliveries.private-types", text: QUEUES })).rows;
+}

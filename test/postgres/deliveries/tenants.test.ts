@@ -1,0 +1,141 @@
+import { randomUUID } from "node:crypto";
+import { expect, it } from "vitest";
+
+import { transaction } from "#postgres/db/tx.ts";
+import { applyRetention, cancelPrivate } from "#postgres/deliveries/cleanup.ts";
+import { readDue } from "#postgres/deliveries/due.ts";
+import { FRONT } from "#postgres/deliveries/position.ts";
+import { changeRecipients } from "#postgres/deliveries/recipients.ts";
+import { takeOver } from "#postgres/persist/claims.ts";
+
+import { persistBatch } from "../../support/persist.ts";
+import { sketchEvent, useDatabase } from "../fixture.ts";
+
+const suite = useDatabase();
+const NEVER = new AbortController().signal;
+
+const query = async (text: string, ...values: unknown[]) => (await suite.db.pool.query(text, values)).rows;
+
+const SUBSCRIBE = `
+with made as (
+  insert into delivery.subscription (id, description, filter, ordered, retry, destination)
+  select id, '', $2, false, '{}', '{"kind": "webhook"}' from unnest($1::text[]) as id returning key
+)
+insert into delivery.queue (subscription) select key from made returning subscription as key`;
+
+const subscribe = (id: string, filter = "") =>
+  transaction(suite.db, async (tx) => {
+    await changeRecipients(tx, id.includes("/") ? id.split("/")[0]! : null);
+    return (await tx.query<{ key: number }>({ text: SUBSCRIBE, values: [[id], filter] })).rows[0]!.key;
+  });
+
+const setPublic = (type: string, isPublic: boolean) =>
+  query(
+    "insert into admin.event_type values ($1, '', '', '', $2, false) on conflict (type) do update set public = $2",
+    type,
+    isPublic,
+  );
+
+const deliveriesOf = async (key: number) =>
+  (
+    await query(
+      "select concat_ws(' ', event_id, failure_reason) as text from delivery.delivery where subscription = $1 order by id",
+      key,
+    )
+  ).map(({ text }) => text);
+
+/** Stores events in a partition of their own. Each is an id, a tenant and a type. */
+async function store(...sketches: (readonly [string, string | undefined, string])[]) {
+  const topic = randomUUID();
+  const claim = await takeOver(suite.db, { group: "persist", topic, partition: 0, owner: "a" });
+  const time = new Date().toISOString();
+  const events = sketches.map(([id, tenant, type], at) => {
+    const extensions = new Map(tenant === undefined ? [] : [["tenant", tenant]]);
+    return sketchEvent({ topic, source: `/${topic}`, id, type, extensions, offset: BigInt(at), time });
+  });
+  await persistBatch(suite.db, claim, {
+    events,
+    deadLetters: [],
+    skips: [],
+    nextOffset: BigInt(events.length),
+  });
+}
+
+const waitingSessions = async () =>
+  (await query("select from pg_stat_activity where datname = current_database() and wait_event = 'advisory'"))
+    .length;
+
+it("a tenant's subscription matches only its own events of public types, and the operator's all", async () => {
+  await Promise.all([setPublic("open", true), setPublic("also", true), setPublic("closed", false)]);
+  const keys = [
+    await subscribe("acme/all"),
+    await subscribe("acme/some", "type = also"),
+    await subscribe("Acme/all"),
+    await subscribe("all", "type = open OR type = closed"),
+  ];
+  await store(
+    ["theirs", "acme", "open"],
+    ["second", "acme", "also"],
+    ["private", "acme", "closed"],
+    ["undescribed", "acme", "unknown"],
+    ["other", "Acme", "open"],
+    ["invalid", "acme ", "open"],
+    ["nobody's", undefined, "open"],
+  );
+  expect(await Promise.all(keys.map(deliveriesOf))).toEqual([
+    ["theirs", "second"],
+    ["second"],
+    ["other"],
+    ["theirs", "private", "other", "invalid", "nobody's"],
+  ]);
+});
+
+it("a tenant's change holds up the storing of its own events, which then see it, and not of others", async () => {
+  await setPublic("locked", true);
+  const neighbour = await subscribe("neighbour/all");
+  const { key, storing } = await transaction(suite.db, async (tx) => {
+    await changeRecipients(tx, "editor");
+    const { rows } = await tx.query<{ key: number }>({ text: SUBSCRIBE, values: [["editor/all"], ""] });
+    await store(["a", "neighbour", "locked"]);
+    const waiting = store(["b", "editor", "locked"]);
+    await expect.poll(waitingSessions, { interval: 5 }).toBe(1);
+    return { key: rows[0]!.key, storing: waiting };
+  });
+  await storing;
+  expect([await deliveriesOf(neighbour), await deliveriesOf(key)]).toEqual([["a"], ["b"]]);
+});
+
+it("making a type private stops tenants' deliveries of it at once, and cancels them", async () => {
+  await Promise.all([setPublic("stays", true), setPublic("withdrawn", true)]);
+  const [key, operators] = [await subscribe("globex/all"), await subscribe("ours", "type = withdrawn")];
+  await store(["a", "globex", "withdrawn"], ["b", "globex", "stays"]);
+  await setPublic("withdrawn", false);
+
+  const [due] = await readDue(suite.db.pool, [{ key, limit: 10, from: FRONT, skip: [] }]);
+  expect(due).toMatchObject({
+    ready: [{ eventId: "b" }],
+    orphans: [{ delivery: { eventId: "a" }, transition: { state: "CANCELLED" } }],
+  });
+  await cancelPrivate(suite.db, NEVER);
+  expect([await deliveriesOf(key), await deliveriesOf(operators)]).toEqual([
+    ["a TYPE_NOT_PUBLIC", "b"],
+    ["a"],
+  ]);
+});
+
+it("delivery retention reaches every subscription, 5,000 at a time", async () => {
+  await setPublic("late", true);
+  await query(
+    SUBSCRIBE,
+    Array.from({ length: 5_000 }, (_, at) => `idle-${at}/all`),
+    "",
+  );
+  const key = await subscribe("last/all");
+  await store(["a", "last", "late"]);
+  const retention = { expiryMs: 0, deliveredMs: 86_400_000, failedMs: 86_400_000 };
+
+  const after = await applyRetention(suite.db, retention, NEVER);
+  expect(await deliveriesOf(key)).toEqual(["a"]);
+  expect(await applyRetention(suite.db, retention, NEVER, after)).toBe(0);
+  expect(await deliveriesOf(key)).toEqual(["a EXPIRED"]);
+});
