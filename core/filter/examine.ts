@@ -33,10 +33,11 @@ export interface ExaminedEvent {
   terms(): ReadonlySet<number>;
   /** The payload, if it is searchable JSON. */
   json(): JsonNode | undefined;
-  /**
-   * The case-folded text for full-text search: id, source, type, subject, extension values, and the payload's strings
-   * or text. The parts are joined with U+0000, which none of them can contain.
-   */
+  /** Whether the payload is searchable JSON or text. */
+  isSearchable(): boolean;
+  /** What full-text search reads: id, source, type, subject, extension values, and the payload's strings or text. */
+  texts(): readonly string[];
+  /** The case-folded {@link texts}, joined with U+0000, which none of them can contain. */
   foldedTexts(): string;
 }
 
@@ -49,6 +50,13 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
     const found = payload();
     return found?.form === "json" ? exactRoot(found.text, found.root) : undefined;
   });
+  const texts = (): readonly string[] => {
+    const all = [event.id, event.source, event.type, event.subject ?? "", ...event.extensions.values()];
+    const found = payload();
+    if (found?.form === "text") all.push(found.text);
+    else if (found !== undefined) addStrings(all, found.root);
+    return all;
+  };
   return {
     stored,
     time: lazily(() => (event.time === undefined ? receiveTime() : toMicros(event.time))),
@@ -57,13 +65,9 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
     tags: lazily(() => tagsOf(event)),
     terms: lazily(() => new Set(terms ?? termsOf(event))),
     json,
-    foldedTexts: lazily(() => {
-      const texts = [event.id, event.source, event.type, event.subject ?? "", ...event.extensions.values()];
-      const found = payload();
-      if (found?.form === "text") texts.push(found.text);
-      else if (found !== undefined) addStrings(texts, found.root);
-      return foldCase(texts.join("\0"));
-    }),
+    isSearchable: () => payload() !== undefined,
+    texts,
+    foldedTexts: lazily(() => foldCase(texts().join("\0"))),
   };
 }
 
