@@ -9,6 +9,7 @@ import { JWT } from "./settings/jwt.ts";
 import { KAFKA } from "./settings/kafka.ts";
 import { LIMITS } from "./settings/limits.ts";
 import { MAINTENANCE } from "./settings/maintenance.ts";
+import { OPENSEARCH } from "./settings/opensearch.ts";
 import { OUTBOX } from "./settings/outbox.ts";
 import { PROCESS } from "./settings/process.ts";
 import { PRODUCER } from "./settings/producer.ts";
@@ -35,6 +36,7 @@ export const SETTINGS: {
   readonly topics: typeof TOPICS;
   readonly producer: typeof PRODUCER;
   readonly database: typeof DATABASE;
+  readonly opensearch: typeof OPENSEARCH;
   readonly progress: typeof PROGRESS;
   readonly search: typeof SEARCH;
   readonly facets: typeof FACETS;
@@ -58,6 +60,7 @@ export const SETTINGS: {
   topics: TOPICS,
   producer: PRODUCER,
   database: DATABASE,
+  opensearch: OPENSEARCH,
   progress: PROGRESS,
   search: SEARCH,
   facets: FACETS,

@@ -1,4 +1,5 @@
-import { type StoredEvent } from "../event.ts";
+import { type LogPosition, type StoredEvent } from "../event.ts";
+import { type OffsetRange } from "./log.ts";
 
 /**
  * Stores events, and reads them back for deliveries. Each operation takes part in the caller's transaction. A store
@@ -37,12 +38,19 @@ export interface EventBatch {
   readonly events: readonly StoredEvent[];
   /** When reading of their log began, as the checkpoint has it. */
   readonly logSince: string;
+  /** Every offset that the batch accounts for, with or without an event. Default: those of the events. */
+  readonly range?: Omit<LogPosition, "offset"> & OffsetRange;
 }
 
 /** The outcome of a batch. Each event is in exactly one of the lists, in the order given. */
 export interface Written {
   readonly written: readonly StoredEvent[];
   readonly repeated: readonly Duplicate[];
+  /**
+   * Stored events of which the batch has duplicates, but whose own batch has not committed and may never do so. The
+   * caller creates their deliveries. Only a store outside the transaction's database has any.
+   */
+  readonly adopted?: readonly StoredEvent[];
 }
 
 /** An event that was already stored. */

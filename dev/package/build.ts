@@ -11,7 +11,9 @@ const root = resolve(import.meta.dirname, "../..");
 const dist = join(root, "dist");
 
 const FOLDERS =
-  "cli core dev examples/demo kafka migrations postgres runtime sdk server webhooks workers".split(" ");
+  "cli core dev examples/demo kafka migrations opensearch postgres runtime sdk server webhooks workers".split(
+    " ",
+  );
 const NOT_SHIPPED = [
   /\.test\.ts$/,
   /\/(testing|dist|node_modules|package\.json|tsconfig[\w.]*\.json|README\.md)$/,

@@ -74,7 +74,16 @@ export async function commitBatches(
   options: TransactionOptions = {},
 ): Promise<readonly PersistResult[]> {
   const write = await store.write(
-    batches.map(({ claim, batch }) => ({ events: batch.events, logSince: claim.logSince })),
+    batches.map(({ claim, batch }) => ({
+      events: batch.events,
+      logSince: claim.logSince,
+      range: {
+        topic: claim.topic,
+        partition: claim.partition,
+        from: firstOffset(batch),
+        to: batch.nextOffset,
+      },
+    })),
   );
   using fanOut = beginFanOut(db);
   const work = async (tx: Tx): Promise<readonly PersistResult[]> => {
@@ -91,7 +100,7 @@ export async function commitBatches(
     const results: PersistResult[] = [];
     for (const [index, each] of batches.entries())
       results.push({ outcome: "stored", ...(await accountForRest(tx, each, outcomes[index]!)) });
-    const inserted = outcomes.flatMap(({ written }) => written);
+    const inserted = outcomes.flatMap(({ written, adopted = [] }) => [...adopted, ...written]);
     await fanOut.create(tx, inserted);
     return results;
   };

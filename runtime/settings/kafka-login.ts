@@ -1,7 +1,7 @@
 import { createSecureContext } from "node:tls";
 
 import { isLoopbackHost } from "../http.ts";
-import { listOf, oneOf, reloadableFile, text, url } from "./schemas.ts";
+import { awsRegion, listOf, oneOf, reloadableFile, text, url } from "./schemas.ts";
 import { type Group, type Report } from "./setting.ts";
 
 /** A SASL login with a user name and password. */
@@ -142,7 +142,7 @@ export const LOGIN_SETTINGS: Group<LoginValues>["settings"] = {
   },
   region: {
     name: "WEIR_KAFKA_AWS_REGION",
-    schema: text.refine((name) => /^[a-z]+(-[a-z]+)+-\d+$/.test(name), "must be a region such as eu-west-1"),
+    schema: awsRegion,
     unit: "text",
     description:
       "For aws-msk-iam: the cluster's region. Credentials come from the AWS SDK's default provider chain.",

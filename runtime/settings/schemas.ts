@@ -150,6 +150,12 @@ export const kafkaName: Schema<string> = z
   .trim()
   .regex(/^[A-Za-z0-9._-]{1,249}$/, "must be 1 to 249 of the characters A-Z a-z 0-9 . _ -");
 
+/** The name of an AWS region. */
+export const awsRegion: Schema<string> = text.refine(
+  (name) => /^[a-z]+(-[a-z]+)+-\d+$/.test(name),
+  "must be a region such as eu-west-1",
+);
+
 /** The path of a file that may change at run time, parsed into a function that returns its current content. */
 export const reloadableFile: Schema<() => string> = z.string().transform((path, context) => {
   const read = (): string => readFileSync(path, "utf8");

@@ -1,0 +1,51 @@
+import { StoreUnavailableError } from "#core/store/store.ts";
+import { weirCommand } from "#runtime/installation.ts";
+
+/** How OpenSearch describes the failure of a request, a shard or a document. */
+export interface Failure {
+  readonly type?: string;
+  readonly reason?: string;
+  readonly index?: string;
+  readonly root_cause?: readonly Failure[];
+  readonly caused_by?: Failure;
+}
+
+/** OpenSearch rejected a request as invalid. Repeating it will not help. */
+export class OpenSearchError extends Error {
+  override readonly name = "OpenSearchError";
+  /** The type of the root cause, such as "too_many_clauses". */
+  readonly type: string;
+
+  constructor(type: string, message: string) {
+    super(message);
+    this.type = type;
+  }
+}
+
+/** An index that Weir created is not in the cluster. */
+export class MissingIndexError extends StoreUnavailableError {
+  constructor(index: string) {
+    super(
+      `OpenSearch has no index ${index}. Restore it from a snapshot, or run \`${weirCommand("migrate")}\` to create it again, empty.`,
+    );
+  }
+}
+
+const MAX_REASON_LENGTH = 300;
+/** Failures of the cluster's state that have the status of an invalid request. */
+const STATE_FAILURES: ReadonlySet<string> = new Set(["index_closed_exception", "validation_exception"]);
+
+/**
+ * Converts a failure to an error. Only an invalid request is an {@link OpenSearchError}. Everything else, such as
+ * overload, a full disk, a missing shard or a refused login, is a StoreUnavailableError.
+ */
+export function toError(status: number, failure: Failure = {}): Error {
+  const { type = `HTTP status ${status}`, reason = "", index } = failure.root_cause?.[0] ?? failure;
+  if (type === "index_not_found_exception") return new MissingIndexError(index ?? "for these events");
+  if (status === 401)
+    return new StoreUnavailableError("OpenSearch refused the login. Check the WEIR_OPENSEARCH_ settings.");
+  const detail = reason === "" ? type : `${type}: ${reason.slice(0, MAX_REASON_LENGTH)}`;
+  return status === 400 && !STATE_FAILURES.has(type)
+    ? new OpenSearchError(type, `OpenSearch rejected a request (${detail}).`)
+    : new StoreUnavailableError(`OpenSearch cannot serve the request (${detail}).`);
+}

@@ -1,0 +1,45 @@
+import { occurredAt } from "#core/event-time.ts";
+import { type StoredEvent } from "#core/event.ts";
+
+import { encodeArray } from "../db/binary-format.ts";
+import { type Tx } from "../db/tx.ts";
+import { eventHash } from "../deliveries/keys.ts";
+
+// The update changes nothing, but locks and returns a key that exists, also one that was committed during this
+// statement. Locking in a fixed order prevents deadlocks between workers.
+const LOCK_KEYS = `
+insert into events.timeless_key as known (event_hash, occurred_at)
+select hash::uuid, time from unnest($1::text[], $2::timestamptz[]) as offered (hash, time) order by 1
+on conflict (event_hash) do update set occurred_at = known.occurred_at
+returning replace(event_hash::text, '-', '') as hash, (extract(epoch from occurred_at) * 1000)::int8 as millis`;
+
+/** The records of one event without a time. */
+export interface TimelessGroup {
+  readonly hash: string;
+  readonly records: readonly StoredEvent[];
+  /** The first record, with the accept time that the event's key points to. */
+  readonly original: StoredEvent;
+}
+
+/** Creates the missing keys of events without a time, and locks all of them until the transaction ends. */
+export async function lockTimelessKeys(
+  tx: Pick<Tx, "query">,
+  events: readonly StoredEvent[],
+): Promise<readonly TimelessGroup[]> {
+  const byHash = Map.groupBy(events, ({ event }) => eventHash(event));
+  const { rows } = await tx.query<{ hash: string; millis: string }>({
+    name: "timeless.lock",
+    text: LOCK_KEYS,
+    values: keyValues(Array.from(byHash, ([hash, records]) => [hash, records[0]!])),
+  });
+  return rows.map(({ hash, millis }) => {
+    const records = byHash.get(hash)!;
+    return { hash, records, original: { ...records[0]!, acceptTime: Number(millis) } };
+  });
+}
+
+/** The hashes and times of keys, as two array parameters. */
+export function keyValues(keys: readonly (readonly [hash: string, record: StoredEvent])[]): Buffer[] {
+  const [hashes, times] = [keys.map(([hash]) => hash), keys.map(([, record]) => occurredAt(record))];
+  return [encodeArray("text", hashes), encodeArray("timestamptz", times)];
+}

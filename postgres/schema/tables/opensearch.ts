@@ -1,0 +1,26 @@
+import { int8 } from "../../db/columns.ts";
+import { customType, integer, pgSchema, primaryKey, text } from "../../db/drizzle.ts";
+
+const schema = pgSchema("events");
+
+const int4range = customType<{ data: string }>({ dataType: () => "int4range" });
+const int8multirange = customType<{ data: string }>({ dataType: () => "int8multirange" });
+
+/** The OpenSearch indices that hold events. */
+export const openSearchIndices = schema.table("opensearch_index", {
+  name: text().primaryKey(),
+  days: int4range().notNull(),
+});
+
+/** The offsets whose documents in OpenSearch are committed. */
+export const committedOffsets = schema.table(
+  "committed_offsets",
+  {
+    topic: text().notNull(),
+    partition: integer().notNull(),
+    log: int8().notNull(),
+    offsets: int8multirange().notNull(),
+    commits: int8().notNull().default(1n),
+  },
+  (table) => [primaryKey({ columns: [table.topic, table.partition, table.log] })],
+);
