@@ -15,6 +15,7 @@ import { acquireLock, type Lock } from "./launcher/lock.ts";
 import { panel } from "./launcher/panel.ts";
 import { type NamedPort, requireFree } from "./launcher/check-ports.ts";
 import { choosePorts, startDemo, startPlatform } from "./launcher/platform.ts";
+import { findOpenSearchJava } from "./opensearch/runtime.ts";
 import { freePort } from "./process/ports.ts";
 import { createProgress } from "./launcher/progress.ts";
 import { onShutdownRequest } from "./launcher/signals.ts";
@@ -34,7 +35,8 @@ await launch().catch(report);
 /** Starts Weir, and stops it when requested or when one of its processes fails. */
 async function launch(): Promise<void> {
   const args = process.argv.slice(2).filter((arg) => arg !== "--relayed");
-  if (args.some((arg) => arg !== "--demo")) throw new Error("Usage: npm start [-- --demo]");
+  if (args.some((arg) => arg !== "--demo" && arg !== "--opensearch"))
+    throw new Error("Usage: npm start -- [--demo] [--opensearch]");
   const isDemo = args.includes("--demo");
   const dataFolder = openDataFolder();
   const secret = devSecret(dataFolder);
@@ -64,6 +66,8 @@ async function launch(): Promise<void> {
     const workersUrl = `http://${host}:${workersPort}`;
     const cache = cacheFolder();
     const kafka = hasBrokers ? undefined : chooseKafkaRuntime(thisMachine(cache), dataFolder);
+    const runsOpenSearch = args.includes("--opensearch") && !overridden.includes("WEIR_OPENSEARCH_URL");
+    const openSearch = runsOpenSearch ? findOpenSearchJava() : undefined;
     const journal = createJournal(journalFile);
     try {
       const { env, problems } = await progress.step(
@@ -72,6 +76,7 @@ async function launch(): Promise<void> {
             dataFolder,
             cache,
             kafka,
+            openSearch,
             external,
             env: { ...variables, WEIR_PORT: String(port), WEIR_WORKERS_PORT: String(workersPort) },
             url,

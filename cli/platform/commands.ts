@@ -18,6 +18,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
             `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 17 with Maven, or Docker. ${STOPPING}`,
         )
         .option("--demo", "also generate sample events, subscriptions and dead letters")
+        .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 21")
         .exitCodes({ 0: "stopped on request", 1: "a process failed or could not start" }),
   ),
   scriptCommand("server", "Run the server: ingest, search and the console", "server/main.ts", (command) =>

@@ -5,7 +5,7 @@ import { pathToFileURL } from "node:url";
 
 import { startChild, untilReady, type Child } from "../process/child.ts";
 import { type Journal } from "../process/journal.ts";
-import { UTF8_NAMES } from "./jars.ts";
+import { UTF8_NAMES } from "../process/maven.ts";
 import { servesMetadata } from "./probe.ts";
 import { brokerProperties, propertiesFile } from "./properties.ts";
 import { runTool } from "../process/tool.ts";

@@ -50,6 +50,7 @@ export function readEnvironment(env: NodeJS.ProcessEnv, keys: LaunchKeys): Launc
     WEIR_WEBHOOK_ALLOWED_NETWORKS: env["WEIR_WEBHOOK_ALLOWED_NETWORKS"] ?? LOOPBACK,
     WEIR_TENANT_ALLOWED_NETWORKS: env["WEIR_TENANT_ALLOWED_NETWORKS"] ?? LOOPBACK,
     ...(!isExternal("WEIR_SECRET_KEYS") && { WEIR_SECRET_KEYS: keys.secretKey }),
+    ...(!isExternal("WEIR_OPENSEARCH_URL") && { WEIR_OPENSEARCH_URL: undefined }),
     ...(!isExternal("WEIR_OUTBOXES") && { WEIR_OUTBOXES: "" }),
     ...(!hasBrokers && { WEIR_KAFKA_TLS: "false", WEIR_KAFKA_SASL_MECHANISM: "" }),
   };

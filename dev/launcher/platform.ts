@@ -1,4 +1,4 @@
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 
 import { IS_CLONE } from "#runtime/installation.ts";
 import { describeExit, startChild, untilReady, type Child } from "../process/child.ts";
@@ -15,6 +15,9 @@ import { rememberedPorts } from "../process/ports.ts";
 import { choosePostgresLocation } from "../database/location.ts";
 import { POSTGRES_DATABASE, postgresUrl, startPostgres } from "../database/postgres.ts";
 import { LAUNCHER_SETTINGS } from "../database/settings.ts";
+import { canEnter } from "../database/owner.ts";
+import { startOpenSearch } from "../opensearch/node.ts";
+import { fetchOpenSearch, type OpenSearchJava } from "../opensearch/runtime.ts";
 import { type Progress } from "./progress.ts";
 import { type ExternalService, untilReached } from "./external-service.ts";
 import { type Supervisor } from "./supervisor.ts";
@@ -32,10 +35,12 @@ const STARTED = /\bStarted\b/;
 /** Options for starting all of Weir on this machine. */
 export interface PlatformOptions {
   readonly dataFolder: string;
-  /** The cache for Kafka's jars. */
+  /** The cache for downloads. */
   readonly cache: string;
   /** How to run Kafka. Undefined if the operator provides the brokers. */
   readonly kafka: KafkaRuntime | undefined;
+  /** Set if a local OpenSearch node keeps the events. */
+  readonly openSearch: OpenSearchJava | undefined;
   /** The services that the operator provides. */
   readonly external: readonly ExternalService[];
   /** The environment for the server and workers, without the addresses of the services started here. */
@@ -55,7 +60,14 @@ export interface PlatformOptions {
   readonly journal: Journal;
 }
 
-const PORTS = ["postgres", "kafka", "kafkaController", "workers"] as const;
+const PORTS = [
+  "postgres",
+  "kafka",
+  "kafkaController",
+  "workers",
+  "openSearch",
+  "openSearchTransport",
+] as const;
 type PlatformPorts = Readonly<Record<(typeof PORTS)[number], number>>;
 
 /** Chooses free ports for the internal services, avoiding the ports named in the settings. */
@@ -85,12 +97,14 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     await untilReached(service, { say: progress.say, signal: supervisor.signal });
 
   const services: ((signal: AbortSignal) => Promise<Child>)[] = [];
+  let nodeParent = options.dataFolder;
   if (!external.some(({ name }) => name === "PostgreSQL")) {
     const location = await choosePostgresLocation(options.dataFolder);
     if (location.isFallback)
       progress.say(
         `PostgreSQL's user cannot access ${options.dataFolder}, so its data is in ${location.dataDir}`,
       );
+    if (location.isFallback) nodeParent = dirname(location.dataDir);
     if (location.isPasswordNew)
       progress.say(`PostgreSQL's password was lost, so a new one is set for the data in ${location.dataDir}`);
     env["WEIR_DATABASE_URL"] = postgresUrl(ports.postgres, location.password, POSTGRES_DATABASE);
@@ -109,6 +123,17 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
       progress.step(
         () => startBroker(options, ports.kafka, ports.kafkaController, signal),
         () => `Kafka 4.4 at 127.0.0.1:${ports.kafka}`,
+      ),
+    );
+  }
+  if (options.openSearch !== undefined) {
+    const java = options.openSearch;
+    env["WEIR_OPENSEARCH_URL"] = `http://127.0.0.1:${ports.openSearch}`;
+    env["WEIR_OPENSEARCH_REPLICAS"] = "0";
+    services.push((signal) =>
+      progress.step(
+        () => startNode(options, java, nodeParent, signal),
+        () => `OpenSearch 3.5 at 127.0.0.1:${ports.openSearch}`,
       ),
     );
   }
@@ -176,6 +201,27 @@ async function startBroker(
     return startKafkaInDocker({ ...broker, dataDir: join(dataFolder, "kafka-docker") });
   const jars = await fetchKafkaJars(cache, { say: progress.say, journal, signal });
   return startKafka({ ...broker, jars, dataDir: join(dataFolder, "kafka") });
+}
+
+async function startNode(
+  { dataFolder, journal, cache, progress, ports }: PlatformOptions,
+  java: OpenSearchJava,
+  parent: string,
+  signal: AbortSignal,
+): Promise<Child> {
+  if (java.user !== undefined && !canEnter(java.user, parent))
+    throw new Error(
+      `OpenSearch's user (uid ${java.user.uid}) cannot access ${parent}: set WEIR_DEV_DATA_DIR to another folder.`,
+    );
+  return startOpenSearch({
+    runtime: await fetchOpenSearch(cache, java, { say: progress.say, journal, signal }),
+    folder: join(parent, "opensearch"),
+    logFile: join(dataFolder, "log", "opensearch.log"),
+    port: ports.openSearch,
+    transportPort: ports.openSearchTransport,
+    journal,
+    signal,
+  });
 }
 
 /** Installs an outbox in Weir's own database, and returns the WEIR_OUTBOXES that relays it. */

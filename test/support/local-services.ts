@@ -5,6 +5,9 @@ import { join } from "node:path";
 
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
 import { startKafka } from "../../dev/broker/kafka.ts";
+import { type OpenSearchOptions, startOpenSearch } from "../../dev/opensearch/node.ts";
+import { fetchOpenSearch, findOpenSearchJava } from "../../dev/opensearch/runtime.ts";
+import { type Child } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { postgresBinaries } from "../../dev/database/binaries.ts";
 import { canEnter, postgresOwner } from "../../dev/database/owner.ts";
@@ -82,6 +85,59 @@ export async function startLocalPostgres(
       child = await startPostgres(options);
     },
   };
+}
+
+/** A node of a local OpenSearch cluster. */
+export interface LocalOpenSearchNode {
+  readonly url: string;
+  readonly pid: number;
+  /** Kills it, and resolves when it has exited. */
+  readonly kill: () => Promise<void>;
+  /** Starts it again, on the same data. */
+  readonly start: () => Promise<void>;
+}
+
+/** Starts a cluster with all its data in the folder, which PostgreSQL's user must be able to access. */
+export async function startLocalOpenSearch(
+  folder: string,
+  { size = 1, jvmOptions }: Pick<OpenSearchOptions, "jvmOptions"> & { readonly size?: number } = {},
+): Promise<LocalService & { readonly nodes: readonly LocalOpenSearchNode[] }> {
+  const runtime = await fetchOpenSearch(cacheFolder(), findOpenSearchJava(), {
+    say: (line) => process.stderr.write(`${line}\n`),
+  });
+  const first = await freePort(2 * size);
+  const members = Array.from({ length: size }, (_, at) => ({
+    name: `opensearch-${at + 1}`,
+    port: first + 2 * at,
+    transportPort: first + 2 * at + 1,
+  }));
+  const cluster = {
+    "discovery.seed_hosts": members.map(({ transportPort }) => `127.0.0.1:${transportPort}`),
+    "cluster.initial_cluster_manager_nodes": members.map(({ name }) => name),
+  };
+  const children = new Map<string, Child>();
+  const nodes = members.map(({ name, ...ports }) => ({
+    url: `http://127.0.0.1:${ports.port}`,
+    get pid() {
+      return children.get(name)!.pid;
+    },
+    async kill() {
+      children.get(name)?.kill();
+      await children.get(name)?.exited;
+    },
+    async start() {
+      const discovery = size === 1 ? undefined : { ...cluster, "node.name": name };
+      const paths = { folder: join(folder, name), logFile: join(folder, `${name}.log`) };
+      children.set(name, await startOpenSearch({ runtime, jvmOptions, discovery, ...ports, ...paths }));
+    },
+  }));
+  const stop = async (): Promise<void> => void (await Promise.all(nodes.map((node) => node.kill())));
+  for (const outcome of await Promise.allSettled(nodes.map((node) => node.start()))) {
+    if (outcome.status === "fulfilled") continue;
+    await stop();
+    throw outcome.reason;
+  }
+  return { nodes, stop };
 }
 
 /** Creates a temporary folder that PostgreSQL's user can access, even if TMPDIR is private. */

@@ -1,11 +1,16 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { constants } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { type TestProject } from "vitest/node";
 
 import { identify, isAlive, type ProcessIdentity } from "../../dev/process/identity.ts";
 import { createTestDatabase, type TestDatabase } from "./database.ts";
-import { createServiceFolder, startLocalKafka, startLocalPostgres } from "./local-services.ts";
+import {
+  createServiceFolder,
+  startLocalKafka,
+  startLocalOpenSearch,
+  startLocalPostgres,
+} from "./local-services.ts";
 
 declare module "vitest" {
   interface ProvidedContext {
@@ -31,6 +36,8 @@ interface Service {
  * Starts Kafka and PostgreSQL concurrently, once per run, and provides their addresses to the tests.
  * `WEIR_TEST_KAFKA_BROKERS` and `WEIR_TEST_DATABASE_URL` select existing servers, and `WEIR_TEST_SERVICES=containers`
  * uses containers instead of local processes. Suites are isolated by unique topic and database names.
+ *
+ * If the path of a slow test contains "opensearch", it also starts a node and sets `WEIR_TEST_OPENSEARCH_URL`, unless that is set.
  */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
   // vitest does not handle SIGHUP, so the exit handlers would not run.
@@ -49,13 +56,14 @@ export default async function setup(project: TestProject): Promise<() => Promise
       (useContainers ? (await import("./containers.ts")).startKafkaContainer() : startLocalKafka(folder)),
     provided("WEIR_TEST_DATABASE_URL") ??
       (useContainers ? (await import("./containers.ts")).startPostgresContainer() : localPostgres(folder)),
+    localOpenSearch(project, folder),
   ] as const;
   let migrated: TestDatabase | undefined;
   const stop = async (): Promise<void> => {
     // If PostgreSQL is gone there is nothing to drop, but Kafka must still be stopped.
     await Promise.allSettled([migrated?.[Symbol.asyncDispose]()]);
     for (const outcome of await Promise.allSettled(starting))
-      if (outcome.status === "fulfilled") await outcome.value.stop();
+      if (outcome.status === "fulfilled") await outcome.value?.stop();
     process.off("exit", removeFolder);
     process.off("SIGHUP", hangUp);
     removeFolder();
@@ -83,6 +91,18 @@ function provided(variable: string): Promise<Service> | undefined {
 async function localPostgres(folder: string): Promise<Service> {
   const { urlOf, stop } = await startLocalPostgres(folder, { max_connections: "200" });
   return { address: urlOf("postgres"), stop };
+}
+
+async function localOpenSearch(
+  project: TestProject,
+  folder: string,
+): Promise<Pick<Service, "stop"> | undefined> {
+  const paths = project.vitest.state.getPaths().map((path) => relative(project.config.root, path));
+  const isNeeded = project.name === "slow" && paths.some((path) => /opensearch.*\.slow\./.test(path));
+  if (!isNeeded || process.env["WEIR_TEST_OPENSEARCH_URL"] !== undefined) return undefined;
+  const cluster = await startLocalOpenSearch(folder);
+  process.env["WEIR_TEST_OPENSEARCH_URL"] = cluster.nodes[0]!.url;
+  return cluster;
 }
 
 /** Creates the run's folder, which PostgreSQL's user can access. */
