@@ -5,6 +5,7 @@ import { type Admin, type Producer } from "#kafka/ports.ts";
 import { type Topic, topicTable } from "#kafka/admin/topics.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
+import { createPublicTypes, type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 // oxlint-disable-next-line no-restricted-imports -- the one place where the server chooses its event store
 import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
@@ -21,6 +22,7 @@ import { createErrorMapper, type ErrorMapper } from "./rpc/error-mapper.ts";
 import { createSemaphore } from "./semaphore.ts";
 import { createTokenLookup } from "./tenants/token-lookup.ts";
 import { createTenantTokens, type TenantTokens } from "./tenants/tokens.ts";
+import { createViewerOf, type ViewerOf } from "./tenants/viewer.ts";
 
 /** The groups of settings that the server reads. */
 export const SETTINGS = [
@@ -75,6 +77,8 @@ export interface ServerContext extends ServerProcess {
   readonly tenantTokens: TenantTokens;
   /** Reads the current limits of a tenant from the admin pool. */
   readonly tenantLimits: (tenant: string, signal?: AbortSignal) => Promise<TenantLimits>;
+  readonly publicTypes: PublicTypes;
+  readonly viewerOf: ViewerOf;
   readonly mapError: ErrorMapper;
   /** Aborted with a SHUTTING_DOWN error when the server begins to stop. */
   readonly streamsEnd: AbortSignal;
@@ -100,6 +104,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   const storeOn: ServerContext["storeOn"] = createEventStore;
   const schema = createSchemaWatch(readDatabase, config.search.databaseUrl !== undefined);
   const persist = { group: config.workers.persistGroup, topic: eventsTopic.name };
+  const publicTypes = createPublicTypes(adminDatabase);
   const streamsEnd = new AbortController();
   stopping.addEventListener("abort", () => streamsEnd.abort(shuttingDown()), { once: true });
 
@@ -136,6 +141,8 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
       ...config.tenants.limits,
       ...(await findOwnLimits(adminDatabase, tenant, signal)),
     }),
+    publicTypes,
+    viewerOf: createViewerOf(adminDatabase, publicTypes),
     mapError: createErrorMapper(log.scope("request"), config.http.readLimitBytes),
     streamsEnd: streamsEnd.signal,
   };

@@ -1,5 +1,5 @@
 import { type CloudEvent } from "../event.ts";
-import { tenantOf } from "./tenant.ts";
+import { TENANT_EXTENSION } from "./tenant.ts";
 
 /** The events that a reader may see. */
 export type Visibility = AllEvents | TenantVisibility;
@@ -22,5 +22,7 @@ export interface TenantVisibility {
 /** A tenant sees an event only if it is theirs and its type is public. */
 export function isVisible(event: Pick<CloudEvent, "type" | "extensions">, visibility: Visibility): boolean {
   if (visibility.tenant === undefined) return true;
-  return tenantOf(event) === visibility.tenant && visibility.publicTypes.has(event.type);
+  return (
+    event.extensions.get(TENANT_EXTENSION) === visibility.tenant && visibility.publicTypes.has(event.type)
+  );
 }

@@ -26,3 +26,9 @@ export const tenantTokens = admin.table(
   },
   (table) => [primaryKey({ columns: [table.tenant, table.id] })],
 );
+
+/** One row, with the key for tenants' cursors and page tokens. */
+export const cursorKey = admin.table("cursor_key", {
+  id: boolean().primaryKey().default(true),
+  key: bytea().notNull(),
+});
