@@ -13,6 +13,7 @@ import { createServing } from "./http/serving.ts";
 import { addReflection } from "./rpc/reflection.ts";
 import { createRpc } from "./rpc/rpc.ts";
 import { createTenantLimiter } from "./tenants/limiter.ts";
+import { rejectOthers } from "./tenants/tokens.ts";
 import { createTopicSetup } from "./topic-setup.ts";
 
 /**
@@ -22,13 +23,18 @@ import { createTopicSetup } from "./topic-setup.ts";
 export async function createServer(process: ServerProcess, features: readonly Feature[]): Promise<Service[]> {
   const { config, log, telemetry, tracer, resources } = process;
   const { http, jwt } = config;
+  const { tenantsOnly } = config.tenants;
 
   // First, so that an unusable token key fails the start before any client is created.
-  const keys = createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: log.scope("tokens") });
+  const keys = tenantsOnly
+    ? undefined
+    : createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: log.scope("tokens") });
 
   const context = await createServerContext(process);
   const authorize = createAuthorize(
-    context.tenantTokens.authenticateOr(createJwtAuthenticate({ ...jwt, keys })),
+    context.tenantTokens.authenticateOr(
+      keys === undefined ? rejectOthers : createJwtAuthenticate({ ...jwt, keys }),
+    ),
   );
   const tenantLimiter = createTenantLimiter(config.search.queueWaitMs);
   const topics = createTopicSetup({
@@ -57,7 +63,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
       const router = parts.reduce((inner, part) => part.wrapRouter?.(inner) ?? inner, plain);
       for (const service of rpcServices) service.register(router);
       health.register(router);
-      addReflection(router);
+      if (!tenantsOnly) addReflection(router);
     },
     admitTenant(tenant, method, call) {
       context.tenantTokens.watch(tenant, call);
@@ -86,19 +92,19 @@ export async function createServer(process: ServerProcess, features: readonly Fe
     log: log.scope("listener"),
   };
   const serving = { drainTimeoutMs: config.process.drainTimeoutMs, shutdown, log: listener.log };
+  const featureRoutes = parts.flatMap((part) => part.httpRoutes ?? []);
+  const mainRoutes = tenantsOnly
+    ? [...featureRoutes.filter(({ path }) => path.startsWith("/portal")), ...health.publicRoutes]
+    : [
+        ...featureRoutes,
+        ...health.statusRoutes,
+        ...(http.metricsPort === undefined ? [health.metricsRoute] : []),
+      ];
   const mainPort = createServing({
     ...serving,
     name: "port",
     listener: { ...listener, port: http.port, tls: http.tls },
-    handler: createDispatch(
-      createCors(http.corsOrigins),
-      httpRoutes([
-        ...parts.flatMap((part) => part.httpRoutes ?? []),
-        ...health.statusRoutes,
-        ...(http.metricsPort === undefined ? [health.metricsRoute] : []),
-      ]),
-      rpc,
-    ),
+    handler: createDispatch(createCors(http.corsOrigins), httpRoutes(mainRoutes), rpc),
     stopDelayMs: http.stopDelayMs,
   });
   const metricsPort = (port: number): Service =>

@@ -7,7 +7,7 @@ import { type HttpRoute } from "../http/http-routes.ts";
 import { type TopicSetup } from "../topic-setup.ts";
 import { createReadiness, type Readiness } from "./readiness.ts";
 import { createHealthService } from "./service.ts";
-import { healthzRoute, metricsRoute, readyzRoute } from "./status-routes.ts";
+import { briefReadyzRoute, healthzRoute, metricsRoute, readyzRoute } from "./status-routes.ts";
 
 /** The endpoints that report the state of the server. None needs a token. */
 export interface HealthParts {
@@ -16,6 +16,8 @@ export interface HealthParts {
   readonly register: (router: ConnectRouter) => void;
   /** /healthz and /readyz. */
   readonly statusRoutes: readonly HttpRoute[];
+  /** The same paths for the public internet, without the reasons, which name hosts and topics. */
+  readonly publicRoutes: readonly HttpRoute[];
   readonly metricsRoute: HttpRoute;
 }
 
@@ -23,7 +25,8 @@ export interface HealthParts {
 export interface HealthSubjects {
   readonly rpcServices: readonly RpcService[];
   readonly topics: TopicSetup;
-  readonly keys: TokenKeys;
+  /** Undefined if the server accepts no JSON Web Tokens. */
+  readonly keys: TokenKeys | undefined;
   /** The current warnings of the features. */
   readonly notes: () => readonly string[];
 }
@@ -43,9 +46,9 @@ export function createHealth(
         (await kafkaAdmin.probe([eventsTopic.name])) ??
         topics.unhealthyReason,
       postgresql: () => schema.probe(),
-      ...(keys.probe && { issuer: keys.probe }),
+      ...(keys?.probe && { issuer: keys.probe }),
     },
-    everywhere: keys.probe ? ["issuer"] : [],
+    everywhere: keys?.probe ? ["issuer"] : [],
     services: Object.fromEntries(rpcServices.map(({ name, dependencies }) => [name, dependencies])),
     notes: { kafka: () => topics.note },
     generalNotes: notes,
@@ -56,6 +59,7 @@ export function createHealth(
     readiness,
     register: (router) => void router.service(Health, createHealthService(readiness)),
     statusRoutes: [healthzRoute, readyzRoute(readiness)],
+    publicRoutes: [healthzRoute, briefReadyzRoute(readiness)],
     metricsRoute: metricsRoute(context.telemetry),
   };
 }

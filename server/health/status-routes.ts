@@ -1,4 +1,5 @@
 import { Code } from "@connectrpc/connect";
+import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { jsonResponse, textResponse } from "../http/response.ts";
@@ -39,6 +40,18 @@ export function readyzRoute(readiness: Readiness): HttpRoute {
       );
       return jsonResponse(service.ready ? 200 : 503, { service: name, ...service, dependencies });
     },
+  };
+}
+
+/** GET /readyz with only the status. It is 200 while tenants' calls can be served, which all need PostgreSQL. */
+export function briefReadyzRoute(readiness: Readiness): HttpRoute {
+  return {
+    method: "GET",
+    path: "/readyz",
+    handle: () =>
+      readiness.of(TenantService.typeName)?.ready === true
+        ? jsonResponse(200, { status: "ready" })
+        : jsonResponse(503, { status: "not_ready" }),
   };
 }
 

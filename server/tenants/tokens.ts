@@ -25,7 +25,7 @@ const PREFIX = "weir_tt_";
 const BEARER = new RegExp(`^Bearer +(${PREFIX}\\S*) *$`, "i");
 
 /** How long a token is trusted, and how often open calls check theirs. A deleted one works for at most twice as long. */
-export const RECHECK_MS = 15_000;
+const RECHECK_MS = 15_000;
 
 const READ_SCOPES = new Set<Scope>(["events.read", "subscriptions.read"]);
 const WRITE_SCOPES = new Set<Scope>([...READ_SCOPES, "subscriptions.write", "deliveries.pull"]);
@@ -40,6 +40,13 @@ const EXPIRED: Failure = {
   reason: "TOKEN_EXPIRED",
   message: "The token has expired. Get a new one.",
 };
+
+/** Stands in for the operator's tokens on a server that accepts only tenants'. */
+export const rejectOthers: Authenticate = async (header) => ({
+  code: Code.Unauthenticated,
+  reason: header ? "TOKEN_INVALID" : "TOKEN_MISSING",
+  message: `This server accepts only tenant tokens. Send the header \`Authorization: Bearer ${PREFIX}…\`.`,
+});
 
 /** Makes the secret of a new token, and the hash to store. With 256 random bits, it needs no salt or slow hash. */
 export function generateSecret(): { readonly secret: string; readonly hash: Uint8Array } {

@@ -179,3 +179,18 @@ describe("a tenant", () => {
     expect(second).toMatchObject({ tenants: [{ name: "tenants/paged-b" }], nextPageToken: "" });
   });
 });
+
+test("a server for the public internet serves tenants, and nothing of the operator's", async () => {
+  await using server = await startWeir({ databaseUrl: weir.databaseUrl, env: { WEIR_TENANTS_ONLY: "true" } });
+  const { token } = await createTenantClients(weir, "public");
+  const statusOf = async (path: string, method = "GET") =>
+    (await fetch(server.baseUrl + path, { method, redirect: "manual" })).status;
+
+  await createClients(server.baseUrl, token).tenants.getCurrentTenant({});
+  const { search } = createClients(server.baseUrl, await server.token());
+  expect((await rejectionOf(search.searchEvents({}))).message).toContain("accepts only tenant tokens");
+  expect(await (await fetch(`${server.baseUrl}/readyz`)).json()).toEqual({ status: "ready" });
+  for (const path of ["/", "/console/", "/console/config.json", "/metrics", "/v1/events"])
+    expect([path, await statusOf(path)]).toEqual([path, 404]);
+  expect(await statusOf("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", "POST")).toBe(404);
+});
