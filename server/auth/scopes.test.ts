@@ -13,16 +13,27 @@ import {
 import { describe, expect, it } from "vitest";
 import { Health } from "#gen/health/v1/health_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
-import { scope } from "#gen/weir/v1/options_pb.ts";
+import { scope, tenant_access, TenantAccess } from "#gen/weir/v1/options_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
-import { AccessError, includesScope, methodAccess, routeAccess, type ScopedRoute } from "./scopes.ts";
+import {
+  AccessError,
+  includesScope,
+  methodAccess,
+  routeAccess,
+  type ScopedRoute,
+  tenantMethods,
+} from "./scopes.ts";
 
 /** The methods of a service `test.v1.Odd`, with the given scopes. */
-function methodsOf(scopes: Readonly<Record<string, string | undefined>>): readonly DescMethod[] {
+function methodsOf(
+  scopes: Readonly<Record<string, string | undefined>>,
+  tenants?: TenantAccess,
+): readonly DescMethod[] {
   const method = Object.entries(scopes).map(([name, value]) => {
     const options = create(MethodOptionsSchema);
     if (value !== undefined) setExtension(options, scope, value);
+    if (tenants !== undefined) setExtension(options, tenant_access, tenants);
     return { name, inputType: ".test.v1.Empty", outputType: ".test.v1.Empty", options };
   });
   const file = create(FileDescriptorProtoSchema, {
@@ -66,6 +77,24 @@ describe("methodAccess", () => {
         'test.v1.Odd.Empty has the scope "", which does not exist: the scopes are events.write, events.read, admin.read, admin.write, subscriptions.read, subscriptions.write, deliveries.pull, types.write, tenants.read, tenants.write (test/v1/odd.proto)',
         'test.v1.Odd.Misspelt has the scope "event.read", which does not exist: the scopes are events.write, events.read, admin.read, admin.write, subscriptions.read, subscriptions.write, deliveries.pull, types.write, tenants.read, tenants.write (test/v1/odd.proto)',
       ]),
+    );
+  });
+});
+
+describe("tenantMethods", () => {
+  it("has only the methods that opt in", () => {
+    const opened = methodsOf({ Opened: "events.read" }, TenantAccess.READ);
+    expect([...tenantMethods([...methodsOf({ Closed: "events.read" }), ...opened]).keys()]).toEqual(opened);
+  });
+
+  it.each([
+    ["events.write", TenantAccess.WRITE],
+    ["admin.read", TenantAccess.READ],
+    ["tenants.write", TenantAccess.WRITE],
+    ["subscriptions.write", TenantAccess.READ],
+  ])("fails startup for a method with %s and the access %i", (name, access) => {
+    expect(() => tenantMethods(methodsOf({ Unsafe: name }, access))).toThrow(
+      "test.v1.Odd.Unsafe has a tenant_access",
     );
   });
 });

@@ -110,7 +110,8 @@ export function createTenantLimiter(
     const [periodMs, burstMs] = limit === "testsPerMinute" ? [MINUTE_MS, MINUTE_MS] : [1_000, BURST_MS];
     const time = now();
     const debtMs = Math.max(usage[limit].fullAt - time, 0) + (cost * periodMs) / limits[limit];
-    if (debtMs > burstMs) throw tenantLimitReached(limit, limits[limit], debtMs - burstMs);
+    // The margin is for rounding: thirds of a second must add up to a second.
+    if (debtMs > burstMs + 0.01) throw tenantLimitReached(limit, limits[limit], debtMs - burstMs);
     usage[limit].fullAt = time + debtMs;
   }
 

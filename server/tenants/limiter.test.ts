@@ -1,0 +1,96 @@
+import { type DescMethod } from "@bufbuild/protobuf";
+import { type ConnectError } from "@connectrpc/connect";
+import { expect, test } from "vitest";
+import { DEFAULT_TENANT_LIMITS, type TenantLimits } from "#core/tenants/limits.ts";
+import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
+import { SearchService } from "#gen/weir/v1/search_pb.ts";
+import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { TailService } from "#gen/weir/v1/tail_pb.ts";
+import { createTenantLimiter } from "./limiter.ts";
+
+const { listSubscriptions, pauseSubscription, testSubscription } = SubscriptionService.method;
+const { searchEvents, exportEvents } = SearchService.method;
+
+function setUp(own: Partial<TenantLimits>) {
+  const clock = { ms: 0 };
+  const limiter = createTenantLimiter(600_000, () => clock.ms);
+  const limits = { ...DEFAULT_TENANT_LIMITS, ...own };
+  /** Starts a call. Its result is "ok" or the error's message. */
+  const start = (method: DescMethod, id = "a") => {
+    const call = new AbortController();
+    const result = limiter.admit({ id, limits }, method, call.signal).then(
+      () => "ok",
+      (error: ConnectError) => error.rawMessage,
+    );
+    return { result, end: () => call.abort() };
+  };
+  /** How many of `count` calls, one after the other, are admitted. */
+  const admitted = async (count: number, method: DescMethod, id?: string): Promise<number> => {
+    let total = 0;
+    for (let i = 0; i < count; i += 1) {
+      const { result, end } = start(method, id);
+      if ((await result) === "ok") total += 1;
+      end();
+    }
+    return total;
+  };
+  return { clock, limiter, limits, start, admitted };
+}
+
+test("a tenant can use ten seconds of its request rate at once, and then only the rate", async () => {
+  const { clock, start, admitted } = setUp({ requestsPerSecond: 3 });
+  expect(await admitted(40, listSubscriptions)).toBe(30);
+  expect(await start(searchEvents).result).toBe("Too many requests per second: the limit is 3. Retry later.");
+  expect(await admitted(5, pauseSubscription, "b")).toBe(3);
+  clock.ms += 2_000;
+  expect(await admitted(40, listSubscriptions)).toBe(6);
+});
+
+test("tests are counted by the minute", async () => {
+  const { clock, admitted } = setUp({ testsPerMinute: 7 });
+  expect(await admitted(9, testSubscription)).toBe(7);
+  clock.ms += 20_000;
+  expect(await admitted(9, testSubscription)).toBe(2);
+});
+
+test.each([
+  [TailService.method.tailEvents, { tails: 1 }, "open tails"],
+  [DeliveryService.method.pullDeliveries, { pulls: 1 }, "concurrent pulls"],
+  [exportEvents, {}, "concurrent exports"],
+])("a long call beyond its limit is rejected at once (%#)", async (method, limits, unit) => {
+  const { start } = setUp(limits);
+  const first = start(method);
+  expect(await first.result).toBe("ok");
+  expect(await start(method).result).toBe(`Too many ${unit}: the limit is 1. Retry later.`);
+  expect(await start(method, "b").result).toBe("ok");
+  expect(await start(searchEvents).result).toBe("ok");
+  first.end();
+  expect(await start(method).result).toBe("ok");
+});
+
+test("searches beyond the limit wait in a short queue", async () => {
+  const { start } = setUp({ searches: 1 });
+  const calls = Array.from({ length: 51 }, () => start(searchEvents));
+  expect(await start(searchEvents).result).toContain("Too many concurrent searches");
+  for (const { result, end } of calls) {
+    expect(await result).toBe("ok");
+    end();
+  }
+});
+
+test("a limit of 0 allows nothing, and a changed limit applies to the next call", async () => {
+  const { limits, start } = setUp({ searches: 0, testsPerMinute: 0 });
+  expect(await start(searchEvents).result).toContain("ask for a higher limit");
+  expect(await start(testSubscription).result).toContain("ask for a higher limit");
+  limits.searches = 1;
+  expect(await start(searchEvents).result).toBe("ok");
+});
+
+test("idle tenants are forgotten, and those with open calls are not", async () => {
+  const { clock, limiter, start, admitted } = setUp({});
+  await start(exportEvents, "busy").result;
+  for (let i = 0; i < 100; i += 1) await admitted(1, searchEvents, String(i));
+  clock.ms += 60_000;
+  expect(await start(exportEvents, "busy").result).toContain("Too many");
+  expect(limiter.size).toBe(1);
+});

@@ -1,0 +1,78 @@
+import { afterEach, expect, test, vi } from "vitest";
+import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
+import { type FoundToken } from "#postgres/tenants/tokens.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Caller } from "../auth/auth.ts";
+import { createTokenLookup, type LookUpToken, MAX_WAITING } from "./token-lookup.ts";
+import { createTenantTokens, generateSecret, rejectOthers } from "./tokens.ts";
+
+const { secret, hash } = generateSecret();
+const HEADER = `Bearer ${secret}`;
+const FOUND: FoundToken = {
+  tenant: { id: "acme", displayName: "", limits: {} },
+  token: {
+    tenant: "acme",
+    id: 1n,
+    hash,
+    readOnly: false,
+    description: "",
+    createdAt: 0n,
+    expiresAt: 2n ** 60n,
+  },
+};
+
+afterEach(() => void vi.useRealTimers());
+
+test.each([
+  ["another server deletes it", () => Promise.resolve(undefined), "The token is unknown"],
+  ["it cannot be checked", () => Promise.reject(new Error("The database is away")), "The database is away"],
+])("a token stops working within a minute if %s, also in open calls", async (_, then, message) => {
+  vi.useFakeTimers();
+  const lookUp = vi.fn<LookUpToken>().mockResolvedValue(FOUND);
+  const tokens = createTenantTokens(lookUp, DEFAULT_TENANT_LIMITS);
+  const authenticate = tokens.authenticateOr(rejectOthers);
+  const { tenant } = (await authenticate(HEADER)) as Caller;
+  await authenticate(HEADER);
+  expect(lookUp).toHaveBeenCalledTimes(1);
+  const call = new AbortController();
+  tokens.watch(tenant!, { signal: call.signal, abort: (reason) => call.abort(reason) });
+  await vi.advanceTimersByTimeAsync(120_000);
+  expect(call.signal.aborted).toBe(false);
+
+  lookUp.mockImplementation(then);
+  await vi.advanceTimersByTimeAsync(59_000);
+
+  expect(String(call.signal.reason)).toContain(message);
+  expect(await authenticate(HEADER).catch((error: unknown) => error)).not.toHaveProperty("principal");
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+test("a token that was read before its deletion is not cached after it", async () => {
+  const read = Promise.withResolvers<FoundToken | undefined>();
+  const lookUp = vi
+    .fn<LookUpToken>().mockResolvedValue(undefined)
+    .mockReturnValueOnce(read.promise);
+  const tokens = createTenantTokens(lookUp, DEFAULT_TENANT_LIMITS);
+  const authenticate = tokens.authenticateOr(rejectOthers);
+  const first = authenticate(HEADER);
+  tokens.refresh("acme");
+  read.resolve(FOUND);
+  await first;
+  expect(await authenticate(HEADER)).toMatchObject({ reason: "TOKEN_INVALID" });
+});
+
+test("made-up tokens share statements, and those beyond the limit are rejected", async () => {
+  const find = vi.fn<Parameters<typeof createTokenLookup>[0]>(async (hashes) =>
+    hashes.some((each) => Buffer.compare(each, hash) === 0) ? [FOUND] : [],
+  );
+  const tokens = createTenantTokens(createTokenLookup(find, {} as Logger), DEFAULT_TENANT_LIMITS);
+  const authenticate = tokens.authenticateOr(rejectOthers);
+
+  const madeUp = Array.from({ length: MAX_WAITING }, (_, i) => authenticate(`Bearer weir_tt_${i}`));
+  const real = authenticate(HEADER);
+  await expect(authenticate("Bearer weir_tt_more")).rejects.toThrow("Too many tokens are waiting");
+
+  expect(await real).toMatchObject({ principal: "tenants/acme/tokens/1" });
+  for (const result of await Promise.all(madeUp)) expect(result).toHaveProperty("reason", "TOKEN_INVALID");
+  expect(find).toHaveBeenCalledTimes(2);
+});
