@@ -20,6 +20,7 @@ import { createPublisher, type Publisher, type PublisherOptions } from "./ingest
 import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
 import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 import type { TailOptions } from "./tail/follow.ts";
+import type { WeirTenantClient } from "./tenants.ts";
 
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
@@ -62,12 +63,13 @@ const TAIL_KEYS = [
 
 /**
  * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for tails, subscriptions,
- * event types and admin services is loaded on first use.
+ * event types, tenants and admin services is loaded on first use.
  *
  * `Events` is the interface that `weir types generate` writes. With it, an event's `type` decides the type of its
  * `data`. Without it, each method takes the type of the data as `Data`.
  */
-export interface WeirClient<Events = unknown> extends WeirDeliveryClient<Events>, WeirEventTypeClient {
+export interface WeirClient<Events = unknown>
+  extends WeirDeliveryClient<Events>, WeirEventTypeClient, WeirTenantClient {
   /**
    * Publishes one event, filling in its id and time, and resolves once it is on the log. Concurrent calls share batches.
    * Transient failures are retried for 30 seconds, which never stores the event twice.
@@ -214,6 +216,9 @@ export function createWeirClient(options: WeirClientOptions): WeirClient {
     deliveries: lazyService(async () => (await delivery()).deliveries),
     eventTypes: lazyService(
       loadOnce(async () => (await import("./event-types.ts")).createWeirEventTypeClient(options).eventTypes),
+    ),
+    tenants: lazyService(
+      loadOnce(async () => (await import("./tenants.ts")).createWeirTenantClient(options).tenants),
     ),
     consume: async (...args) => await (await delivery()).consume(...args),
   };

@@ -1,0 +1,47 @@
+import { type JsonValue, type Message } from "@bufbuild/protobuf";
+import { type Client, createClient } from "@connectrpc/connect";
+import { TenantService } from "./gen/weir/v1/tenant_pb.ts";
+import { messageToJson } from "./rpc/json.ts";
+import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+
+export { TenantService };
+export {
+  type Tenant,
+  type TenantLimits,
+  TenantLimitsSchema,
+  type TenantToken,
+} from "./gen/weir/v1/tenant_pb.ts";
+export { type WeirClientOptions } from "./rpc/transport.ts";
+
+/** Your customers and their tokens. `createWeirClient` has the same member, and loads it on first use. */
+export interface WeirTenantClient {
+  /**
+   * Manages tenants: createTenantToken, listTenants, updateTenant and others. With a tenant's own token, only
+   * getCurrentTenant works.
+   *
+   * @example
+   * ```ts
+   * const { portalUrl } = await weir.tenants.createTenantToken({ parent: `tenants/${customer.id}` });
+   * ```
+   */
+  readonly tenants: Client<typeof TenantService>;
+}
+
+/**
+ * Creates a client for tenants. The token needs the scope `tenants.read` to read them, `tenants.write` to change them,
+ * and also `events.read` to create their tokens.
+ *
+ * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
+ * timeoutMs is NaN.
+ */
+export function createWeirTenantClient(options: WeirClientOptions): WeirTenantClient {
+  return { tenants: createClient(TenantService, createTransport(options)) };
+}
+
+/**
+ * Converts a message of TenantService to the JSON that the API uses, with default values included. Throws a TypeError
+ * for any other message.
+ */
+export function toApiJson(message: Message): JsonValue {
+  return messageToJson(message, [TenantService.file], "a message of TenantService");
+}
