@@ -114,6 +114,20 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
     }
   });
 
+  test("adds servers for the public internet on request, behind a service of their own", async () => {
+    expect(await render()).not.toHaveProperty(["Service/weir-portal"]);
+    const values = { portal: { replicas: 2 } };
+    const manifests = await render(values);
+    const { metadata, spec } = manifests["Deployment/weir-portal"].spec.template;
+    expect(spec.containers[0]).toMatchObject({
+      args: ["server"],
+      ports: [{ name: "api" }, { name: "metrics" }],
+    });
+    expect(manifests["Service/weir-portal"].spec.selector).toEqual(metadata.labels);
+    expect(await settingsOf("portal", values)).toHaveProperty("WEIR_TENANTS_ONLY", "true");
+    expect(await settingsOf("server", values)).not.toHaveProperty("WEIR_TENANTS_ONLY");
+  });
+
   test("gives valid settings, with the ports that the probes use and time to stop", async () => {
     const secret = { WEIR_DATABASE_URL: "postgres://db.example/weir" };
     const server = loadConfig(SERVER, { ...(await settingsOf("server")), ...secret });

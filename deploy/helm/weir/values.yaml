@@ -35,6 +35,16 @@ workers:
     requests: { cpu: 500m, memory: 512Mi }
     limits: { memory: 1Gi }
 
+# Servers for the public internet, which accept only tenant tokens and serve only the portal (docs/tenants.md). With at
+# least one replica, they get a Service of their own for your Ingress or Gateway.
+portal:
+  replicas: 0
+  maxUnavailable: 1
+  settings: {}
+  resources:
+    requests: { cpu: 500m, memory: 512Mi }
+    limits: { memory: 1Gi }
+
 # The job that runs `weir migrate` before each install and upgrade.
 migrate:
   activeDeadlineSeconds: 3600

@@ -1,4 +1,9 @@
-{{/* Templates that take `root` and `component` serve the server, the workers and the migration job. */}}
+{{/* Templates that take `root` and `component` serve the servers, the workers and the migration job. */}}
+
+{{/* The components that have a Deployment, separated by spaces. */}}
+{{- define "weir.deployed" -}}
+server workers{{ if (.Values.portal).replicas }} portal{{ end }}
+{{- end }}
 
 {{- define "weir.name" -}}
 {{- $prefix := contains "weir" .root.Release.Name | ternary .root.Release.Name (print .root.Release.Name "-weir") -}}
@@ -23,6 +28,7 @@ labels:
 {{/* The variables of a container. Secrets are refused, because values are stored with the release and shown in pods. */}}
 {{- define "weir.env" -}}
 {{- $fixed := dict "WEIR_HOST" "0.0.0.0" "WEIR_PORT" "8080" "WEIR_METRICS_PORT" "9100" "WEIR_WORKERS_PORT" "9100" "WEIR_SERVER_PROCESSES" "1" -}}
+{{- if eq .component "portal" }}{{ $_ := set $fixed "WEIR_TENANTS_ONLY" "true" }}{{ end -}}
 {{- $settings := mergeOverwrite (dict) .root.Values.settings (get .root.Values .component).settings -}}
 {{- $secrets := list -}}
 {{- range $name, $_ := $settings -}}
@@ -89,7 +95,7 @@ spec:
     - name: {{ .component }}
       image: {{ include "weir.image" .root | quote }}
       imagePullPolicy: {{ $values.image.pullPolicy }}
-      args: [{{ .component }}]
+      args: [{{ eq .component "portal" | ternary "server" .component }}]
       envFrom:
         - secretRef:
             name: {{ required "Set existingSecret to the name of a Secret that has WEIR_DATABASE_URL." $values.existingSecret | quote }}

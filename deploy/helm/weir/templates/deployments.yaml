@@ -1,4 +1,4 @@
-{{- range $component := list "server" "workers" }}
+{{- range $component := include "weir.deployed" $ | splitList " " }}
 {{- $context := dict "root" $ "component" $component }}
 ---
 apiVersion: apps/v1
@@ -13,7 +13,7 @@ spec:
   template:
     {{- include "weir.pod" $context | nindent 4 }}
           ports:
-            {{- if eq $component "server" }}
+            {{- if ne $component "workers" }}
             - { name: api, containerPort: 8080 }
             {{- end }}
             - { name: metrics, containerPort: 9100 }

@@ -1,4 +1,4 @@
-{{- range $component := list "server" "workers" }}
+{{- range $component := include "weir.deployed" $ | splitList " " }}
 {{- $context := dict "root" $ "component" $component }}
 ---
 apiVersion: policy/v1
