@@ -49,9 +49,7 @@ test.each([
 
 test("a token that was read before its deletion is not cached after it", async () => {
   const read = Promise.withResolvers<FoundToken | undefined>();
-  const lookUp = vi
-    .fn<LookUpToken>().mockResolvedValue(undefined)
-    .mockReturnValueOnce(read.promise);
+  const lookUp = vi.fn<LookUpToken>().mockResolvedValue(undefined).mockReturnValueOnce(read.promise);
   const tokens = createTenantTokens(lookUp, DEFAULT_TENANT_LIMITS);
   const authenticate = tokens.authenticateOr(rejectOthers);
   const first = authenticate(HEADER);

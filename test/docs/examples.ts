@@ -128,6 +128,21 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "--failing", prints: /No deliveries|DELIVERY/ },
     { has: "deliveries recover", prints: /--yes/ },
   ],
+  "docs/tenants.md": [
+    { has: "types push", prints: /Saved com\.acme\.invoice\.sent/ },
+    { has: "weir publish", prints: /events\/%2Fbilling:/ },
+    { has: "tenants portal", prints: /^http:.*\/portal\/#token=weir_tt_\w+$/m },
+    {
+      has: "createTenantToken",
+      replace: { '4000, "127.0.0.1"': '"embed.sock"' },
+      before: "eventually 'curl -s --unix-socket embed.sock http://localhost/' &",
+      isEndless: true,
+      prints: /<iframe src="http:.*#token=weir_tt_/,
+    },
+    { has: "tenants whoami", prints: /com\.acme\.invoice\.sent[^]*read and write[^]*their data team/ },
+    { has: "tenants update", prints: /Globex Ltd[^]*subscriptions +100/ },
+    { has: "tenants delete", prints: /Deleted tenants\/globex with \d tokens/ },
+  ],
   "docs/outbox.md": [
     {
       has: "insert into orders (id, total) values (17",
