@@ -4,7 +4,8 @@ import { ConsumerAdminService } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
-import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { transport } from "../api/client.ts";
 
 /** Clients for actions. Reads use queries instead, so that they refresh. */
@@ -14,7 +15,24 @@ export const api = {
   deliveries: createClient(DeliveryService, transport),
   outboxes: createClient(OutboxAdminService, transport),
   subscriptions: createClient(SubscriptionService, transport),
+  tenants: createClient(TenantService, transport),
 };
+
+/** Reads every page of a list. */
+export async function allPages<Page extends { readonly nextPageToken: string }>(
+  read: (paging: { readonly pageSize: number; readonly pageToken: string }) => Promise<Page>,
+): Promise<Page[]> {
+  const pages: Page[] = [];
+  do pages.push(await read({ pageSize: 200, pageToken: pages.at(-1)?.nextPageToken ?? "" }));
+  while (pages.at(-1)?.nextPageToken);
+  return pages;
+}
+
+/** The caller's own subscriptions. */
+export async function listAllSubscriptions(signal: AbortSignal): Promise<readonly Subscription[]> {
+  const pages = await allPages((paging) => api.subscriptions.listSubscriptions(paging, { signal }));
+  return pages.flatMap(({ subscriptions }) => subscriptions);
+}
 
 /** Query options for what an operator watches while it changes. */
 export const LIVE = { refetchInterval: 3000 } as const;

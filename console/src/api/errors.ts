@@ -1,8 +1,9 @@
 import { weirErrorOf } from "#sdk/index.ts";
+import { APP_NAME } from "./environment.ts";
 
 /** The server's message for a failed call, or the message of any other error. */
 export function messageOf(error: unknown): string {
   const isUnreachable = error instanceof Error && error.cause instanceof TypeError;
-  if (isUnreachable) return "Cannot reach Weir. Check that the server is running.";
+  if (isUnreachable) return `Cannot reach ${APP_NAME}. Check your connection, and try again.`;
   return weirErrorOf(error)?.message ?? (error instanceof Error ? error.message : String(error));
 }

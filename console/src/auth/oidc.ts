@@ -1,6 +1,7 @@
 import { OidcClient, UserManager, WebStorageStateStore } from "oidc-client-ts";
 
-import { CONSOLE_URL, type OidcConfig } from "../api/environment.ts";
+import { type OidcConfig } from "../api/config.ts";
+import { APP_URL } from "../api/environment.ts";
 import { signIn } from "./session.ts";
 
 let manager: UserManager | undefined;
@@ -11,7 +12,7 @@ function managerFor({ issuer, clientId, scope, audience }: OidcConfig): UserMana
     authority: issuer,
     client_id: clientId,
     scope,
-    redirect_uri: CONSOLE_URL.href,
+    redirect_uri: APP_URL.href,
     extraQueryParams: audience ? { audience } : {},
     userStore: new WebStorageStateStore({ store: sessionStorage, prefix: "weir.oidc." }),
     requestTimeoutInSeconds: 10,
@@ -46,9 +47,9 @@ export async function resumeOidc(config: OidcConfig): Promise<void> {
     return;
   }
   const callback = location.href;
-  history.replaceState(null, "", CONSOLE_URL);
+  history.replaceState(null, "", APP_URL);
   const page = (await users.signinCallback(callback))?.state;
-  if (typeof page === "string" && page.startsWith(CONSOLE_URL.href)) history.replaceState(null, "", page);
+  if (typeof page === "string" && page.startsWith(APP_URL.href)) history.replaceState(null, "", page);
 }
 
 /** What remains of a sign-in at the provider. Each step is skipped if the provider does not offer it. */
@@ -78,9 +79,9 @@ export async function takeProviderSession(config: OidcConfig): Promise<ProviderS
       const { url } = await client.createSignoutRequest({
         ...(user.id_token !== undefined && { id_token_hint: user.id_token }),
         client_id: config.clientId,
-        post_logout_redirect_uri: CONSOLE_URL.href,
+        post_logout_redirect_uri: APP_URL.href,
         // Amazon Cognito's name for the same address.
-        extraQueryParams: { logout_uri: CONSOLE_URL.href },
+        extraQueryParams: { logout_uri: APP_URL.href },
       });
       return url;
     },

@@ -1,4 +1,4 @@
-import { config } from "../api/environment.ts";
+import { config } from "../api/config.ts";
 import { messageOf } from "../api/errors.ts";
 import { resumeSession, signIn, signInError } from "./session.ts";
 import { reportIncompleteSignOut } from "./sign-out.ts";

@@ -1,6 +1,6 @@
 import { use, useState } from "react";
 
-import { config, type OidcConfig } from "../api/environment.ts";
+import { config, type OidcConfig } from "../api/config.ts";
 import { useStore } from "../lib/store.ts";
 import logo from "../shell/logo.svg";
 import { Button } from "../ui/button.tsx";

@@ -1,15 +1,14 @@
-import { createClient } from "@connectrpc/connect";
 import { useQuery } from "@connectrpc/connect-query";
 import { useQuery as useCustomQuery } from "@tanstack/react-query";
 import { Braces, ListFilter, Pencil } from "lucide-react";
 import { useLocation } from "wouter";
 
-import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType, EventTypeService } from "#sdk/event-types.ts";
 import { SearchService, Summary } from "#sdk/index.ts";
+import { listAllSubscriptions } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
 import { idOf, Text, toIso } from "../admin/values.tsx";
-import { transport } from "../api/client.ts";
 import { useMissingScope } from "../auth/session.ts";
 import { and, equals } from "../filter/conditions.ts";
 import { plural } from "../lib/format.ts";
@@ -142,7 +141,7 @@ function Subscriptions({ type }: { readonly type: string }) {
   const missing = useMissingScope("subscriptions.read");
   const query = useCustomQuery({
     queryKey: ["all subscriptions"],
-    queryFn: ({ signal }) => listSubscriptions(signal),
+    queryFn: ({ signal }) => listAllSubscriptions(signal),
     enabled: missing === undefined,
   });
   if (missing !== undefined) return null;
@@ -164,16 +163,4 @@ function Subscriptions({ type }: { readonly type: string }) {
       )}
     </Panel>
   );
-}
-
-async function listSubscriptions(signal: AbortSignal): Promise<readonly Subscription[]> {
-  const client = createClient(SubscriptionService, transport);
-  const all: Subscription[] = [];
-  let pageToken = "";
-  do {
-    const page = await client.listSubscriptions({ pageSize: 200, pageToken }, { signal });
-    all.push(...page.subscriptions);
-    pageToken = page.nextPageToken;
-  } while (pageToken !== "");
-  return all;
 }

@@ -8,7 +8,7 @@ import { type CheckEventsResponse, type EventType, EventTypeService } from "#sdk
 import { ActionButton } from "../admin/action-button.tsx";
 import { EventName } from "../admin/values.tsx";
 import { queryClient, transport } from "../api/client.ts";
-import { CONSOLE_URL } from "../api/environment.ts";
+import { APP_URL } from "../api/environment.ts";
 import { formatCount, plural } from "../lib/format.ts";
 import { href, setParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
@@ -168,7 +168,7 @@ function CheckResult({
         {examples.map(({ event, errors }, index) => (
           <li key={index}>
             {/* In a new tab, so that the draft is kept. */}
-            <a href={`${CONSOLE_URL.pathname}${href("event", { name: event })}`} target="_blank" rel="opener">
+            <a href={`${APP_URL.pathname}${href("event", { name: event })}`} target="_blank" rel="opener">
               <EventName name={event} />
             </a>
             {errors.map((error) => (

@@ -2,7 +2,8 @@ import { ChevronDown, Copy, ExternalLink } from "lucide-react";
 import { use } from "react";
 
 import { attributeOf, type CloudEvent, formatCloudEvent } from "#sdk/index.ts";
-import { API_URL, config } from "../api/environment.ts";
+import { config } from "../api/config.ts";
+import { API_URL } from "../api/environment.ts";
 import { messageOf } from "../api/errors.ts";
 import { Button } from "../ui/button.tsx";
 import { Menu, MenuItem } from "../ui/menu.tsx";

@@ -66,7 +66,8 @@ interface StepItemProps {
   readonly children?: ReactNode;
 }
 
-function StepItem({ step: { icon: Icon, tone, title, notes }, when, children }: StepItemProps) {
+/** One step in a list with the class "journey". */
+export function StepItem({ step: { icon: Icon, tone, title, notes }, when, children }: StepItemProps) {
   return (
     <li>
       <span className={`journey-icon tone-${tone}`}>

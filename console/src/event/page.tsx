@@ -1,26 +1,26 @@
 import "./event.css";
 
-import { fromJson, toJson } from "@bufbuild/protobuf";
-import { type Timestamp, TimestampSchema } from "@bufbuild/protobuf/wkt";
+import { fromJson } from "@bufbuild/protobuf";
+import { TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@connectrpc/connect-query";
 import { FileQuestion } from "lucide-react";
 import { Suspense, useEffect } from "react";
-import { Link, useLocation } from "wouter";
+import { useLocation } from "wouter";
 
 import { attributeOf, SearchService, Severity, weirErrorOf } from "#sdk/index.ts";
 import { TypeWarnings } from "../event-types/warnings.tsx";
 import { lastSearch } from "../events/view.ts";
 import { useKeys } from "../lib/keys.ts";
 import { href, useParams } from "../lib/url-state.ts";
-import { EmptyState, Notice } from "../ui/feedback.tsx";
+import { EmptyState } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { SeverityLabel } from "../ui/severity.tsx";
-import { Time } from "../ui/time.tsx";
 import { CopyAsMenu, TraceLink } from "./actions.tsx";
 import { Attributes } from "./attributes.tsx";
 import { isUnfinished, Journey } from "./journey.tsx";
 import { Neighbours } from "./neighbours.tsx";
+import { OtherTimes } from "./other-times.tsx";
 import { Payload } from "./payload.tsx";
 import { SendButton } from "./send-button.tsx";
 
@@ -96,22 +96,6 @@ export default function EventPage() {
         </div>
       </div>
     </Page>
-  );
-}
-
-function OtherTimes({ name, times }: { readonly name: string; readonly times: readonly Timestamp[] }) {
-  if (times.length === 0) return null;
-  return (
-    <Notice>
-      <div className="row wrap">
-        Other events have the same source and ID:
-        {times.map((time, index) => (
-          <Link key={index} href={href("/event", { name, time: toJson(TimestampSchema, time) })}>
-            <Time value={time} precise />
-          </Link>
-        ))}
-      </div>
-    </Notice>
   );
 }
 

@@ -8,6 +8,7 @@ import { type InFlight, type LogPosition, type Station } from "#sdk/index.ts";
 import { plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { OutboxEntryActions } from "../outboxes/entry-actions.tsx";
+import { subscriptionLabel } from "../subscriptions/names.ts";
 import { type Tone } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";
 
@@ -81,8 +82,11 @@ export function stepOf({ station, position }: Station): Step {
         title: `Matched ${plural(station.value.deliveryCount, "subscription")}`,
         notes: [],
       };
-    case "delivery":
-      return deliveryStep(station.value);
+    case "delivery": {
+      const { name } = station.value;
+      const link = <Link href={href("/subscriptions", { name })}>{subscriptionLabel(name)}</Link>;
+      return deliveryStep(station.value, link);
+    }
     default:
       return {
         icon: Clock,
@@ -135,12 +139,12 @@ const DELIVERY_STATES = new Map<DeliveryState, readonly [string, Pick<Step, "ico
   [DeliveryState.COALESCED, ["Replaced by a later event for", { icon: Copy, tone: "neutral" }]],
 ]);
 
-function deliveryStep({ name, state, failureReason, nextAttemptTime }: Delivery): Step {
+/** Describes a delivery to a receiver. */
+export function deliveryStep({ state, failureReason, nextAttemptTime }: Delivery, receiver: ReactNode): Step {
   const [verb, look] = DELIVERY_STATES.get(state) ?? ["Delivery to", WAITING];
-  const id = name.split("/")[1] ?? name;
   const title = (
     <>
-      {verb} <Link href={href("/subscriptions", { name })}>{id}</Link>
+      {verb} {receiver}
     </>
   );
   const next = nextAttemptTime && (

@@ -1,12 +1,11 @@
 import { ArrowUp, Pause, Play, Radio } from "lucide-react";
-import { useEffect, useRef, useState } from "react";
+import { type ReactNode, useEffect, useRef, useState } from "react";
 
 import { messageOf } from "../api/errors.ts";
 import { formatCount, plural } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
 import { Badge, EmptyState, ErrorNotice, Notice } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
-import { ColumnPicker } from "./column-picker.tsx";
 import { dataColumns } from "./rows.ts";
 import { EventTable } from "./table.tsx";
 import { CONNECTING, followEvents, MAX_TAIL_ROWS, type TailState } from "./tail.ts";
@@ -19,8 +18,15 @@ const STATUS = {
   failed: { tone: "danger", label: "Stopped" },
 } as const;
 
+interface LiveResultsProps {
+  readonly view: View;
+  readonly title: string;
+  /** More controls for the panel's header. */
+  readonly controls?: ReactNode;
+}
+
 /** The live tail. Its rows hold still while the user points at them, selects one, scrolls or pauses. */
-export function LiveResults({ view: { filter, columns } }: { readonly view: View }) {
+export function LiveResults({ view: { filter, columns }, title, controls }: LiveResultsProps) {
   const [attempt, setAttempt] = useState(0);
   const [latest, setLatest] = useState(CONNECTING);
   const [shown, setShown] = useState<TailState>(CONNECTING);
@@ -82,11 +88,11 @@ export function LiveResults({ view: { filter, columns } }: { readonly view: View
       >
         {isPaused ? "Resume" : "Pause"}
       </Button>
-      <ColumnPicker columns={columns} />
+      {controls}
     </>
   );
   return (
-    <Panel title="Live tail" className="events-results" description={description} actions={actions} flush>
+    <Panel title={title} className="events-results" description={description} actions={actions} flush>
       {latest.status === "failed" && (
         <ErrorNotice error={latest.error} onRetry={() => setAttempt(attempt + 1)} />
       )}

@@ -15,7 +15,9 @@ import { Page } from "../ui/page.tsx";
 import { type Loadable, Panel } from "../ui/panel.tsx";
 import { severityChartData } from "../ui/severity.tsx";
 import { Time } from "../ui/time.tsx";
+import { ColumnPicker } from "./column-picker.tsx";
 import { Facets } from "./facets.tsx";
+import { FirstEventGuide } from "./first-event.tsx";
 import { LiveResults } from "./live-results.tsx";
 import { countedSince, refreshEvents, requestOf, useSummaries } from "./queries.ts";
 import { Results } from "./results.tsx";
@@ -42,6 +44,7 @@ export default function EventsPage() {
   // The buttons apply what has been typed, unless it is invalid.
   const typedFilter = (): string =>
     problemsOf(draft.current).length === 0 ? draft.current.trim() : view.filter;
+  const columnPicker = <ColumnPicker columns={view.columns} />;
   const actions = (
     <>
       <SavedSearches />
@@ -81,11 +84,13 @@ export default function EventsPage() {
       <div className="events-layout">
         <VolumePanel query={volume} />
         {view.isLive ? (
-          <LiveResults view={view} />
+          <LiveResults view={view} title="Live tail" controls={columnPicker} />
         ) : (
           <Results
             key={JSON.stringify(requestOf(view))}
             view={view}
+            controls={columnPicker}
+            beforeFirstEvent={<FirstEventGuide />}
             total={
               volume.isPlaceholderData || countedSince(volume.data, Summary.TOTAL)
                 ? undefined

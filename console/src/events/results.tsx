@@ -11,8 +11,6 @@ import { Button } from "../ui/button.tsx";
 import { EmptyState, Skeleton } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
-import { ColumnPicker } from "./column-picker.tsx";
-import { FirstEventGuide } from "./first-event.tsx";
 import { PAGE_SIZE, useEventPages } from "./queries.ts";
 import { EventTable } from "./table.tsx";
 import { type View } from "./view.ts";
@@ -20,11 +18,20 @@ import { type View } from "./view.ts";
 /** The selection outlives the page, so that going back from an event returns to its row. */
 const selection = createStore<string | undefined>(undefined);
 
+interface ResultsProps {
+  readonly view: View;
+  readonly total?: Total | undefined;
+  /** More controls for the panel's header. */
+  readonly controls?: ReactNode;
+  /** Shown if there are no events at all. */
+  readonly beforeFirstEvent: ReactNode;
+}
+
 /**
  * The table of events that match a view. It loads more as the user scrolls. If the server has to scan, rows appear
  * as they are found, and the user can stop the scan.
  */
-export function Results({ view, total }: { readonly view: View; readonly total: Total | undefined }) {
+export function Results({ view, total, controls, beforeFirstEvent }: ResultsProps) {
   const query = useEventPages(view);
   const { data, hasNextPage, isFetching, isError, fetchNextPage } = query;
   const rows = useMemo(() => data?.pages.flatMap((page) => page.rows) ?? [], [data]);
@@ -69,12 +76,12 @@ export function Results({ view, total }: { readonly view: View; readonly total: 
           {isScanning ? "Stop" : "Continue"}
         </Button>
       )}
-      <ColumnPicker columns={view.columns} />
+      {controls}
     </>
   );
   const empty =
     searchedTo === undefined ? (
-      <NoResults view={view} />
+      <NoResults view={view} beforeFirstEvent={beforeFirstEvent} />
     ) : (
       <EmptyState icon={Search} title={isScanning ? "Searching…" : "No matching events so far"}>
         This filter has to check many events. A shorter time range makes it faster.
@@ -115,10 +122,10 @@ function describeTotal({ count, capped }: Total): string {
   return capped ? `More than ${formatCount(count - 1n)} events` : plural(count, "event");
 }
 
-function NoResults({ view }: { readonly view: View }) {
+function NoResults({ view, beforeFirstEvent }: ResultsProps) {
   const anyEvent = useQuery(SearchService.method.searchEvents, { pageSize: 1, summaries: [Summary.NONE] });
   if (anyEvent.isPending) return <Skeleton />;
-  if (anyEvent.data?.events.length === 0) return <FirstEventGuide />;
+  if (anyEvent.data?.events.length === 0) return beforeFirstEvent;
   const actions = (
     <div className="row">
       {view.filter !== "" && (

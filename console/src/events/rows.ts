@@ -50,7 +50,7 @@ export function rowMaker(columns: readonly string[], maxLength = 200): (event: E
       data.set(column, shorten(valuesAt(payload, path).map(textOf).join(", ")));
     }
     if (cloudEvent) cloudEvent.data = { case: undefined };
-    return { key: `${position?.partition}:${position?.offset}:${event.name}`, event, data };
+    return { key: `${position?.partition}:${position?.offset}:${event.name}:${event.timeText}`, event, data };
   };
 }
 

@@ -1,6 +1,6 @@
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { ArrowDown, ArrowUp } from "lucide-react";
-import { memo, type MouseEvent, type RefObject, useEffect } from "react";
+import { memo, type MouseEvent, type RefObject, useEffect, useState } from "react";
 import { Link, useLocation } from "wouter";
 
 import { formatBytes } from "../lib/format.ts";
@@ -9,7 +9,6 @@ import { SeverityLabel } from "../ui/severity.tsx";
 import { Time } from "../ui/time.tsx";
 import { cellText, eventHref, type EventRow, type Row, timeOf } from "./rows.ts";
 
-const ROW_HEIGHT = 30;
 const TIME_WIDTH = 200;
 
 const FIXED_WIDTHS = new Map([
@@ -55,15 +54,18 @@ export function EventTable({
   onScroll,
 }: EventTableProps) {
   const [, navigate] = useLocation();
+  const [rowHeight] = useState(() =>
+    parseInt(getComputedStyle(document.body).getPropertyValue("--event-row")),
+  );
   const selectedIndex = selected === undefined ? -1 : rows.findIndex(({ key }) => key === selected);
   const virtualizer = useVirtualizer({
     count: rows.length,
     getScrollElement: () => scroller.current,
-    estimateSize: () => ROW_HEIGHT,
+    estimateSize: () => rowHeight,
     // The sticky header is as high as a row.
-    scrollMargin: ROW_HEIGHT,
-    scrollPaddingStart: ROW_HEIGHT,
-    initialOffset: () => Math.max(0, selectedIndex - 8) * ROW_HEIGHT,
+    scrollMargin: rowHeight,
+    scrollPaddingStart: rowHeight,
+    initialOffset: () => Math.max(0, selectedIndex - 8) * rowHeight,
     overscan: 6,
     useFlushSync: false,
   });
@@ -128,8 +130,8 @@ export function EventTable({
         role="rowgroup"
         style={{
           ...style,
-          height: rows.length * ROW_HEIGHT,
-          paddingTop: (items[0]?.index ?? 0) * ROW_HEIGHT,
+          height: rows.length * rowHeight,
+          paddingTop: (items[0]?.index ?? 0) * rowHeight,
         }}
       >
         {items.map(({ index }) => {

@@ -28,6 +28,18 @@ export function requires(filter: string, condition: string): boolean {
   return canonicalConjuncts(filter)?.includes(canonicalConjuncts(condition)?.[0] ?? "") ?? false;
 }
 
+/** The tenant to which a filter is limited, or "". */
+export function requiredTenant(filter: string): string {
+  const ids = canonicalConjuncts(filter)?.map((each) => /^ext\.tenant = "([\w.:-]+)"$/.exec(each)?.[1]);
+  return ids?.find((id) => id !== undefined) ?? "";
+}
+
+/** Limits a filter to a tenant, in place of the one to which it was limited. With "" it has no limit. */
+export function withTenant(filter: string, tenant: string): string {
+  const rest = withoutCondition(filter, equals("ext.tenant", requiredTenant(filter)));
+  return and(rest, tenant && equals("ext.tenant", tenant));
+}
+
 /** Adds a condition to a filter, in place of its opposite. */
 export function withCondition(filter: string, condition: string): string {
   return requires(filter, condition) ? filter : and(withoutCondition(filter, not(condition)), condition);

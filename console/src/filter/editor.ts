@@ -10,9 +10,10 @@ import { Decoration, type DecorationSet, EditorView, keymap, placeholder } from 
 
 import { type Facet } from "#sdk/index.ts";
 import { CSP_NONCE } from "../api/environment.ts";
+import { tokenize } from "../ui/highlighted.tsx";
 import { complete } from "./completion.ts";
 import { problemsOf } from "./conditions.ts";
-import { PLACEHOLDER, tokenize } from "./syntax.ts";
+import { FILTER_SYNTAX, PLACEHOLDER } from "./syntax.ts";
 
 interface EditorOptions {
   readonly label: string;
@@ -88,7 +89,7 @@ function replaceSelection({ inputType, data }: InputEvent, view: EditorView): bo
 }
 
 function highlight({ doc }: EditorState): DecorationSet {
-  const marks = tokenize(doc.toString()).flatMap(({ from, text, className }) =>
+  const marks = tokenize(doc.toString(), FILTER_SYNTAX).flatMap(({ from, text, className }) =>
     className === undefined ? [] : [Decoration.mark({ class: className }).range(from, from + text.length)],
   );
   return Decoration.set(marks);

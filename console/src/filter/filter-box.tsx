@@ -6,8 +6,9 @@ import { useEffect, useEffectEvent, useRef, useState } from "react";
 
 import { type Facet } from "#sdk/index.ts";
 import { useKeys } from "../lib/keys.ts";
+import { Highlighted } from "../ui/highlighted.tsx";
 import { problemsOf } from "./conditions.ts";
-import { PLACEHOLDER, tokenize } from "./syntax.ts";
+import { FILTER_SYNTAX, PLACEHOLDER } from "./syntax.ts";
 
 interface FilterBoxProps {
   readonly label: string;
@@ -102,11 +103,7 @@ export function FilterBox({ label, value, facets = [], onChange, onSubmit }: Fil
           {editor === undefined && (
             <div className="filter-plain">
               <div aria-hidden>
-                {tokenize(text).map((token) => (
-                  <span key={token.from} className={token.className}>
-                    {token.text}
-                  </span>
-                ))}
+                <Highlighted text={text} syntax={FILTER_SYNTAX} />
               </div>
               <textarea
                 ref={input}

@@ -41,6 +41,23 @@ export function stringifyJson(value: Json): string {
   return Array.isArray(value) ? `[${parts.join()}]` : `{${parts.join()}}`;
 }
 
+const TOKENS = /"(?:[^"\\]|\\.)*"|[[{]\s*[\]}]|[^\s",:[\]{}]+|\S/g;
+const MAX_INDENT = 32;
+
+/** Indents JSON text, and changes nothing but its white space. Any other text is returned as it is. */
+export function indentJson(text: string): string {
+  if (parseJson(text) === undefined) return text;
+  let depth = 0;
+  const newLine = (step: number): string => `\n${"  ".repeat(Math.min((depth += step), MAX_INDENT))}`;
+  const parts = text.match(TOKENS)?.map((token) => {
+    if (token === "{" || token === "[") return token + newLine(1);
+    if (token === "}" || token === "]") return newLine(-1) + token;
+    if (token === ",") return token + newLine(0);
+    return token === ":" ? ": " : token;
+  });
+  return parts?.join("") ?? text;
+}
+
 /** A string as it is, and any other value as JSON. */
 export function textOf(value: Json): string {
   return typeof value === "string" ? value : stringifyJson(value);

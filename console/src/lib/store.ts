@@ -24,22 +24,35 @@ export function createStore<T>(initial: T): Store<T> {
   };
 }
 
-/** Creates a store that is kept in localStorage. `revive` turns whatever was stored, or nothing, into a valid value. */
-export function createPersistentStore<T>(key: string, revive: (stored: unknown) => T): Store<T> {
-  const store = createStore(revive(read(key)));
-  addEventListener("storage", (event) => event.key === key && store.set(revive(read(key))));
+type StorageArea = "localStorage" | "sessionStorage";
+
+/**
+ * Creates a store that is kept in the browser's storage, if the browser allows it. `revive` turns whatever was stored, or
+ * nothing, into a valid value.
+ */
+export function createPersistentStore<T>(
+  key: string,
+  revive: (stored: unknown) => T,
+  area: StorageArea = "localStorage",
+): Store<T> {
+  const store = createStore(revive(read(area, key)));
+  addEventListener("storage", (event) => event.key === key && store.set(revive(read(area, key))));
   return {
     ...store,
     set(value) {
       store.set(value);
-      localStorage.setItem(key, JSON.stringify(value));
+      try {
+        globalThis[area].setItem(key, JSON.stringify(value));
+      } catch {
+        // A browser that blocks third-party cookies denies storage to a frame.
+      }
     },
   };
 }
 
-function read(key: string): unknown {
+function read(area: StorageArea, key: string): unknown {
   try {
-    return JSON.parse(localStorage.getItem(key) ?? "null");
+    return JSON.parse(globalThis[area].getItem(key) ?? "null");
   } catch {
     return null;
   }

@@ -1,18 +1,13 @@
-import { TransportProvider } from "@connectrpc/connect-query";
-import { QueryClientProvider } from "@tanstack/react-query";
 import { Compass, Lock } from "lucide-react";
 import { Suspense } from "react";
-import { Link, Route, Router, Switch } from "wouter";
+import { Link, Route, Switch } from "wouter";
 
-import { queryClient, transport } from "../api/client.ts";
-import { CONSOLE_URL } from "../api/environment.ts";
 import { session, useMissingScope } from "../auth/session.ts";
 import { SignInAgainDialog, SignInPage } from "../auth/sign-in.tsx";
 import { useStore } from "../lib/store.ts";
 import { ErrorBoundary } from "../ui/error-boundary.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
-import { Toaster } from "../ui/toast.tsx";
 import { type PageRoute, ROUTES } from "./routes.ts";
 import { Sidebar } from "./sidebar.tsx";
 
@@ -21,29 +16,24 @@ export function App() {
   const current = useStore(session);
   if (current === undefined) return <SignInPage />;
   return (
-    <TransportProvider transport={transport}>
-      <QueryClientProvider client={queryClient}>
-        <Router base={CONSOLE_URL.pathname.slice(0, -1)}>
-          <div className="shell">
-            <Sidebar session={current} />
-            <main>
-              <Switch>
-                {ROUTES.map((route) => (
-                  <Route key={route.path} path={route.path}>
-                    <RoutedPage key={route.path} route={route} />
-                  </Route>
-                ))}
-                <Route component={NotFound} />
-              </Switch>
-            </main>
-          </div>
-          <Suspense>
-            {current.rejection !== undefined && <SignInAgainDialog reason={current.rejection} />}
-          </Suspense>
-          <Toaster />
-        </Router>
-      </QueryClientProvider>
-    </TransportProvider>
+    <>
+      <div className="shell">
+        <Sidebar session={current} />
+        <main>
+          <Switch>
+            {ROUTES.map((route) => (
+              <Route key={route.path} path={route.path}>
+                <RoutedPage key={route.path} route={route} />
+              </Route>
+            ))}
+            <Route component={NotFound} />
+          </Switch>
+        </main>
+      </div>
+      <Suspense>
+        {current.rejection !== undefined && <SignInAgainDialog reason={current.rejection} />}
+      </Suspense>
+    </>
   );
 }
 

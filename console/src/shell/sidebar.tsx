@@ -5,13 +5,13 @@ import { Link, useLocation } from "wouter";
 import { type Session } from "../auth/session.ts";
 import { signOut } from "../auth/sign-out.ts";
 import { useKeys } from "../lib/keys.ts";
-import { theme, zone } from "../lib/preferences.ts";
+import { zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";
 import { Button } from "../ui/button.tsx";
 import { Badge } from "../ui/feedback.tsx";
-import { Segmented } from "../ui/fields.tsx";
 import { Popover } from "../ui/popover.tsx";
 import { Time } from "../ui/time.tsx";
+import { DisplaySettings } from "./display-settings.tsx";
 import { HelpDialog } from "./help.tsx";
 import logo from "./logo.svg";
 import { ROUTES } from "./routes.ts";
@@ -67,19 +67,8 @@ export function Sidebar({ session }: { readonly session: Session }) {
   );
 }
 
-const THEMES = [
-  { value: "system", label: "System" },
-  { value: "light", label: "Light" },
-  { value: "dark", label: "Dark" },
-] as const;
-
-const ZONES = [
-  { value: "local", label: "Local" },
-  { value: "utc", label: "UTC" },
-] as const;
-
 function Account({ session: { subject, scopes, expiresAt } }: { readonly session: Session }) {
-  const [chosenTheme, chosenZone] = [useStore(theme), useStore(zone)];
+  const chosenZone = useStore(zone);
   const trigger = (
     <button type="button" className="nav-item account">
       <span className="visually-hidden">Account and settings: </span>
@@ -108,14 +97,7 @@ function Account({ session: { subject, scopes, expiresAt } }: { readonly session
               <Badge key={scope}>{scope}</Badge>
             ))}
           </div>
-          <div className="row spread">
-            Theme
-            <Segmented label="Theme" options={THEMES} value={chosenTheme} onChange={theme.set} />
-          </div>
-          <div className="row spread">
-            Time zone
-            <Segmented label="Time zone" options={ZONES} value={chosenZone} onChange={zone.set} />
-          </div>
+          <DisplaySettings />
           <Button icon={LogOut} onClick={signOut}>
             Sign out
           </Button>

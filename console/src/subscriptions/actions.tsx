@@ -1,9 +1,8 @@
-import { Ellipsis, History, KeyRound, Pause, Pencil, Play, Trash2 } from "lucide-react";
+import { Ellipsis, History, KeyRound, Pencil, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
-import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { ActionButton } from "../admin/action-button.tsx";
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
@@ -13,6 +12,8 @@ import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Menu, MenuItem } from "../ui/menu.tsx";
 import { toast } from "../ui/toast.tsx";
+import { tenantOf } from "./names.ts";
+import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
 import { RotateDialog } from "./secret.tsx";
 import { destinationOf, formatBacklog } from "./status.tsx";
@@ -22,7 +23,7 @@ const WRITE = "subscriptions.write";
 
 /** The controls of a subscription. */
 export function SubscriptionActions({ subscription }: { readonly subscription: Subscription }) {
-  const { name, state } = subscription;
+  const { name } = subscription;
   const [dialog, setDialog] = useState<"recover" | "rotate" | "delete">();
   const [, navigate] = useLocation();
   const cannotRead = useMissingScope("events.read");
@@ -30,26 +31,7 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
   const close = (): void => setDialog(undefined);
   return (
     <>
-      {state === SubscriptionState.ACTIVE ? (
-        <ActionButton
-          icon={Pause}
-          scope={WRITE}
-          run={() => api.subscriptions.pauseSubscription({ name })}
-          done="Paused. Deliveries are still collected."
-        >
-          Pause
-        </ActionButton>
-      ) : (
-        <ActionButton
-          variant="primary"
-          icon={Play}
-          scope={WRITE}
-          run={() => api.subscriptions.resumeSubscription({ name })}
-          done="Subscription resumed."
-        >
-          Resume
-        </ActionButton>
-      )}
+      <PauseButton subscription={subscription} scope={WRITE} />
       {isWebhook && <TestButton subscription={subscription} />}
       <Button icon={History} scope={WRITE} disabledReason={cannotRead} onClick={() => setDialog("recover")}>
         Recover…
@@ -73,7 +55,14 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
         </MenuItem>
       </Menu>
       {dialog === "recover" && <RecoverDialog name={name} onClose={close} />}
-      {dialog === "rotate" && <RotateDialog name={name} onClose={close} />}
+      {dialog === "rotate" && (
+        <RotateDialog
+          name={name}
+          title={`Rotate the signing key of ${idOf(name)}`}
+          phrase={idOf(name)}
+          onClose={close}
+        />
+      )}
       {dialog === "delete" && <DeleteDialog name={name} onClose={close} />}
     </>
   );
@@ -91,7 +80,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
       run={() => api.subscriptions.deleteSubscription({ name })}
       onSuccess={() => {
         toast("Subscription deleted.");
-        navigate("/subscriptions", { replace: true });
+        navigate(href("/subscriptions", { tenant: tenantOf(name) }), { replace: true });
       }}
       onClose={onClose}
     >

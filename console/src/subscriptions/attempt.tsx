@@ -1,11 +1,12 @@
 import "./subscriptions.css";
 
 import { durationMs } from "@bufbuild/protobuf/wkt";
+import { Clock } from "lucide-react";
 
 import { type Attempt, AttemptOutcome } from "#sdk/index.ts";
 import { formatDuration } from "../lib/format.ts";
 import { CodeBlock } from "../ui/details.tsx";
-import { Badge } from "../ui/feedback.tsx";
+import { Badge, EmptyState } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";
 
 const OUTCOMES: Partial<Record<AttemptOutcome, string>> = {
@@ -16,6 +17,16 @@ const OUTCOMES: Partial<Record<AttemptOutcome, string>> = {
   [AttemptOutcome.GONE]: "The endpoint is gone",
 };
 
+/** A delivery's attempts, newest first. */
+export function AttemptList({ attempts }: { readonly attempts: readonly Attempt[] }) {
+  if (attempts.length === 0) return <EmptyState icon={Clock} title="No attempts yet" />;
+  return (
+    <div className="stack">
+      {attempts.map((attempt, index) => <AttemptView key={index} attempt={attempt} />).toReversed()}
+    </div>
+  );
+}
+
 /** One attempt with the endpoint's response. */
 export function AttemptView({ attempt }: { readonly attempt: Attempt }) {
   const { outcome, httpStatus, time, duration, responsePreview, location, error, probe } = attempt;
@@ -25,7 +36,7 @@ export function AttemptView({ attempt }: { readonly attempt: Attempt }) {
       <div className="row wrap">
         <strong>{OUTCOMES[outcome]}</strong>
         {httpStatus !== 0 && <span className="badge">HTTP {httpStatus}</span>}
-        {probe && <Badge>Circuit probe</Badge>}
+        {probe && <Badge>Probe</Badge>}
         <span className="grow" />
         <span className="muted">
           {duration && `${formatDuration(durationMs(duration))} · `}
@@ -33,7 +44,7 @@ export function AttemptView({ attempt }: { readonly attempt: Attempt }) {
         </span>
       </div>
       {error !== "" && <CodeBlock label="Error" text={error} />}
-      {location !== "" && <CodeBlock label="Redirect target, which Weir does not follow" text={location} />}
+      {location !== "" && <CodeBlock label="Redirect target, which is not followed" text={location} />}
       {responsePreview !== "" && <CodeBlock label="Response body" text={responsePreview} />}
     </div>
   );

@@ -1,5 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Send } from "lucide-react";
+import { type ReactNode } from "react";
 
 import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { LIVE } from "../admin/clients.ts";
@@ -49,15 +50,15 @@ export function DeliveryBadge({ delivery: { state } }: { readonly delivery: Deli
   return <Badge tone={TONES[state] ?? "neutral"}>{labelOf(DeliveryState, state)}</Badge>;
 }
 
-/** Chooses which deliveries are listed. */
-export function DeliveryFilters() {
+/** Chooses which deliveries are listed. `except` names the states that are not offered. */
+export function DeliveryFilters({ except = [] }: { readonly except?: readonly DeliveryState[] }) {
   const [value] = useUrlState("state");
   return (
     <>
       <ListSearch mono param="webhook-id" label="Find a webhook-id" placeholder="Find a webhook-id" />
       <Segmented
         label="Delivery state"
-        options={STATES}
+        options={STATES.filter(({ state }) => !except.includes(state))}
         value={value}
         onChange={(state) => setListParams({ state })}
       />
@@ -65,8 +66,17 @@ export function DeliveryFilters() {
   );
 }
 
+interface DeliveriesProps {
+  readonly parent: string;
+  readonly columns?: readonly Column<Delivery>[];
+  /** The address of a delivery's page. Default: this page, with the delivery's name. */
+  readonly hrefOf?: (name: string) => string;
+  /** Explains why there are no deliveries at all. */
+  readonly children: ReactNode;
+}
+
 /** The deliveries of a subscription, newest first. */
-export function Deliveries({ parent }: { readonly parent: string }) {
+export function Deliveries({ parent, columns = COLUMNS, hrefOf, children }: DeliveriesProps) {
   const [chosen] = useUrlState("state");
   const [webhookId] = useUrlState("webhook-id");
   const state = STATES.find(({ value }) => value === chosen)?.state ?? DeliveryState.UNSPECIFIED;
@@ -83,17 +93,16 @@ export function Deliveries({ parent }: { readonly parent: string }) {
         <>
           <Table
             label="Deliveries"
-            columns={COLUMNS}
+            columns={columns}
             rows={deliveries}
             rowKey={({ name }) => name}
-            rowHref={({ name }) => hrefWith({ name })}
+            rowHref={({ name }) => hrefOf?.(name) ?? hrefWith({ name })}
             empty={
               webhookId !== "" ? (
                 <EmptyState icon={Send} title={`No ${chosen} delivery has this webhook-id`} />
               ) : state === DeliveryState.UNSPECIFIED ? (
                 <EmptyState icon={Send} title="No deliveries yet">
-                  Each matching event that is stored from now on gets one. Use Recover to backfill older
-                  events.
+                  {children}
                 </EmptyState>
               ) : (
                 <EmptyState icon={Send} title={`No ${chosen} deliveries`} />
@@ -107,7 +116,8 @@ export function Deliveries({ parent }: { readonly parent: string }) {
   );
 }
 
-function lastResultOf({ lastAttempt }: Delivery): string {
+/** The status or error of a delivery's last attempt, or "" if there was none. */
+export function lastResultOf({ lastAttempt }: Delivery): string {
   return lastAttempt?.httpStatus ? `HTTP ${lastAttempt.httpStatus}` : (lastAttempt?.error ?? "");
 }
 

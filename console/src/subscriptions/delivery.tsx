@@ -1,7 +1,7 @@
 import { toJson } from "@bufbuild/protobuf";
 import { TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@connectrpc/connect-query";
-import { Ban, Clock, RotateCcw } from "lucide-react";
+import { Ban, RotateCcw } from "lucide-react";
 import { useState } from "react";
 
 import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
@@ -12,40 +12,30 @@ import { EventLink, EventName, humanize, idOf, labelOf } from "../admin/values.t
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
-import { EmptyState } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { toast } from "../ui/toast.tsx";
-import { AttemptView } from "./attempt.tsx";
+import { AttemptList } from "./attempt.tsx";
 import { DeliveryBadge } from "./deliveries.tsx";
+import { subscriptionLabel, subscriptionOf } from "./names.ts";
 
 const WRITE = "subscriptions.write";
 
 /** One delivery with the response to each attempt. */
 export function DeliveryDetail({ name }: { readonly name: string }) {
   const query = useQuery(DeliveryService.method.getDelivery, { name }, LIVE);
-  const subscription = name.split("/", 2).join("/");
+  const subscription = subscriptionOf(name);
   const current = query.data?.delivery;
   return (
     <DetailPage
       title={`Delivery ${idOf(name)}`}
-      parent={{ label: idOf(subscription), href: useHrefWith()({ name: subscription }) }}
+      parent={{ label: subscriptionLabel(name), href: useHrefWith()({ name: subscription }) }}
       status={current && <DeliveryBadge delivery={current} />}
       actions={current && <Actions delivery={current} />}
     >
       <div className="admin-split">
         <Panel title="Attempts" description="Newest first" query={query}>
-          {({ delivery }) =>
-            delivery?.attempts.length ? (
-              <div className="stack">
-                {delivery.attempts
-                  .map((attempt, index) => <AttemptView key={index} attempt={attempt} />)
-                  .toReversed()}
-              </div>
-            ) : (
-              <EmptyState icon={Clock} title="No attempts yet" />
-            )
-          }
+          {({ delivery }) => <AttemptList attempts={delivery?.attempts ?? []} />}
         </Panel>
         {current && (
           <Panel title="Delivery">

@@ -10,7 +10,7 @@ import {
 } from "#gen/weir/v1/subscription_pb.ts";
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage, setListParams } from "../admin/navigation.tsx";
-import { idOf, labelOf } from "../admin/values.tsx";
+import { labelOf } from "../admin/values.tsx";
 import { href, useUrlState } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
@@ -20,16 +20,11 @@ import { Time } from "../ui/time.tsx";
 import { SubscriptionActions } from "./actions.tsx";
 import { AttemptCharts } from "./charts.tsx";
 import { Deliveries, DeliveryFilters } from "./deliveries.tsx";
+import { subscriptionLabel, tenantOf } from "./names.ts";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
-import {
-  destinationOf,
-  formatBacklog,
-  formatFailed,
-  hasRecentFailures,
-  missingCredentialsOf,
-  StatusBadge,
-} from "./status.tsx";
+import { DeliveryStats } from "./stats.tsx";
+import { destinationOf, hasRecentFailures, missingCredentialsOf, StatusBadge } from "./status.tsx";
 
 const TABS = [
   { value: "", label: "Deliveries" },
@@ -49,8 +44,8 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
   const current = query.data?.subscription;
   return (
     <DetailPage
-      title={idOf(name)}
-      parent={{ label: "Subscriptions", href: "/subscriptions" }}
+      title={subscriptionLabel(name)}
+      parent={{ label: "Subscriptions", href: href("/subscriptions", { tenant: tenantOf(name) }) }}
       status={current && <StatusBadge subscription={current} />}
       description={current && destinationOf(current)}
       actions={current && <SubscriptionActions subscription={current} />}
@@ -85,7 +80,11 @@ function Tabs({ name, current }: { readonly name: string; readonly current: Subs
         />
         {tab === "" && <DeliveryFilters />}
       </div>
-      {tab === "" && <Deliveries parent={name} />}
+      {tab === "" && (
+        <Deliveries parent={name}>
+          Each matching event that is stored from now on gets one. Use Recover to backfill older events.
+        </Deliveries>
+      )}
       {tab === "recoveries" && <Recoveries parent={name} />}
       {tab === "settings" && current && <Settings subscription={current} />}
     </>
@@ -150,42 +149,10 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
 function Health({ subscription }: { readonly subscription: Subscription }) {
   const { health, destination } = subscription;
   if (health === undefined) return null;
-  const { circuit, lane, oldestPendingTime, lastSuccessTime } = health;
+  const { circuit, lane } = health;
   return (
     <div className="stats">
-      <Stat
-        label="Backlog"
-        value={formatBacklog(subscription)}
-        note={
-          oldestPendingTime ? (
-            <>
-              Oldest queued <Time value={oldestPendingTime} relative />
-            </>
-          ) : (
-            "No unfinished deliveries"
-          )
-        }
-      />
-      <Stat
-        label="Failed"
-        value={formatFailed(subscription)}
-        tone={hasRecentFailures(health) ? "danger" : undefined}
-        href={href("/subscriptions", { name: subscription.name, state: "failed" })}
-        note={
-          health.lastFailureTime ? (
-            <>
-              Latest <Time value={health.lastFailureTime} relative />
-            </>
-          ) : (
-            "No failed deliveries"
-          )
-        }
-      />
-      <Stat
-        label="Last success"
-        value={lastSuccessTime ? <Time value={lastSuccessTime} relative /> : "Never"}
-        note={lastSuccessTime ? <Time value={lastSuccessTime} /> : "No attempt has succeeded"}
-      />
+      <DeliveryStats subscription={subscription} health={health} />
       {destination.case === "webhook" && (
         <>
           <Stat

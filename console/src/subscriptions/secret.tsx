@@ -1,8 +1,7 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
-import { useState } from "react";
+import { type ReactNode, useState } from "react";
 
 import { api } from "../admin/clients.ts";
-import { idOf } from "../admin/values.tsx";
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { CodeBlock, Details } from "../ui/details.tsx";
@@ -19,10 +18,18 @@ const OVERLAPS = [
   { value: "168", label: "7 days" },
 ];
 
+interface SecretDialogProps {
+  readonly secret: string;
+  readonly onDone: () => void;
+  /** Says how to use the secret. */
+  readonly help?: ReactNode;
+}
+
 /** Shows a new signing secret. Only its button closes it, so that the secret is not lost by accident. */
-export function SecretDialog({ secret, onDone }: { readonly secret: string; readonly onDone: () => void }) {
+export function SecretDialog({ secret, onDone, help }: SecretDialogProps) {
   return (
     <Dialog
+      wide={help !== undefined}
       title="Save the signing secret"
       description="The endpoint needs it to verify the signature of each request."
       footer={
@@ -33,22 +40,31 @@ export function SecretDialog({ secret, onDone }: { readonly secret: string; read
     >
       <CodeBlock label="Signing secret" text={secret} />
       <Notice tone="warning">It is shown only once. If you lose it, rotate the key.</Notice>
+      {help}
     </Dialog>
   );
 }
 
+interface RotateDialogProps {
+  readonly name: string;
+  readonly title: string;
+  /** What the user must type. */
+  readonly phrase: string;
+  readonly onClose: () => void;
+}
+
 /** Replaces a webhook's signing key, and shows the new secret. */
-export function RotateDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
+export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps) {
   const [hours, setHours] = useState("24");
   const [given, setGiven] = useState("");
   const [newSecret, setNewSecret] = useState<string>();
   if (newSecret !== undefined) return <SecretDialog secret={newSecret} onDone={onClose} />;
   return (
     <ConfirmDialog
-      title={`Rotate the signing key of ${idOf(name)}`}
+      title={title}
       description="During the overlap, requests are signed with both the old and the new key."
       plan={() => api.subscriptions.getSubscription({ name })}
-      phrase={idOf(name)}
+      phrase={phrase}
       action="Rotate key"
       run={() =>
         api.subscriptions.rotateSecret({
@@ -79,7 +95,7 @@ export function RotateDialog({ name, onClose }: { readonly name: string; readonl
                 mono
                 label="New secret"
                 placeholder="whsec_…"
-                hint="Leave it empty to have Weir create one."
+                hint="Leave it empty to get a random one."
                 value={given}
                 onChange={setGiven}
               />

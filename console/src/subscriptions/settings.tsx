@@ -15,6 +15,7 @@ import { CodeBlock, Details } from "../ui/details.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { formatExact } from "./form/draft.ts";
+import { ownEvents, tenantOf } from "./names.ts";
 
 /** A subscription's settings, read-only. */
 export function Settings({ subscription }: { readonly subscription: Subscription }) {
@@ -23,7 +24,11 @@ export function Settings({ subscription }: { readonly subscription: Subscription
     <div className="columns">
       <Panel
         title="Subscription"
-        actions={<Link href={href("/events", { filter })}>View matching events</Link>}
+        actions={
+          <Link href={href("/events", { filter: ownEvents(filter, tenantOf(subscription.name)) })}>
+            View matching events
+          </Link>
+        }
       >
         <Details
           items={[

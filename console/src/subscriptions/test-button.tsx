@@ -11,6 +11,9 @@ import { TextField } from "../ui/fields.tsx";
 import { AttemptView } from "./attempt.tsx";
 import { destinationOf } from "./status.tsx";
 
+/** The options of a call that sends a test. A webhook's timeout can be up to 60 s. */
+export const TEST_CALL = { timeoutMs: 70_000 } as const;
+
 /** Sends the test event to a webhook, shows the result, and offers to send a stored event or an example next. */
 export function TestButton({ subscription }: { readonly subscription: Subscription }) {
   const [isOpen, setOpen] = useState(false);
@@ -18,11 +21,7 @@ export function TestButton({ subscription }: { readonly subscription: Subscripti
   const { mutate, data, error, isPending } = useMutation({
     mutationFn(text: string) {
       const choice = text.startsWith("events/") ? { event: text } : { eventType: text };
-      // A webhook's timeout can be up to 60 s.
-      return api.subscriptions.testSubscription(
-        { name: subscription.name, ...choice },
-        { timeoutMs: 70_000 },
-      );
+      return api.subscriptions.testSubscription({ name: subscription.name, ...choice }, TEST_CALL);
     },
     onSettled: () => setOpen(true),
   });

@@ -3,6 +3,7 @@ import { Link } from "wouter";
 
 import { CopyButton } from "./button.tsx";
 import { type Tone } from "./feedback.tsx";
+import { Highlighted } from "./highlighted.tsx";
 
 /** A list of names and values. Items whose value is undefined or empty are left out. */
 export function Details({
@@ -52,12 +53,23 @@ export function Stat({ label, value, note, tone = "neutral", href }: StatProps) 
 
 const MAX_SHOWN_CHARACTERS = 20_000;
 
+const SYNTAX =
+  /(?<comment>(?<=^|\s)(?:\/\/|#) .*)|(?<field>"(?:[^"\\\n]|\\.)*"(?=:))|(?<string>"(?:[^"\\\n]|\\.)*")|(?<number>-?\d[\d.eE+-]*)|(?<keyword>\b(?:true|false|null|import|from|const|new|try|catch|except|def|func|if|return)\b)|\w+|\s+|[^]/g;
+
+interface CodeBlockProps {
+  readonly text: string;
+  readonly label: string;
+  /** Colours the text as JSON or source code. */
+  readonly highlight?: boolean;
+}
+
 /** Preformatted text with a copy button. Very long text is shown in part and copied in full. */
-export function CodeBlock({ text, label }: { readonly text: string; readonly label: string }) {
+export function CodeBlock({ text, label, highlight = false }: CodeBlockProps) {
+  const shown = text.slice(0, MAX_SHOWN_CHARACTERS);
   return (
     <div className="code-block">
       <pre tabIndex={0} role="group" aria-label={label}>
-        {text.slice(0, MAX_SHOWN_CHARACTERS)}
+        {highlight ? <Highlighted text={shown} syntax={SYNTAX} /> : shown}
         {text.length > MAX_SHOWN_CHARACTERS && <span className="muted">{"\n"}… Copy to get the rest.</span>}
       </pre>
       <CopyButton text={text} />

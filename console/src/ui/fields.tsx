@@ -86,13 +86,20 @@ interface CheckboxProps {
   readonly checked: boolean;
   readonly onChange: (checked: boolean) => void;
   readonly hideLabel?: boolean;
+  /** Shows that some of what it stands for is checked. */
+  readonly mixed?: boolean;
 }
 
 /** A labelled checkbox. */
-export function Checkbox({ label, checked, onChange, hideLabel = false }: CheckboxProps) {
+export function Checkbox({ label, checked, onChange, hideLabel = false, mixed = false }: CheckboxProps) {
   return (
     <label className="checkbox">
-      <input type="checkbox" checked={checked} onChange={(event) => onChange(event.target.checked)} />
+      <input
+        type="checkbox"
+        ref={(input) => void (input && (input.indeterminate = mixed))}
+        checked={checked}
+        onChange={(event) => onChange(event.target.checked)}
+      />
       <span className={hideLabel ? "visually-hidden" : "truncate"}>{label}</span>
     </label>
   );

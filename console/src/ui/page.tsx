@@ -2,6 +2,8 @@ import { ChevronRight } from "lucide-react";
 import { type ReactNode } from "react";
 import { Link } from "wouter";
 
+import { APP_NAME } from "../api/environment.ts";
+
 interface PageProps {
   readonly title: string;
   readonly description?: ReactNode;
@@ -19,7 +21,7 @@ interface PageProps {
 export function Page({ title, description, parent, status, actions, fill = false, children }: PageProps) {
   return (
     <div className="page" data-fill={fill || undefined}>
-      <title>{`${title} · Weir`}</title>
+      <title>{`${title} · ${APP_NAME}`}</title>
       <header className="page-header">
         <div className="page-title">
           {parent && (

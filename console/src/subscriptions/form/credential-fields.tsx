@@ -27,7 +27,7 @@ export function CredentialFields(props: FieldsProps) {
           mono
           label="Existing secret"
           placeholder="whsec_…"
-          hint="If the receiver already has a signing secret. Otherwise Weir creates one."
+          hint="If the receiver already has a signing secret. Otherwise a new one is created."
           value={draft.secret}
           onChange={(secret) => change({ secret })}
           error={errorAt("secret")}

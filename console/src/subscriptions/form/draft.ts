@@ -8,6 +8,7 @@ import {
   type Webhook,
   WebhookFormat,
 } from "#gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "#sdk/index.ts";
 import { idOf } from "../../admin/values.tsx";
 
 /** A custom request header. An empty value keeps the stored one. */
@@ -72,6 +73,17 @@ export function formatExact(duration: Duration | undefined): string {
   return `${ms / size}${unit}`;
 }
 
+/** A subscription's webhook, if it has one. */
+export function webhookOf(subscription: Subscription | undefined): Webhook | undefined {
+  return subscription?.destination.case === "webhook" ? subscription.destination.value : undefined;
+}
+
+/** What the server found wrong with the field at a path such as "webhook.url". */
+export function violationAt(error: unknown, path: string): string | undefined {
+  const violations = weirErrorOf(error)?.violations ?? [];
+  return violations.find(({ field }) => field.replace(/^subscription\./, "").startsWith(path))?.description;
+}
+
 /** The draft of an existing subscription, or an empty one. */
 export function draftOf(subscription?: Subscription): Draft {
   const {
@@ -82,7 +94,7 @@ export function draftOf(subscription?: Subscription): Draft {
     retry,
     destination,
   } = subscription ?? {};
-  const webhook = destination?.case === "webhook" ? destination.value : undefined;
+  const webhook = webhookOf(subscription);
   const pull = destination?.case === "pull" ? destination.value : undefined;
   return {
     id: idOf(name),

@@ -6,7 +6,6 @@ import { useId, useState } from "react";
 import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
-import { weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { idOf } from "../../admin/values.tsx";
 import { useMissingScope } from "../../auth/session.ts";
@@ -20,8 +19,9 @@ import { Loaded, Panel } from "../../ui/panel.tsx";
 import { toast } from "../../ui/toast.tsx";
 import { CredentialFields } from "./credential-fields.tsx";
 import { PullFields, WebhookFields } from "./destination-fields.tsx";
-import { type Draft, draftOf, type FieldsProps, readDraft } from "./draft.ts";
+import { type Draft, draftOf, type FieldsProps, readDraft, violationAt, webhookOf } from "./draft.ts";
 import { Preview } from "./preview.tsx";
+import { tenantOf } from "../names.ts";
 import { SecretDialog } from "../secret.tsx";
 
 const KINDS = [
@@ -58,7 +58,9 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
   const { subscription, secret: existing, problems } = readDraft(draft);
   const back = href("/subscriptions", { name: original?.name });
   const open = (): void =>
-    navigate(href("/subscriptions", { name: `subscriptions/${draft.id}` }), { replace: true });
+    navigate(href("/subscriptions", { name: original?.name ?? `subscriptions/${draft.id}` }), {
+      replace: true,
+    });
   const save = useMutation({
     gcTime: 0,
     async mutationFn(): Promise<string> {
@@ -79,15 +81,12 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
       open();
     },
   });
-  const violations = weirErrorOf(save.error)?.violations ?? [];
   const fields: FieldsProps = {
     draft,
     isNew: original === undefined,
-    stored: original?.destination.case === "webhook" ? original.destination.value : undefined,
+    stored: webhookOf(original),
     change: (changes) => setDraft((current) => ({ ...current, ...changes })),
-    errorAt: (path) =>
-      (isChecked ? problems.get(path) : undefined) ??
-      violations.find(({ field }) => field.replace(/^subscription\./, "").startsWith(path))?.description,
+    errorAt: (path) => (isChecked ? problems.get(path) : undefined) ?? violationAt(save.error, path),
   };
   return (
     <Page
@@ -147,7 +146,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
           {draft.kind === "webhook" && <CredentialFields {...fields} />}
           <RetryFields {...fields} />
         </form>
-        <Preview draft={draft} />
+        <Preview draft={draft} tenant={original && tenantOf(original.name)} />
       </div>
       {save.data && <SecretDialog secret={save.data} onDone={open} />}
     </Page>

@@ -12,18 +12,19 @@ import { EmptyState } from "../../ui/feedback.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { Table } from "../../ui/table.tsx";
 import { Time } from "../../ui/time.tsx";
+import { ownEvents } from "../names.ts";
 import { type Draft } from "./draft.ts";
 import { RequestPreview } from "./request-preview.tsx";
 import { useSettled } from "./use-settled.ts";
 
 /** The newest stored events that match the filter, and a webhook's request for one of them. Both follow the form. */
-export function Preview({ draft }: { readonly draft: Draft }) {
+export function Preview({ draft, tenant }: { readonly draft: Draft; readonly tenant: string | undefined }) {
   const settled = useSettled(draft.filter);
   const missing = useMissingScope("events.read");
   const isValid = problemsOf(settled).length === 0;
   const query = useQuery(
     SearchService.method.searchEvents,
-    { filter: and(settled, "time >= now-24h"), pageSize: 12, summaries: [Summary.TOTAL] },
+    { filter: and(ownEvents(settled, tenant), "time >= now-24h"), pageSize: 12, summaries: [Summary.TOTAL] },
     { enabled: isValid && missing === undefined, refetchInterval: 5000, placeholderData: keepPreviousData },
   );
   return (

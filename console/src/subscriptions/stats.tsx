@@ -1,0 +1,53 @@
+import { type Subscription, type SubscriptionHealth } from "#gen/weir/v1/subscription_pb.ts";
+import { useHrefWith } from "../admin/navigation.tsx";
+import { Stat } from "../ui/details.tsx";
+import { Time } from "../ui/time.tsx";
+import { formatBacklog, formatFailed, hasRecentFailures } from "./status.tsx";
+
+interface DeliveryStatsProps {
+  readonly subscription: Subscription;
+  readonly health: SubscriptionHealth;
+}
+
+/** A subscription's backlog, failures and last success, for an element with the class "stats". */
+export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
+  const { oldestPendingTime, lastSuccessTime } = health;
+  const hrefWith = useHrefWith();
+  return (
+    <>
+      <Stat
+        label="Backlog"
+        value={formatBacklog(subscription)}
+        note={
+          oldestPendingTime ? (
+            <>
+              Oldest queued <Time value={oldestPendingTime} relative />
+            </>
+          ) : (
+            "No unfinished deliveries"
+          )
+        }
+      />
+      <Stat
+        label="Failed"
+        value={formatFailed(subscription)}
+        tone={hasRecentFailures(health) ? "danger" : undefined}
+        href={hrefWith({ state: "failed", tab: undefined, page: undefined, "webhook-id": undefined })}
+        note={
+          health.lastFailureTime ? (
+            <>
+              Latest <Time value={health.lastFailureTime} relative />
+            </>
+          ) : (
+            "No failed deliveries"
+          )
+        }
+      />
+      <Stat
+        label="Last success"
+        value={lastSuccessTime ? <Time value={lastSuccessTime} relative /> : "Never"}
+        note={lastSuccessTime ? <Time value={lastSuccessTime} /> : "No attempt has succeeded"}
+      />
+    </>
+  );
+}
