@@ -21,6 +21,7 @@ const PAGES = new Map([
   ["outboxes", "/outboxes"],
   ["redrives", "/dead-letters"],
   ["subscriptions", "/subscriptions"],
+  ["tenants", "/tenants"],
 ]);
 
 const COLUMNS: readonly Column<AuditEntry>[] = [
@@ -122,7 +123,7 @@ function EntryDialog({
 }
 
 function Resource({ name }: { readonly name: string }) {
-  const path = PAGES.get(name.split("/")[0] ?? "");
+  const path = PAGES.get(name.replace(/^tenants\/[^/]+\/(?=subscriptions\/)/, "").split("/")[0] ?? "");
   const text = <Text className="mono">{name}</Text>;
   return path === undefined ? text : <Link href={href(path, { name })}>{text}</Link>;
 }

@@ -5,10 +5,11 @@ import { lazy, Suspense, useEffect, useMemo, useRef, useState } from "react";
 
 import { type SearchEventsResponse, Summary } from "#sdk/index.ts";
 import { SendButton } from "../event/send-button.tsx";
-import { problemsOf } from "../filter/conditions.ts";
+import { problemsOf, requiredTenant, withTenant } from "../filter/conditions.ts";
 import { FilterBox } from "../filter/filter-box.tsx";
 import { formatDuration } from "../lib/format.ts";
 import { setParams, useParams } from "../lib/url-state.ts";
+import { TenantPicker } from "../tenants/picker.tsx";
 import { Button } from "../ui/button.tsx";
 import { Chart, Legend } from "../ui/chart.tsx";
 import { Page } from "../ui/page.tsx";
@@ -26,6 +27,8 @@ import { TimePicker } from "./time-picker.tsx";
 import { lastSearch, viewOf } from "./view.ts";
 
 const ExportDialog = lazy(() => import("./export-dialog.tsx"));
+
+const ANY_TENANT = new Map([["", "Any tenant"]]);
 
 /** Searches events, or follows them live. */
 export default function EventsPage() {
@@ -63,6 +66,11 @@ export default function EventsPage() {
           facets={facets.data?.facets}
           onChange={(text) => (draft.current = text)}
           onSubmit={run}
+        />
+        <TenantPicker
+          value={requiredTenant(view.filter)}
+          others={ANY_TENANT}
+          onChange={(tenant) => setParams({ filter: withTenant(typedFilter(), tenant) })}
         />
         <TimePicker view={view} />
         <Button

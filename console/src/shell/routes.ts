@@ -1,4 +1,5 @@
 import {
+  Building2,
   Gauge,
   History,
   Inbox,
@@ -64,6 +65,12 @@ export const ROUTES: readonly PageRoute[] = [
     page: lazy(() => import("../subscriptions/page.tsx")),
     scope: "subscriptions.read",
     link: { label: "Subscriptions", icon: Webhook, group: "Operate" },
+  },
+  {
+    path: "/tenants",
+    page: lazy(() => import("../tenants/page.tsx")),
+    scope: "tenants.read",
+    link: { label: "Tenants", icon: Building2, group: "Operate" },
   },
   {
     path: "/outboxes",

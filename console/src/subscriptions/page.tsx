@@ -5,9 +5,10 @@ import { lazy } from "react";
 import { type Subscription, SubscriptionService, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, usePageToken } from "../admin/navigation.tsx";
-import { idOf, Text } from "../admin/values.tsx";
+import { Text } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { href, setParams, useParams, useUrlState } from "../lib/url-state.ts";
+import { TenantPicker } from "../tenants/picker.tsx";
 import { Button } from "../ui/button.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
@@ -17,6 +18,7 @@ import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
 import { DeliveryDetail } from "./delivery.tsx";
 import { SubscriptionDetail } from "./detail.tsx";
+import { subscriptionLabel, subscriptionOf } from "./names.ts";
 import { destinationOf, formatBacklog, formatFailed, StatusBadge } from "./status.tsx";
 
 // Only the form needs the filter parser.
@@ -27,7 +29,7 @@ const COLUMNS: readonly Column<Subscription>[] = [
     header: "Subscription",
     cell: ({ name, description }) => (
       <span title={description}>
-        {idOf(name)} <small className="muted">{description}</small>
+        {subscriptionLabel(name)} <small className="muted">{description}</small>
       </span>
     ),
   },
@@ -60,6 +62,11 @@ const VIEWS = [
   { value: "disabled", label: "Disabled", request: { state: SubscriptionState.DISABLED } },
 ] as const;
 
+const OWNERS = new Map([
+  ["", "Your own"],
+  ["-", "All tenants"],
+]);
+
 /** The subscriptions, or the subscription, delivery or form that the URL names. */
 export default function SubscriptionsPage() {
   const params = useParams();
@@ -67,19 +74,19 @@ export default function SubscriptionsPage() {
   if (params.has(name === "" ? "new" : "edit"))
     return <SubscriptionForm key={name} name={name} filter={params.get("filter") ?? ""} />;
   if (name === "") return <SubscriptionList />;
-  return name.split("/")[2] === "deliveries" ? (
+  return name.startsWith(`${subscriptionOf(name)}/deliveries/`) ? (
     <DeliveryDetail key={name} name={name} />
   ) : (
-    <SubscriptionDetail key={name} name={name.split("/", 2).join("/")} />
+    <SubscriptionDetail key={name} name={subscriptionOf(name)} />
   );
 }
 
 function SubscriptionList() {
-  const [[text], [chosen]] = [useUrlState("query"), useUrlState("show")];
+  const [[text], [chosen], [tenant]] = [useUrlState("query"), useUrlState("show"), useUrlState("tenant")];
   const view = VIEWS.find(({ value }) => value === chosen) ?? VIEWS[0];
   const query = useQuery(
     SubscriptionService.method.listSubscriptions,
-    { ...view.request, query: text, pageToken: usePageToken() },
+    { ...view.request, parent: tenant && `tenants/${tenant}`, query: text, pageToken: usePageToken() },
     { refetchInterval: 5000 },
   );
   return (
@@ -91,7 +98,10 @@ function SubscriptionList() {
           variant="primary"
           icon={Plus}
           scope="subscriptions.write"
-          disabledReason={useMissingScope("events.read")}
+          disabledReason={
+            useMissingScope("events.read") ??
+            (tenant ? "Add a tenant's subscription in its portal." : undefined)
+          }
           onClick={() => setParams({ new: "1" })}
         >
           New subscription
@@ -104,6 +114,7 @@ function SubscriptionList() {
           label="Search subscriptions"
           placeholder="Search by ID, description or URL"
         />
+        <TenantPicker value={tenant} others={OWNERS} onChange={(id) => setListParams({ tenant: id })} />
         <Segmented
           label="Show"
           options={VIEWS}
@@ -121,7 +132,7 @@ function SubscriptionList() {
               rowKey={({ name }) => name}
               rowHref={({ name }) => href("/subscriptions", { name })}
               empty={
-                text !== "" || view.value !== "" ? (
+                text !== "" || tenant !== "" || view.value !== "" ? (
                   <EmptyState icon={Webhook} title="No subscription matches" />
                 ) : (
                   <EmptyState icon={Webhook} title="No subscriptions yet">

@@ -1,0 +1,103 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { Pencil, Trash2 } from "lucide-react";
+import { useState } from "react";
+import { Link, useLocation } from "wouter";
+
+import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { api } from "../admin/clients.ts";
+import { DetailPage } from "../admin/navigation.tsx";
+import { idOf } from "../admin/values.tsx";
+import { equals } from "../filter/conditions.ts";
+import { formatCount } from "../lib/format.ts";
+import { href } from "../lib/url-state.ts";
+import { Button } from "../ui/button.tsx";
+import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { Details } from "../ui/details.tsx";
+import { Loaded, Panel } from "../ui/panel.tsx";
+import { toast } from "../ui/toast.tsx";
+import { EditDialog, LIMITS } from "./edit-dialog.tsx";
+import { OpenPortalButton } from "./open-portal.tsx";
+import { Tokens } from "./tokens.tsx";
+
+/** One tenant: its tokens and limits, with links to its subscriptions and events. */
+export function TenantDetail({ name }: { readonly name: string }) {
+  const query = useQuery(TenantService.method.getTenant, { name });
+  const [dialog, setDialog] = useState<"edit" | "delete">();
+  const current = query.data?.tenant;
+  const id = idOf(name);
+  const close = (): void => setDialog(undefined);
+  const actions = current && (
+    <>
+      <Link className="button button-default" href={href("/events", { filter: equals("ext.tenant", id) })}>
+        Events
+      </Link>
+      <Link className="button button-default" href={href("/subscriptions", { tenant: id })}>
+        Subscriptions ({formatCount(current.subscriptionCount)})
+      </Link>
+      <Button icon={Pencil} scope="tenants.write" onClick={() => setDialog("edit")}>
+        Edit
+      </Button>
+      <Button icon={Trash2} scope="tenants.write" onClick={() => setDialog("delete")}>
+        Delete…
+      </Button>
+      <OpenPortalButton variant="primary" tenant={name} />
+    </>
+  );
+  return (
+    <DetailPage
+      title={id}
+      parent={{ label: "Tenants", href: "/tenants" }}
+      description={current?.displayName}
+      actions={actions}
+    >
+      <Loaded query={query}>
+        {({ tenant }) => (
+          <div className="admin-split">
+            <Tokens parent={name} />
+            <Panel title="Limits">
+              <Details
+                items={LIMITS.map(([key, label]) => [
+                  label,
+                  <>
+                    {formatCount(tenant?.effectiveLimits?.[key] ?? 0)}{" "}
+                    {tenant?.limits?.[key] === undefined && <small className="muted">default</small>}
+                  </>,
+                ])}
+              />
+            </Panel>
+          </div>
+        )}
+      </Loaded>
+      {dialog === "edit" && current && <EditDialog tenant={current} onClose={close} />}
+      {dialog === "delete" && <DeleteDialog name={name} onClose={close} />}
+    </DetailPage>
+  );
+}
+
+function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
+  const [, navigate] = useLocation();
+  return (
+    <ConfirmDialog
+      title={`Delete ${idOf(name)}`}
+      description="Its unfinished deliveries are cancelled. Its events stay. This cannot be undone."
+      plan={() => api.tenants.deleteTenant({ name, dryRun: true })}
+      phrase={idOf(name)}
+      action="Delete tenant"
+      run={() => api.tenants.deleteTenant({ name, dryRun: false })}
+      onSuccess={() => {
+        toast("Tenant deleted.");
+        navigate("/tenants", { replace: true });
+      }}
+      onClose={onClose}
+    >
+      {({ subscriptionCount, tokenCount }) => (
+        <Details
+          items={[
+            ["Subscriptions to delete", formatCount(subscriptionCount)],
+            ["Tokens to delete", formatCount(tokenCount)],
+          ]}
+        />
+      )}
+    </ConfirmDialog>
+  );
+}

@@ -1,0 +1,82 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { keepPreviousData } from "@tanstack/react-query";
+import { Building2, ChevronDown } from "lucide-react";
+import { useState } from "react";
+
+import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { idOf } from "../admin/values.tsx";
+import { useMissingScope } from "../auth/session.ts";
+import { useSettled } from "../subscriptions/form/use-settled.ts";
+import { Button } from "../ui/button.tsx";
+import { TextField } from "../ui/fields.tsx";
+import { Popover } from "../ui/popover.tsx";
+
+interface TenantPickerProps {
+  /** A tenant's id, or a key of `others`. */
+  readonly value: string;
+  /** The labels of the choices that are not one tenant. */
+  readonly others: ReadonlyMap<string, string>;
+  readonly onChange: (value: string) => void;
+}
+
+/** Narrows a page to a tenant. Until one is chosen, it is hidden if the token can list none. */
+export function TenantPicker({ value, others, onChange }: TenantPickerProps) {
+  const [text, setText] = useState("");
+  const query = useSettled(text.trim());
+  const enabled = useMissingScope("tenants.read") === undefined;
+  const list = TenantService.method.listTenants;
+  const first = useQuery(list, { query: "", pageSize: 8 }, { enabled });
+  const found = useQuery(list, { query, pageSize: 8 }, { enabled, placeholderData: keepPreviousData });
+  if (value === "" && !first.data?.tenants.length) return null;
+
+  const label = others.get(value) ?? value;
+  const tenants = (found.data?.tenants ?? []).map(({ name, displayName }) => {
+    return [idOf(name), displayName ? `${idOf(name)} (${displayName})` : idOf(name)] as const;
+  });
+  const trigger = (
+    <Button icon={Building2} aria-label={`Tenant: ${label}`}>
+      {label}
+      <ChevronDown />
+    </Button>
+  );
+  return (
+    <Popover label="Tenant" trigger={trigger}>
+      {(close) => {
+        const choose = (chosen: string): void => {
+          onChange(chosen);
+          close();
+        };
+        return (
+          <form
+            className="stack account-panel"
+            onSubmit={(event) => {
+              event.preventDefault();
+              choose(text.trim());
+            }}
+          >
+            <TextField
+              hideLabel
+              label="Tenant ID"
+              placeholder="Search, or enter an ID"
+              value={text}
+              onChange={setText}
+            />
+            <div>
+              {[...others, ...tenants].map(([id, name]) => (
+                <button
+                  key={id}
+                  type="button"
+                  className="nav-item"
+                  aria-current={id === value || undefined}
+                  onClick={() => choose(id)}
+                >
+                  <span className="truncate">{name}</span>
+                </button>
+              ))}
+            </div>
+          </form>
+        );
+      }}
+    </Popover>
+  );
+}
