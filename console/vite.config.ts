@@ -27,6 +27,6 @@ export default defineConfig({
     modulePreload: { polyfill: false },
     reportCompressedSize: false,
     license: { fileName: LICENSES },
-    rolldownOptions: { checks: { moduleLevelDirective: false } },
+    rolldownOptions: { input: ["index.html", "portal.html"], checks: { moduleLevelDirective: false } },
   },
 });

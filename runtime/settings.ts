@@ -11,6 +11,7 @@ import { LIMITS } from "./settings/limits.ts";
 import { MAINTENANCE } from "./settings/maintenance.ts";
 import { OPENSEARCH } from "./settings/opensearch.ts";
 import { OUTBOX } from "./settings/outbox.ts";
+import { PORTAL } from "./settings/portal.ts";
 import { PROCESS } from "./settings/process.ts";
 import { PRODUCER } from "./settings/producer.ts";
 import { PROGRESS } from "./settings/progress.ts";
@@ -44,6 +45,7 @@ export const SETTINGS: {
   readonly admin: typeof ADMIN;
   readonly console: typeof CONSOLE;
   readonly tenants: typeof TENANTS;
+  readonly portal: typeof PORTAL;
   readonly workers: typeof WORKERS;
   readonly maintenance: typeof MAINTENANCE;
   readonly webhooks: typeof WEBHOOKS;
@@ -68,6 +70,7 @@ export const SETTINGS: {
   admin: ADMIN,
   console: CONSOLE,
   tenants: TENANTS,
+  portal: PORTAL,
   workers: WORKERS,
   maintenance: MAINTENANCE,
   webhooks: WEBHOOKS,

@@ -37,6 +37,7 @@ export const SETTINGS = [
   "admin",
   "console",
   "tenants",
+  "portal",
   "kafka",
   "topics",
   "producer",

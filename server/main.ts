@@ -13,6 +13,7 @@ import { eventTypesFeature } from "./event-types/feature.ts";
 import { type Feature } from "./feature.ts";
 import { ingestFeature } from "./ingest/feature.ts";
 import { outboxFeature } from "./outbox/feature.ts";
+import { portalFeature } from "./portal/feature.ts";
 import { searchFeature } from "./search/feature.ts";
 import { createServer } from "./server.ts";
 import { subscriptionsFeature } from "./subscriptions/feature.ts";
@@ -32,6 +33,7 @@ const FEATURES: readonly Feature[] = [
   deliveriesFeature,
   tenantsFeature,
   consoleFeature,
+  portalFeature,
   deliveryMonitorFeature,
   outboxFeature,
 ];

@@ -7,7 +7,12 @@ import { root } from "./data-folder.ts";
 import { acquireLock } from "./lock.ts";
 
 const SOURCE_FOLDERS = ["console/src", "sdk", "core"];
-const SOURCE_FILES = ["console/index.html", "console/vite.config.ts", "package-lock.json"];
+const SOURCE_FILES = [
+  "console/index.html",
+  "console/portal.html",
+  "console/vite.config.ts",
+  "package-lock.json",
+];
 const LOCK_WAIT_MS = 120_000;
 
 /** Builds console/dist unless it is newer than its sources. Several processes may call it at once. */

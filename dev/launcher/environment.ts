@@ -10,6 +10,9 @@ const OTHER_KEYS = ["WEIR_JWT_PUBLIC_KEY", "WEIR_JWT_PUBLIC_KEY_FILE", "WEIR_JWK
 /** Lets webhooks reach a receiver on this machine. */
 const LOOPBACK = "127.0.0.0/8,::1/128";
 
+/** Lets a page on this machine embed the portal. */
+const LOCAL_ORIGINS = "http://127.0.0.1:*,http://localhost:*";
+
 /** The keys that the launcher keeps in its data folder. */
 export interface LaunchKeys {
   /** Signs tokens. */
@@ -49,6 +52,7 @@ export function readEnvironment(env: NodeJS.ProcessEnv, keys: LaunchKeys): Launc
     WEIR_JWT_ISSUER: DEV_ISSUER,
     WEIR_WEBHOOK_ALLOWED_NETWORKS: env["WEIR_WEBHOOK_ALLOWED_NETWORKS"] ?? LOOPBACK,
     WEIR_TENANT_ALLOWED_NETWORKS: env["WEIR_TENANT_ALLOWED_NETWORKS"] ?? LOOPBACK,
+    WEIR_PORTAL_FRAME_ORIGINS: env["WEIR_PORTAL_FRAME_ORIGINS"] ?? LOCAL_ORIGINS,
     ...(!isExternal("WEIR_SECRET_KEYS") && { WEIR_SECRET_KEYS: keys.secretKey }),
     ...(!isExternal("WEIR_OPENSEARCH_URL") && { WEIR_OPENSEARCH_URL: undefined }),
     ...(!isExternal("WEIR_OUTBOXES") && { WEIR_OUTBOXES: "" }),

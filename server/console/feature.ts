@@ -1,12 +1,30 @@
-import { join } from "node:path";
+import { DEFAULT_SCOPE_CLAIMS, type ScopeClaims } from "#core/scope-claims.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
-import { openConsoleFiles } from "./files.ts";
-import { createConsoleRoutes } from "./routes.ts";
+import { openBuiltFiles } from "../web-apps/files.ts";
+import { createWebAppRoutes, redirectTo, type WebApp } from "../web-apps/routes.ts";
 
-/** Serves the web console, unless WEIR_CONSOLE turns it off. */
-export function consoleFeature({ config }: ServerContext): FeatureParts {
-  if (!config.console.enabled) return {};
-  const files = openConsoleFiles(join(import.meta.dirname, "../../console/dist"));
-  return { httpRoutes: createConsoleRoutes(config.console, config.jwt.scopeClaims, files) };
+/** Serves the web console and its sign-in configuration, unless WEIR_CONSOLE turns it off. */
+export function consoleFeature({ config: { console: settings, jwt } }: ServerContext): FeatureParts {
+  if (!settings.enabled) return {};
+  const { oidcIssuer: issuer, oidcClientId: clientId, oidcAudience: audience = null } = settings;
+  const scope = settings.oidcScope ?? defaultScope(jwt.scopeClaims);
+  const app: WebApp = {
+    name: "console",
+    page: "index.html",
+    config: {
+      oidc: issuer === undefined ? null : { issuer, clientId, scope, audience },
+      scopeClaims: jwt.scopeClaims,
+      traceUrlTemplate: settings.traceUrl ?? null,
+    },
+    connectOrigins: issuer === undefined ? [] : [new URL(issuer).origin, ...(settings.oidcOrigins ?? [])],
+  };
+  return { httpRoutes: [redirectTo("console", "/"), ...createWebAppRoutes(app, openBuiltFiles())] };
+}
+
+/** If Weir's scopes are roles in another claim, the provider does not know them as scopes, and rejects a request for them. */
+function defaultScope({ names }: ScopeClaims): string {
+  return names.some((name) => DEFAULT_SCOPE_CLAIMS.names.includes(name))
+    ? "openid events.read events.write admin.read admin.write subscriptions.read subscriptions.write"
+    : "openid";
 }

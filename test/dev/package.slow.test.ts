@@ -77,6 +77,7 @@ describe("the package, installed from a tarball without install scripts", () => 
       expect(await shell(project, `${WEIR} types generate`, env)).toContain("interface ComAcmeOrderPlaced");
       const [script] = /assets\/[\w-]+\.js/.exec(await (await fetch(`${env.WEIR_URL}/console/`)).text())!;
       expect((await fetch(`${env.WEIR_URL}/console/${script}`)).status).toBe(200);
+      expect((await fetch(`${env.WEIR_URL}/portal/`)).status).toBe(200);
 
       await launcher.stop();
       expect(launcher.exit()).toEqual({ code: 0, signal: null });

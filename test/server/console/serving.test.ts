@@ -7,10 +7,16 @@ import { startWeir, type Weir } from "../../support/weir.ts";
 
 const OIDC = { WEIR_CONSOLE_OIDC_ISSUER: "https://login.example/realm", WEIR_CONSOLE_OIDC_CLIENT_ID: "weir" };
 
+const PORTAL = {
+  WEIR_PORTAL_NAME: 'A&B "<$&>"',
+  WEIR_PORTAL_LOGO_URL: "https://cdn.example/logo.svg",
+  WEIR_PORTAL_FRAME_ORIGINS: "https://app.example, https://*.app.example:*",
+};
+
 let weir: Weir;
 beforeAll(async () => {
   await buildConsole();
-  weir = await startWeir({ env: OIDC });
+  weir = await startWeir({ env: { ...OIDC, ...PORTAL } });
 }, 180_000);
 afterAll(() => weir[Symbol.asyncDispose]());
 
@@ -29,6 +35,23 @@ describe("without a token, the server", () => {
     expect(policy).toContain("connect-src 'self' https://login.example;");
     expect(await first.text()).toContain(`content="${/'nonce-([^']+)'/.exec(policy)![1]}"`);
     expect(second.headers.get("content-security-policy")).not.toBe(policy);
+  });
+
+  it("lets only the listed origins frame the portal, and none the console", async () => {
+    const policyOf = async (path: string) => (await open(path)).headers.get("content-security-policy");
+    expect(await policyOf("/portal/events")).toMatch(
+      /; frame-ancestors https:\/\/app\.example https:\/\/\*\.app\.example:\*$/,
+    );
+    expect(await policyOf("/console/")).toMatch(/; frame-ancestors 'none'$/);
+  });
+
+  it("gives the portal the operator's name as text, and lets it load only the logo from elsewhere", async () => {
+    const response = await open("/portal/");
+    expect(await response.text()).toContain('content="A&#38;B &#34;&#60;$&#38;&#62;&#34;"');
+    expect(response.headers.get("content-security-policy")).toContain(
+      "img-src 'self' https://cdn.example; font-src 'self'; connect-src 'self';",
+    );
+    expect((await open("/portal/config.json")).status).toBe(404);
   });
 
   it("serves hashed assets compressed, to be cached for good", async () => {

@@ -3,7 +3,7 @@ import { extname, join } from "node:path";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 
-/** A file of the built console. */
+/** A file of the built console and portal. */
 export interface Asset {
   readonly contentType: string;
   readonly bytes: Uint8Array;
@@ -12,9 +12,9 @@ export interface Asset {
 }
 
 /** The output of `npm run build:console`. Each method returns undefined if there is no such file. */
-export interface ConsoleFiles {
-  /** The page's HTML, read each time so that a rebuild needs no restart. */
-  page(): Promise<string | undefined>;
+export interface BuiltFiles {
+  /** A page's HTML, read each time so that a rebuild needs no restart. */
+  page(name: string): Promise<string | undefined>;
   /** A file in assets/. Its name has a hash of its content, so it is cached for good. */
   asset(name: string): Promise<Asset | undefined>;
 }
@@ -26,10 +26,11 @@ const CONTENT_TYPES: ReadonlyMap<string, string> = new Map([
   [".woff2", "font/woff2"],
 ]);
 
-export function openConsoleFiles(folder: string): ConsoleFiles {
+export function openBuiltFiles(): BuiltFiles {
+  const folder = join(import.meta.dirname, "../../console/dist");
   const assets = new Map<string, Asset>();
   return {
-    page: async () => (await readIfExists(join(folder, "index.html")))?.toString(),
+    page: async (name) => (await readIfExists(join(folder, name)))?.toString(),
     async asset(name) {
       const cached = assets.get(name);
       if (cached !== undefined) return cached;

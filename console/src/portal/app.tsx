@@ -1,0 +1,122 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { ArrowLeft, Clock, Link2Off } from "lucide-react";
+import { lazy, type ReactNode, Suspense, useEffect } from "react";
+import { Redirect, Route, Switch, useLocation } from "wouter";
+
+import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { idOf } from "../admin/values.tsx";
+import { APP_NAME } from "../api/environment.ts";
+import { session } from "../auth/session.ts";
+import { useStore } from "../lib/store.ts";
+import { useParams } from "../lib/url-state.ts";
+import { ErrorBoundary } from "../ui/error-boundary.tsx";
+import { EmptyState, ErrorNotice } from "../ui/feedback.tsx";
+import { type Account, AccountContext } from "./account.tsx";
+import { Brand, RETURN_URL } from "./brand.tsx";
+import { Header } from "./header.tsx";
+import { IS_EMBEDDED } from "./link.ts";
+
+const Endpoints = lazy(() => import("./endpoints/list.tsx"));
+const Endpoint = lazy(() => import("./endpoints/detail.tsx"));
+const EndpointForm = lazy(() => import("./endpoints/form.tsx"));
+const Deliveries = lazy(() => import("./deliveries/list.tsx"));
+const Delivery = lazy(() => import("./deliveries/detail.tsx"));
+const Events = lazy(() => import("./events/list.tsx"));
+const Event = lazy(() => import("./events/detail.tsx"));
+const Reference = lazy(() => import("./reference/page.tsx"));
+
+/** The whole portal. */
+export function Portal() {
+  const current = useStore(session);
+  const isRejected = current?.rejection !== undefined;
+  const { data, error, refetch } = useQuery(
+    TenantService.method.getCurrentTenant,
+    {},
+    { enabled: current !== undefined, staleTime: "static" },
+  );
+  // A link that never worked is not reported, because a page that renews it would do so for ever.
+  const hasRunOut = isRejected && data !== undefined;
+  useEffect(() => {
+    if (hasRunOut && IS_EMBEDDED) parent.postMessage({ type: "weir.portal.expired" }, "*");
+  }, [hasRunOut]);
+
+  if (current === undefined || isRejected) return <NoAccess isExpired={isRejected} />;
+  if (data?.tenant === undefined) {
+    return (
+      error && (
+        <Card title="Unavailable">
+          <ErrorNotice error={error} onRetry={refetch} />
+        </Card>
+      )
+    );
+  }
+  const { name, displayName, effectiveLimits } = data.tenant;
+  const account: Account = {
+    name,
+    label: displayName || idOf(name),
+    isReadOnly: data.token?.readOnly ?? true,
+    maxEndpoints: effectiveLimits?.subscriptions ?? 0,
+  };
+  return (
+    <AccountContext value={account}>
+      <Header />
+      <Pages isReadOnly={account.isReadOnly} />
+    </AccountContext>
+  );
+}
+
+function Pages({ isReadOnly }: { readonly isReadOnly: boolean }) {
+  const [path] = useLocation();
+  const page = `${path} ${useParams().get("name")}`;
+  useEffect(() => {
+    scrollTo(0, 0);
+  }, [page]);
+  return (
+    <main>
+      <ErrorBoundary key={page}>
+        <Suspense>
+          <Switch>
+            <Route path="/" component={Endpoints} />
+            <Route path="/endpoint" component={Endpoint} />
+            {!isReadOnly && <Route path="/edit" component={EndpointForm} />}
+            <Route path="/deliveries" component={Deliveries} />
+            <Route path="/delivery" component={Delivery} />
+            <Route path="/events" component={Events} />
+            <Route path="/event" component={Event} />
+            <Route path="/reference" component={Reference} />
+            <Redirect to="/" replace />
+          </Switch>
+        </Suspense>
+      </ErrorBoundary>
+    </main>
+  );
+}
+
+function NoAccess({ isExpired }: { readonly isExpired: boolean }) {
+  const title = isExpired ? "This link has expired" : "This page needs a link from your account";
+  const back = RETURN_URL && (
+    <a className="button button-primary" href={RETURN_URL} target="_top">
+      <ArrowLeft />
+      Back to {APP_NAME}
+    </a>
+  );
+  return (
+    <Card title={title}>
+      <EmptyState icon={isExpired ? Clock : Link2Off} title={title} action={back}>
+        Open the webhook settings in your account again. Your endpoints keep receiving events in the meantime.
+      </EmptyState>
+    </Card>
+  );
+}
+
+function Card({ title, children }: { readonly title: string; readonly children: ReactNode }) {
+  return (
+    <main className="sign-in">
+      <title>{`${title} · ${APP_NAME}`}</title>
+      <div className="sign-in-card stack">
+        <Brand />
+        {children}
+      </div>
+    </main>
+  );
+}

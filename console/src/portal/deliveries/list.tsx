@@ -1,0 +1,115 @@
+import { use } from "react";
+
+import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { setListParams } from "../../admin/navigation.tsx";
+import { EventName, Text } from "../../admin/values.tsx";
+import { plural } from "../../lib/format.ts";
+import { href, useUrlState } from "../../lib/url-state.ts";
+import { Deliveries, DeliveryBadge, DeliveryFilters, lastResultOf } from "../../subscriptions/deliveries.tsx";
+import { subscriptionOf } from "../../subscriptions/names.ts";
+import { Select } from "../../ui/fields.tsx";
+import { Page } from "../../ui/page.tsx";
+import { type Column } from "../../ui/table.tsx";
+import { Time } from "../../ui/time.tsx";
+import { AccountContext, IfWritable } from "../account.tsx";
+import { endpointLabel } from "../endpoints/labels.tsx";
+import { ResendButton } from "../endpoints/resend.tsx";
+import { useEndpoints } from "../queries.ts";
+
+const ENDPOINT: Column<Delivery> = {
+  header: "Endpoint",
+  width: 190,
+  cell: ({ name }) => <EndpointOf delivery={name} />,
+};
+
+const COLUMNS: readonly Column<Delivery>[] = [
+  {
+    header: "Event",
+    cell: ({ event, eventType }) => (
+      <>
+        {eventType || "Removed event"}
+        <span className="second-line">
+          <EventName name={event} />
+        </span>
+      </>
+    ),
+  },
+  { header: "Status", width: 110, cell: (delivery) => <DeliveryBadge delivery={delivery} /> },
+  ENDPOINT,
+  {
+    header: "Response",
+    width: 190,
+    cell: (delivery) => <Text className="muted">{responseOf(delivery)}</Text>,
+  },
+  {
+    header: "Created",
+    width: 170,
+    align: "right",
+    cell: ({ createTime }) => (
+      <span className="muted">
+        <Time value={createTime} />
+      </span>
+    ),
+  },
+];
+
+/** The deliveries to all of the tenant's endpoints, or to the chosen one. */
+export default function DeliveriesPage() {
+  const [chosen] = useUrlState("endpoint");
+  const endpoints = useEndpoints().data ?? [];
+  const options = endpoints.map((each) => ({ value: each.name, label: endpointLabel(each) }));
+  const current = endpoints.length === 1 ? endpoints[0] : endpoints.find(({ name }) => name === chosen);
+  const actions = (
+    <>
+      <IfWritable>{current && <ResendButton endpoint={current} />}</IfWritable>
+      {(options.length > 1 || chosen !== "") && (
+        <Select
+          hideLabel
+          label="Endpoint"
+          options={[{ value: "", label: "All endpoints" }, ...options]}
+          value={chosen}
+          onChange={(endpoint) => setListParams({ endpoint })}
+        />
+      )}
+    </>
+  );
+  return (
+    <Page
+      title="Deliveries"
+      description="Every event that we sent to an endpoint, and its response."
+      actions={actions}
+    >
+      <DeliveryList endpoint={chosen} />
+    </Page>
+  );
+}
+
+/** A searchable list of deliveries. `endpoint` is its name, or "" for all. */
+export function DeliveryList({ endpoint }: { readonly endpoint: string }) {
+  const account = use(AccountContext);
+  return (
+    <>
+      <div className="admin-toolbar">
+        <DeliveryFilters except={[DeliveryState.CANCELLED, DeliveryState.COALESCED]} />
+      </div>
+      <Deliveries
+        parent={endpoint || `${account.name}/subscriptions/-`}
+        columns={COLUMNS.filter((column) => endpoint === "" || column !== ENDPOINT)}
+        hrefOf={(name) => href("/delivery", { name })}
+      >
+        An endpoint gets the events that happen after it was added.
+      </Deliveries>
+    </>
+  );
+}
+
+function EndpointOf({ delivery }: { readonly delivery: string }) {
+  const { data } = useEndpoints();
+  const endpoint = data?.find(({ name }) => name === subscriptionOf(delivery));
+  return data && <Text>{endpoint ? endpointLabel(endpoint) : "Deleted endpoint"}</Text>;
+}
+
+function responseOf(delivery: Delivery): string {
+  const { attemptCount } = delivery;
+  return lastResultOf(delivery) + (attemptCount > 1 ? `, ${plural(attemptCount, "attempt")}` : "");
+}

@@ -1,0 +1,80 @@
+import { Ellipsis, KeyRound, Pencil, Send, Trash2 } from "lucide-react";
+import { useState } from "react";
+import { Link, useLocation } from "wouter";
+
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { api } from "../../admin/clients.ts";
+import { href } from "../../lib/url-state.ts";
+import { PauseButton } from "../../subscriptions/pause-button.tsx";
+import { RotateDialog } from "../../subscriptions/secret.tsx";
+import { formatBacklog } from "../../subscriptions/status.tsx";
+import { Button } from "../../ui/button.tsx";
+import { ConfirmDialog } from "../../ui/confirm-dialog.tsx";
+import { Details } from "../../ui/details.tsx";
+import { Menu, MenuItem } from "../../ui/menu.tsx";
+import { toast } from "../../ui/toast.tsx";
+import { ExampleDialog } from "./example.tsx";
+import { addressOf, endpointLabel } from "./labels.tsx";
+
+/** The controls of an endpoint. */
+export function EndpointActions({ endpoint }: { readonly endpoint: Subscription }) {
+  const { name } = endpoint;
+  const [dialog, setDialog] = useState<"example" | "rotate" | "delete">();
+  const [, navigate] = useLocation();
+  const isWebhook = endpoint.destination.case === "webhook";
+  const close = (): void => setDialog(undefined);
+  return (
+    <>
+      {isWebhook && (
+        <>
+          <Button icon={Send} onClick={() => setDialog("example")}>
+            Send example
+          </Button>
+          <Link className="button button-default" href={href("/edit", { name })}>
+            <Pencil />
+            Edit
+          </Link>
+        </>
+      )}
+      <PauseButton subscription={endpoint} />
+      <Menu trigger={<Button icon={Ellipsis} aria-label="More actions" />}>
+        {isWebhook && (
+          <MenuItem icon={KeyRound} onSelect={() => setDialog("rotate")}>
+            Rotate signing key…
+          </MenuItem>
+        )}
+        <MenuItem danger icon={Trash2} onSelect={() => setDialog("delete")}>
+          Delete…
+        </MenuItem>
+      </Menu>
+      {dialog === "example" && <ExampleDialog endpoint={endpoint} onClose={close} />}
+      {dialog === "rotate" && (
+        <RotateDialog name={name} title="Rotate the signing key" phrase="rotate" onClose={close} />
+      )}
+      {dialog === "delete" && (
+        <ConfirmDialog
+          title={`Delete ${endpointLabel(endpoint)}`}
+          description="It stops receiving events, and its signing secret is lost. This cannot be undone."
+          plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
+          phrase="delete"
+          action="Delete endpoint"
+          run={() => api.subscriptions.deleteSubscription({ name })}
+          onSuccess={() => {
+            toast("Endpoint deleted.");
+            navigate("/", { replace: true });
+          }}
+          onClose={close}
+        >
+          {({ subscription = endpoint }) => (
+            <Details
+              items={[
+                ["URL", <code>{addressOf(subscription)}</code>],
+                ["Deliveries to cancel", formatBacklog(subscription)],
+              ]}
+            />
+          )}
+        </ConfirmDialog>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,147 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { FastForward } from "lucide-react";
+
+import {
+  type Subscription,
+  SubscriptionService,
+  SubscriptionState,
+  WebhookFormat,
+} from "#gen/weir/v1/subscription_pb.ts";
+import { ActionButton } from "../../admin/action-button.tsx";
+import { api, LIVE } from "../../admin/clients.ts";
+import { DetailPage } from "../../admin/navigation.tsx";
+import { useParams } from "../../lib/url-state.ts";
+import { AttemptCharts } from "../../subscriptions/charts.tsx";
+import { webhookOf } from "../../subscriptions/form/draft.ts";
+import { DeliveryStats } from "../../subscriptions/stats.tsx";
+import { missingCredentialsOf } from "../../subscriptions/status.tsx";
+import { CopyButton } from "../../ui/button.tsx";
+import { Details } from "../../ui/details.tsx";
+import { Badge, Notice } from "../../ui/feedback.tsx";
+import { Loaded, Panel } from "../../ui/panel.tsx";
+import { Time } from "../../ui/time.tsx";
+import { IfWritable } from "../account.tsx";
+import { DeliveryList } from "../deliveries/list.tsx";
+import { EndpointActions } from "./actions.tsx";
+import { addressOf, EndpointBadge, endpointLabel } from "./labels.tsx";
+import { ResendButton } from "./resend.tsx";
+import { labelOf, selectionOf } from "./selection.ts";
+
+/** One endpoint: its health, settings and deliveries. */
+export default function EndpointPage() {
+  const name = useParams().get("name") ?? "";
+  const query = useQuery(SubscriptionService.method.getSubscription, { name }, LIVE);
+  const current = query.data?.subscription;
+  return (
+    <DetailPage
+      title={current ? endpointLabel(current) : "Endpoint"}
+      parent={{ label: "Endpoints", href: "/" }}
+      status={current && <EndpointBadge endpoint={current} />}
+      actions={<IfWritable>{current && <EndpointActions endpoint={current} />}</IfWritable>}
+    >
+      <Loaded query={query}>
+        {({ subscription: endpoint }) =>
+          endpoint && (
+            <>
+              <Problem endpoint={endpoint} />
+              <Summary endpoint={endpoint} />
+              <div className="stats">
+                {endpoint.health && <DeliveryStats subscription={endpoint} health={endpoint.health} />}
+              </div>
+              <AttemptCharts name={name} isPull={endpoint.destination.case === "pull"} />
+              <div className="row spread section-heading">
+                <h2>Deliveries</h2>
+                <IfWritable>
+                  <ResendButton endpoint={endpoint} />
+                </IfWritable>
+              </div>
+              <DeliveryList endpoint={name} />
+            </>
+          )
+        }
+      </Loaded>
+    </DetailPage>
+  );
+}
+
+function Summary({ endpoint }: { readonly endpoint: Subscription }) {
+  const { patterns, condition } = selectionOf(endpoint.filter);
+  const webhook = webhookOf(endpoint);
+  const types = (
+    <span className="row wrap">
+      {patterns.map((pattern, index) => (
+        <Badge key={index}>{labelOf(pattern)}</Badge>
+      ))}
+    </span>
+  );
+  const publicKey = webhook?.publicKey && (
+    <>
+      <code>{webhook.publicKey}</code> <CopyButton text={webhook.publicKey} />
+    </>
+  );
+  return (
+    <Panel>
+      <Details
+        items={[
+          ["URL", <code>{addressOf(endpoint)}</code>],
+          ["Receives", types],
+          ["Only if", condition && <code>{condition}</code>],
+          ["Body", webhook?.format === WebhookFormat.TEMPLATE ? "From your template" : undefined],
+          ["Headers", Object.keys(webhook?.headers ?? {}).join(", ")],
+          ["Public key", publicKey],
+        ]}
+      />
+    </Panel>
+  );
+}
+
+function Problem({ endpoint }: { readonly endpoint: Subscription }) {
+  const { name, state, disabledReason, disableTime, health } = endpoint;
+  const missing = missingCredentialsOf(endpoint);
+  if (missing !== "") {
+    return (
+      <Notice tone="danger">
+        <strong>Events wait, because the URL has a new host.</strong> Edit the endpoint to enter these again
+        or remove them: <code>{missing}</code>
+      </Notice>
+    );
+  }
+  if (state === SubscriptionState.DISABLED) {
+    return (
+      <Notice tone="danger">
+        <strong>
+          We stopped sending to this endpoint <Time value={disableTime} relative />.
+        </strong>{" "}
+        {disabledReason} We keep its events, and send them when you resume it.
+      </Notice>
+    );
+  }
+  if (state === SubscriptionState.PAUSED)
+    return (
+      <Notice tone="warning">
+        This endpoint is paused. We keep its events, and send them when you resume it.
+      </Notice>
+    );
+  if (health?.failingSince === undefined) return null;
+  const retry = (
+    <IfWritable>
+      <ActionButton
+        size="small"
+        icon={FastForward}
+        run={() => api.subscriptions.resumeSubscription({ name })}
+        done="Sending the waiting deliveries now."
+      >
+        Retry now
+      </ActionButton>
+    </IfWritable>
+  );
+  return (
+    <Notice tone="danger" action={retry}>
+      <strong>
+        Every request has failed since <Time value={health.failingSince} />.
+      </strong>{" "}
+      {health.lastError && `Last error: ${health.lastError.replace(/\.?$/, ".")} `}
+      {health.backlog > 0n && "We keep retrying."}
+    </Notice>
+  );
+}

@@ -1,0 +1,261 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { useMutation } from "@tanstack/react-query";
+import { useState } from "react";
+import { Link, useLocation } from "wouter";
+
+import { type Subscription, SubscriptionService, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { type EventType } from "#sdk/event-types.ts";
+import { api } from "../../admin/clients.ts";
+import { Choices } from "../../admin/plan.tsx";
+import { and, problemsOf } from "../../filter/conditions.ts";
+import { useParams } from "../../lib/url-state.ts";
+import { CredentialFields } from "../../subscriptions/form/credential-fields.tsx";
+import {
+  type Draft,
+  draftOf,
+  type FieldsProps,
+  readDraft,
+  violationAt,
+  webhookOf,
+} from "../../subscriptions/form/draft.ts";
+import { STARTERS, TemplateField } from "../../subscriptions/form/template-field.tsx";
+import { useSettled } from "../../subscriptions/form/use-settled.ts";
+import { SecretDialog } from "../../subscriptions/secret.tsx";
+import { Button } from "../../ui/button.tsx";
+import { ErrorNotice } from "../../ui/feedback.tsx";
+import { TextField } from "../../ui/fields.tsx";
+import { Page } from "../../ui/page.tsx";
+import { Loaded, Panel } from "../../ui/panel.tsx";
+import { toast } from "../../ui/toast.tsx";
+import { useCatalogue } from "../queries.ts";
+import { RequestView, withExamples } from "../request.tsx";
+import { VerifyCode } from "../verify.tsx";
+import { endpointHref, endpointLabel } from "./labels.tsx";
+import { EVERY_TYPE, filterOf, includesType, type Selection, selectionOf } from "./selection.ts";
+import { TypeTree } from "./type-tree.tsx";
+
+const RECEIVERS = [
+  { value: "server", label: "Your server", hint: "Signed JSON", url: "https://example.com/webhooks" },
+  { value: "Slack", label: "Slack", hint: "Incoming webhook", url: "https://hooks.slack.com/services/…" },
+  { value: "Discord", label: "Discord", hint: "Channel webhook", url: "https://discord.com/api/webhooks/…" },
+  { value: "Teams", label: "Teams", hint: "Workflow", url: "The URL of a workflow that a webhook starts" },
+] as const;
+
+type Receiver = (typeof RECEIVERS)[number]["value"];
+
+/** Adds an endpoint, for the type in the URL if there is one, or edits the endpoint that the URL names. */
+export default function EndpointFormPage() {
+  const params = useParams();
+  const name = params.get("name") ?? "";
+  const catalogue = useCatalogue();
+  const stored = useQuery(SubscriptionService.method.getSubscription, { name }, { enabled: name !== "" });
+  // A cached version could be out of date, and saving it would then fail on its etag.
+  const original = stored.isFetchedAfterMount ? stored.data?.subscription : undefined;
+  const parent = {
+    label: original ? endpointLabel(original) : "Endpoints",
+    href: original ? endpointHref(name) : "/",
+  };
+  return (
+    <Page title={name === "" ? "Add endpoint" : "Edit"} parent={parent}>
+      <Loaded query={name !== "" && original === undefined ? { ...stored, data: undefined } : catalogue}>
+        {(types) => <Form original={original} types={types} type={params.get("type")} back={parent.href} />}
+      </Loaded>
+    </Page>
+  );
+}
+
+interface FormProps {
+  readonly original: Subscription | undefined;
+  readonly types: readonly EventType[];
+  readonly type: string | null;
+  readonly back: string;
+}
+
+function Form({ types, type, back, ...props }: FormProps) {
+  const [original] = useState(props.original);
+  const [draft, setDraft] = useState(() => (original ? draftOf(original) : newDraft()));
+  const [{ patterns, condition }, setSelection] = useState<Selection>(() =>
+    original
+      ? selectionOf(original.filter)
+      : { patterns: [type === null ? EVERY_TYPE : { text: type, isGroup: false }], condition: "" },
+  );
+  const [receiver, setReceiver] = useState<Receiver>("server");
+  const [isChecked, setChecked] = useState(false);
+  const [, navigate] = useLocation();
+
+  const { subscription, secret, problems } = readDraft({
+    ...draft,
+    filter: and(filterOf(patterns), condition),
+  });
+  if (draft.url.trim() === "") problems.set("webhook.url", "Enter the URL that receives the events.");
+  if (patterns.length === 0) problems.set("types", "Choose at least one event type.");
+  else if (problemsOf(filterOf(patterns)).length > 0)
+    problems.set("types", "These are too many single types for one endpoint. Choose whole groups instead.");
+  const [conditionProblem] = problemsOf(condition);
+  if (conditionProblem !== undefined) problems.set("filter", conditionProblem.message);
+
+  const isChat = draft.format === WebhookFormat.TEMPLATE;
+  const open = (name: string): void => navigate(endpointHref(name), { replace: true });
+  const save = useMutation({
+    gcTime: 0,
+    async mutationFn(): Promise<{ name: string; newSecret: string }> {
+      if (original === undefined) {
+        const created = await api.subscriptions.createSubscription({
+          subscriptionId: draft.id,
+          subscription,
+          secret,
+        });
+        // Chat tools do not verify signatures.
+        return {
+          name: created.subscription?.name ?? "",
+          newSecret: isChat || secret !== "" ? "" : created.secret,
+        };
+      }
+      await api.subscriptions.updateSubscription({
+        subscription: { ...subscription, name: original.name, etag: original.etag },
+        updateMask: { paths: ["description", "filter", "webhook"] },
+      });
+      return { name: original.name, newSecret: "" };
+    },
+    onSuccess({ name, newSecret }) {
+      if (newSecret !== "") return;
+      toast("Endpoint saved.");
+      open(name);
+    },
+  });
+  const fields: FieldsProps = {
+    draft,
+    isNew: original === undefined,
+    stored: webhookOf(original),
+    change: (changes) => setDraft((current) => ({ ...current, ...changes })),
+    errorAt: (path) => (isChecked ? problems.get(path) : undefined) ?? violationAt(save.error, path),
+  };
+  const { change, errorAt, stored } = fields;
+  const template = useSettled(draft.template) || draft.template;
+  const sample = withExamples(types).find((each) => includesType(patterns, each.type));
+  const [hasAdvanced] = useState(
+    condition !== "" ||
+      draft.headers.length > 0 ||
+      draft.hasOAuth ||
+      draft.hasTls ||
+      draft.maxPerSecond !== "",
+  );
+  return (
+    <div className="admin-split">
+      <form
+        className="stack"
+        noValidate
+        onSubmit={(event) => {
+          event.preventDefault();
+          setChecked(problems.size > 0);
+          if (problems.size === 0 && !save.isPending) save.mutate();
+        }}
+      >
+        <Panel title="Destination">
+          {original === undefined && (
+            <Choices
+              label="Receiver"
+              options={RECEIVERS}
+              value={receiver}
+              onChange={(value) => {
+                setReceiver(value);
+                change(presetOf(value));
+              }}
+            />
+          )}
+          <TextField
+            mono
+            type="url"
+            label="Endpoint URL"
+            placeholder={RECEIVERS.find(({ value }) => value === receiver)?.url}
+            hint={
+              stored?.secretUrl && draft.url === stored.url
+                ? "The rest of the URL is secret. Leave this as it is to keep it."
+                : draft.secretUrl
+                  ? "Anyone who has this URL can post to it, so we store it encrypted and never show it again."
+                  : "It must be public, and use HTTPS."
+            }
+            value={draft.url}
+            onChange={(url) => change({ url })}
+            error={errorAt("webhook.url")}
+          />
+          <TextField
+            label="Name"
+            placeholder="Optional, such as Production"
+            value={draft.description}
+            onChange={(description) => change({ description })}
+            error={errorAt("description")}
+          />
+          {isChat && <TemplateField {...fields} />}
+        </Panel>
+        <Panel title="Events to send">
+          <TypeTree
+            types={types}
+            patterns={patterns}
+            onChange={(next) => setSelection({ patterns: next, condition })}
+          />
+          {errorAt("types") && <small className="text-danger">{errorAt("types")}</small>}
+        </Panel>
+        <details className="advanced" open={hasAdvanced || errorAt("filter") !== undefined || undefined}>
+          <summary>Advanced: filter, rate limit and credentials</summary>
+          <div className="stack">
+            <Panel title="Filter and rate limit">
+              <TextField
+                mono
+                label="Only events that match"
+                placeholder='data.total > 100 AND data.currency = "EUR"'
+                value={condition}
+                onChange={(next) => setSelection({ patterns, condition: next })}
+                error={errorAt("filter")}
+              />
+              <TextField
+                label="Requests per second"
+                placeholder="Unlimited"
+                value={draft.maxPerSecond}
+                onChange={(maxPerSecond) => change({ maxPerSecond })}
+                error={errorAt("webhook.max_per_second")}
+              />
+            </Panel>
+            <CredentialFields {...fields} />
+          </div>
+        </details>
+        <ErrorNotice error={isChecked && problems.size > 0 ? [...problems.values()].join(" ") : save.error} />
+        <div className="row">
+          <Button type="submit" variant="primary" busy={save.isPending}>
+            {original ? "Save changes" : "Add endpoint"}
+          </Button>
+          <Link className="button button-default" href={back}>
+            Cancel
+          </Link>
+        </div>
+      </form>
+      {sample && (
+        <Panel title="Example request" description={sample.type}>
+          <RequestView
+            format={draft.format}
+            template={isChat ? template : ""}
+            sample={{ eventType: sample.type }}
+          />
+        </Panel>
+      )}
+      {save.data?.newSecret && (
+        <SecretDialog
+          secret={save.data.newSecret}
+          help={<VerifyCode />}
+          onDone={() => open(save.data.name)}
+        />
+      )}
+    </div>
+  );
+}
+
+/** The id starts with the time, because endpoints are listed by id. */
+function newDraft(): Draft {
+  const [random = 0] = crypto.getRandomValues(new Uint16Array(1));
+  return { ...draftOf(), id: `ep-${Date.now().toString(36)}${random.toString(36)}`, retryAllStatuses: true };
+}
+
+function presetOf(receiver: Receiver): Partial<Draft> {
+  if (receiver === "server") return { format: WebhookFormat.JSON, template: "", secretUrl: false };
+  return { format: WebhookFormat.TEMPLATE, template: STARTERS[receiver], secretUrl: true };
+}

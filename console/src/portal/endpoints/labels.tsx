@@ -1,0 +1,29 @@
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { idOf } from "../../admin/values.tsx";
+import { href } from "../../lib/url-state.ts";
+import { webhookOf } from "../../subscriptions/form/draft.ts";
+import { statusOf } from "../../subscriptions/status.tsx";
+import { Badge } from "../../ui/feedback.tsx";
+
+/** What the tenant calls an endpoint: its description, or else its host. */
+export function endpointLabel(endpoint: Subscription): string {
+  return endpoint.description || (URL.parse(webhookOf(endpoint)?.url ?? "")?.host ?? idOf(endpoint.name));
+}
+
+/** An endpoint's URL, as far as it is not secret. */
+export function addressOf(endpoint: Subscription): string {
+  const webhook = webhookOf(endpoint);
+  if (webhook === undefined) return "Pulled by your own client";
+  return webhook.secretUrl ? `${webhook.url}/…` : webhook.url;
+}
+
+/** The address of an endpoint's page. */
+export function endpointHref(name: string): string {
+  return href("/endpoint", { name });
+}
+
+/** An endpoint's status. To its owner, an open circuit is only a failure. */
+export function EndpointBadge({ endpoint }: { readonly endpoint: Subscription }) {
+  const { label, tone } = statusOf(endpoint);
+  return <Badge tone={tone}>{label === "Circuit open" ? "Failing" : label}</Badge>;
+}

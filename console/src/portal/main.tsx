@@ -1,0 +1,11 @@
+import "../styles/index.css";
+import "./portal.css";
+
+import { render } from "../shell/render.tsx";
+import { Portal } from "./app.tsx";
+import { applyBrandColor } from "./brand.tsx";
+import { openLink } from "./link.ts";
+
+applyBrandColor();
+openLink();
+render(<Portal />);
