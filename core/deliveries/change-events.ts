@@ -2,7 +2,7 @@ import { timestampFrom } from "../encoding/timestamp.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 import { formatEventName } from "../event-name.ts";
 import { type CloudEvent } from "../event.ts";
-import { formatChildName, formatSubscriptionName } from "../subscriptions/name.ts";
+import { formatChildName, formatSubscriptionName, ownerOf } from "../subscriptions/name.ts";
 import { SUBSCRIPTION_EVENT_PREFIX } from "../subscriptions/subscription.ts";
 import { type DeliveryChange, type SubscriptionEvent } from "./change.ts";
 
@@ -47,6 +47,7 @@ export function messagesOf(
   const data = {
     delivery: key,
     subscription: formatSubscriptionName(change.subscription),
+    tenant: ownerOf(change.subscription),
     event: formatEventName(change.source, change.eventId),
     state,
     attemptCount,
@@ -74,6 +75,8 @@ export function toSubscriptionEvent(
   const subject = formatSubscriptionName(subscription);
   return toEvent({ id, type: SUBSCRIPTION_EVENT_PREFIX + kind, subject }, timeMs, {
     subscription: subject,
+    // Not in the extension, which would make the event the tenant's.
+    tenant: ownerOf(subscription),
     reason,
     count,
   });

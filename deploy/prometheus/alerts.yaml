@@ -86,7 +86,7 @@ groups:
           runbook_url: docs/operations.md#a-worker-is-missing
 
       - alert: WeirWorkerMissing
-        expr: max(weir_deliveries_workers) == 0 and sum(weir_subscriptions) > 0
+        expr: max(weir_deliveries_workers) == 0 and (sum(weir_subscriptions) > 0 or max(weir_tenants_subscribed) > 0)
         for: 5m
         labels: { severity: critical, role: deliver }
         annotations:

@@ -4,7 +4,7 @@ import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { MAX_COUNTED_DELIVERIES, RECENT_FAILURES_SINCE } from "../subscriptions/read.ts";
 
-/** Totals over the subscriptions in one state. */
+/** Totals over the operator's own subscriptions in one state. */
 export interface StateStatistics {
   readonly state: SubscriptionState;
   readonly subscriptions: number;
@@ -21,19 +21,18 @@ export interface StateStatistics {
 const oldestIn = (state: string): string =>
   `(select min(created_at) from delivery.delivery where subscription = key and state = '${state}')`;
 
-// Every queue with unfinished deliveries has one with a due time, so the recursion finds those queues and skips idle ones.
+// Each subquery is a lookup by index, so that no table is read through, however many subscriptions tenants have.
 const STATISTICS = `
-with recursive next (key) as (
-  select min(subscription) from delivery.delivery where due_at is not null
-  union all
-  select (select min(subscription) from delivery.delivery where due_at is not null and subscription > key)
-  from next where key is not null
+with own as materialized (
+  select key, state,
+    (select true from delivery.delivery where subscription = key and due_at is not null limit 1) as is_busy,
+    (select circuit ->> 'state' <> 'CLOSED' from delivery.queue where subscription = key) as is_open,
+    (select true from delivery.failure_summary where subscription = key) as has_failed
+  from delivery.subscription where tenant is null and deleted_at is null
 ), busy as (
-  select key, state from delivery.subscription where key = any(array(select key from next)) and deleted_at is null
+  select key, state from own where is_busy
 ), totals as (
-  select state, count(*) as subscriptions, count(*) filter (
-    where key in (select subscription from delivery.queue where circuit ->> 'state' <> 'CLOSED')) as open_circuits
-  from delivery.subscription where deleted_at is null group by state
+  select state, count(*) as subscriptions, count(*) filter (where is_open) as open_circuits from own group by state
 )
 select wanted as state, coalesce(subscriptions, 0)::int4 as subscriptions, coalesce(open_circuits, 0)::int4 as "openCircuits", (
     select count(*)::int4 from (
@@ -47,11 +46,11 @@ select wanted as state, coalesce(subscriptions, 0)::int4 as subscriptions, coale
     from busy where busy.state = wanted
   ) as "oldestSeconds", (
     select count(*)::int4 from (
-      select from delivery.failure_summary join delivery.subscription on key = subscription, lateral (
+      select from own, lateral (
         select from delivery.delivery
         where subscription = key and state = 'FAILED' and finished_at > ${RECENT_FAILURES_SINCE} offset 0
       ) as recent
-      where deleted_at is null and subscription.state = wanted limit ${MAX_COUNTED_DELIVERIES}
+      where has_failed and own.state = wanted limit ${MAX_COUNTED_DELIVERIES}
     ) as counted
   ) as failed
 from unnest(array['ACTIVE', 'PAUSED', 'DISABLED']) as wanted left join totals on totals.state = wanted`;
@@ -59,4 +58,11 @@ from unnest(array['ACTIVE', 'PAUSED', 'DISABLED']) as wanted left join totals on
 /** Returns one row for each subscription state. */
 export function readStatistics(db: Database, signal: AbortSignal): Promise<readonly StateStatistics[]> {
   return read<StateStatistics>(db, { text: STATISTICS }, signal);
+}
+
+/** Whether any tenant has a subscription. */
+export async function hasTenantSubscriptions(db: Database, signal: AbortSignal): Promise<boolean> {
+  const text = "select max(tenant) is not null as found from delivery.subscription where deleted_at is null";
+  const [row] = await read<{ found: boolean }>(db, { text }, signal);
+  return row!.found;
 }

@@ -24,6 +24,7 @@ export interface DeliveryGauges {
   "weir.deliveries.oldest.age": BySubscriptionState;
   "weir.deliveries.failed": BySubscriptionState;
   "weir.deliveries.workers": Unlabelled;
+  "weir.tenants.subscribed": Unlabelled;
   "weir.webhook.slots": { readonly lane: "fast" | "slow" };
 }
 
@@ -52,7 +53,7 @@ export const DELIVERY_HISTOGRAMS: Instruments<DeliveryHistograms, { readonly buc
 export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   "weir.subscriptions": {
     unit: "{subscription}",
-    help: "Subscriptions, by state. Every server reports the same totals for this gauge and the next five, so aggregate them with max.",
+    help: "The operator's own subscriptions, by state. The next four gauges leave out tenants' too. Every server reports the same totals for this gauge and the next six, so aggregate them with max.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.subscriptions.open_circuits": {
@@ -78,6 +79,11 @@ export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   "weir.deliveries.workers": {
     unit: "{worker}",
     help: "Live workers that have the deliver role. Alert if it is 0 while subscriptions exist.",
+    labels: {},
+  },
+  "weir.tenants.subscribed": {
+    unit: "{tenant}",
+    help: "1 if any tenant has a subscription, otherwise 0.",
     labels: {},
   },
   "weir.webhook.slots": {

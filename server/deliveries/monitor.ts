@@ -1,6 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { countDeliveryWorkers } from "#postgres/deliveries/leases.ts";
-import { readStatistics, type StateStatistics } from "#postgres/deliveries/statistics.ts";
+import {
+  hasTenantSubscriptions,
+  readStatistics,
+  type StateStatistics,
+} from "#postgres/deliveries/statistics.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
 
@@ -15,6 +19,7 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   const log = context.log.scope("deliveries");
   // Unknown values are left out rather than reported stale.
   let workers: number | undefined;
+  let hasTenants = false;
   let states: readonly StateStatistics[] = [];
 
   for (const [gauge, field] of [
@@ -30,10 +35,16 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   resources.use(
     telemetry.observe("weir.deliveries.workers", () => (workers === undefined ? [] : [[{}, workers]])),
   );
+  resources.use(
+    telemetry.observe("weir.tenants.subscribed", () =>
+      workers === undefined ? [] : [[{}, Number(hasTenants)]],
+    ),
+  );
 
   async function run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {
+        hasTenants = await hasTenantSubscriptions(database, signal);
         [workers, states] = [await countDeliveryWorkers(database), await readStatistics(database, signal)];
       } catch (error) {
         if (workers !== undefined && !signal.aborted)
@@ -47,6 +58,8 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   return {
     tasks: [{ name: "delivery monitor", ready: Promise.resolve(), run }],
     note: () =>
-      workers === 0 && states.some(({ subscriptions }) => subscriptions > 0) ? NO_WORKER : undefined,
+      workers === 0 && (hasTenants || states.some(({ subscriptions }) => subscriptions > 0))
+        ? NO_WORKER
+        : undefined,
   };
 }

@@ -1,3 +1,4 @@
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type DispatchReport } from "#postgres/deliveries/dispatch.ts";
 import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
 import { type DispatchState, type HeldLease, type QueueLease } from "#postgres/deliveries/leases.ts";
@@ -155,9 +156,10 @@ export function createDispatcher(
       if (sender === undefined) sender = createSender(options, loaded, { onUpdate, onChange: advance });
       else sender.configure(loaded);
     } catch (error) {
-      const corrupt = `The secrets of subscriptions/${subscription.id} are corrupt.`;
+      const name = formatSubscriptionName(subscription.id);
+      const corrupt = `The secrets of ${name} are corrupt.`;
       const problem = error instanceof SecretKeyError ? error.message : corrupt;
-      log.error("A webhook cannot be signed", { subscription: subscription.id, reason: problem });
+      log.error("A webhook cannot be signed", { subscription: name, reason: problem });
       return enter({ name: "unsignable", problem });
     }
     // The change may have made waiting deliveries due.
