@@ -11,6 +11,7 @@ import { describeDeliveries, describeDelivery, describeRecoveries, describeRecov
 import { choicesOf, valueOf } from "../command/layout.ts";
 import { definePull } from "./pull.ts";
 import {
+  addTenantOption,
   type Context,
   EXPOSE_SCOPES,
   handle,
@@ -64,7 +65,7 @@ export function define(command: WeirCommand): void {
     command.command(name).description(description);
 
   handle(
-    add("list", "List deliveries, newest first (the default)")
+    addTenantOption(add("list", "List deliveries, newest first (the default)"), true)
       .argument("[subscription]", SUBSCRIPTION_HELP)
       .addOption(
         new Option("--state <state>", "only deliveries in this state").choices(choicesOf(DeliveryState)),
@@ -93,9 +94,11 @@ export function define(command: WeirCommand): void {
     );
   }
   handle(
-    add(
-      "recover",
-      "Retry the failed deliveries of a time range, create the missing ones, or send everything again. Only plans, unless --yes is given",
+    addTenantOption(
+      add(
+        "recover",
+        "Retry the failed deliveries of a time range, create the missing ones, or send everything again. Only plans, unless --yes is given",
+      ),
     )
       .argument("<subscription>", "the subscription's id")
       .addOption(
@@ -122,7 +125,7 @@ export function define(command: WeirCommand): void {
   );
   definePull(command);
   handle(
-    add("recoveries", "List recoveries with their progress, newest first")
+    addTenantOption(add("recoveries", "List recoveries with their progress, newest first"), true)
       .argument("[subscription]", SUBSCRIPTION_HELP)
       .addOption(limitOption()),
     READ_SCOPE,
@@ -150,7 +153,7 @@ async function reportWait(client: Context["client"], deliveryName: string): Prom
 
 async function list({ client, options, print }: Context<ListOptions>, subscription = "-"): Promise<void> {
   const query = {
-    parent: subscriptionName(subscription),
+    parent: subscriptionName(subscription, options),
     state: valueOf(DeliveryState, options.state),
     event: options.event ?? "",
     webhookId: options.webhookId ?? "",
@@ -171,7 +174,7 @@ async function recoveries(
 ): Promise<void> {
   const { items, hasMore } = await readPages(options.limit, async (page) => {
     const response = await client.deliveries.listRecoveries({
-      parent: subscriptionName(subscription),
+      parent: subscriptionName(subscription, options),
       ...page,
     });
     return [response.recoveries, response.nextPageToken];
@@ -191,7 +194,7 @@ async function recover(
     );
   const response = await client.deliveries.startRecovery(
     {
-      subscription: subscriptionName(subscription),
+      subscription: subscriptionName(subscription, options),
       ...(since && { since }),
       ...(failedSince && { failedSince }),
       ...(until && { until }),
@@ -204,7 +207,7 @@ async function recover(
   if (response.truncated) process.stderr.write("Counting timed out, so the real numbers are higher.\n");
   process.stderr.write(
     yes
-      ? `To follow its progress, run: weir deliveries recoveries ${subscription}\n`
+      ? `To follow its progress, run: weir deliveries recoveries ${options.tenant === undefined ? subscription : response.recovery!.subscription}\n`
       : "This is a plan, and nothing was changed. Add --yes to start the recovery.\n",
   );
 }

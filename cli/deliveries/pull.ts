@@ -7,7 +7,7 @@ import { connectionNotices } from "../command/connection-notices.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { openOutput, OutputError } from "../output/output.ts";
-import { type Context, handle, subscriptionName } from "./subcommand.ts";
+import { addTenantOption, type Context, handle, subscriptionName } from "./subcommand.ts";
 
 interface Options {
   readonly limit: number;
@@ -24,8 +24,7 @@ const NOT_PRINTED = "weir deliveries pull stopped before it printed the event.";
 
 /** Adds `weir deliveries pull`. */
 export function definePull(parent: WeirCommand): void {
-  const command = parent
-    .command("pull")
+  const command = addTenantOption(parent.command("pull"))
     .description(
       "Print the due events of a pull subscription, one JSON CloudEvent per line, and acknowledge each once it is written",
     )
@@ -52,7 +51,12 @@ async function pull(context: Context<Options>, id: string): Promise<number> {
       return false;
     }
   };
-  await (context.options.follow ? follow : takeDue)(context, subscriptionName(id), print, signal);
+  await (context.options.follow ? follow : takeDue)(
+    context,
+    subscriptionName(id, context.options),
+    print,
+    signal,
+  );
   if (stop.signal.reason instanceof OutputError) throw stop.signal.reason;
   return output.end(0);
 }

@@ -1,10 +1,17 @@
 import { createWeirDeliveryClient, toApiJson, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
+import { type WeirCommand } from "../command/command.ts";
 import { createHandle, type Handle, type SubcommandContext } from "../command/subcommand.ts";
+import { UsageError } from "../command/usage-error.ts";
 
 // What the subcommands of `weir subscriptions` and `weir deliveries` have in common.
 
+/** The option that {@link addTenantOption} adds. */
+export interface TenantOption {
+  readonly tenant?: string | undefined;
+}
+
 /** What a subcommand runs with. */
-export type Context<Options = object> = SubcommandContext<WeirDeliveryClient, Options>;
+export type Context<Options = object> = SubcommandContext<WeirDeliveryClient, Options & TenantOption>;
 
 /** Defines a subcommand that calls the subscription and delivery services. */
 export const handle: Handle<WeirDeliveryClient> = createHandle(createWeirDeliveryClient, toApiJson);
@@ -14,7 +21,26 @@ export const WRITE_SCOPE = "the scope subscriptions.write";
 /** For calls that can expose more events. */
 export const EXPOSE_SCOPES = "the scopes subscriptions.write and events.read";
 
+/** Adds --tenant to a command that takes a subscription's id, or with `canList`, lists those of an owner. */
+export function addTenantOption(command: WeirCommand, canList = false): WeirCommand {
+  const description = `work on this tenant's subscriptions${canList ? ", or with - on every tenant's" : ""} (default: the token's own)`;
+  return command.option("--tenant <id>", description);
+}
+
 /** Returns the resource name for a subscription's id or name. */
-export function subscriptionName(idOrName: string): string {
-  return idOrName.includes("/") ? idOrName : `subscriptions/${idOrName}`;
+export function subscriptionName(idOrName: string, { tenant }: TenantOption): string {
+  const [, named = tenant, id] = /^(?:tenants\/([^/]*)\/(?=subscriptions\/))?(?:subscriptions\/)?(.*)$/s.exec(
+    idOrName,
+  )!;
+  if (tenant !== undefined && named !== tenant)
+    throw new UsageError(`${idOrName} is not a subscription of the tenant ${tenant}. Leave out --tenant.`);
+  return `${named === undefined ? "" : `tenants/${named}/`}subscriptions/${id}`;
+}
+
+/** The `parent` of a request for a tenant's subscriptions, or "" for the token's own. */
+export async function parentOf(client: WeirDeliveryClient, { tenant }: TenantOption): Promise<string> {
+  if (tenant === undefined) return "";
+  // Weir 0.2 ignores `parent`, and would create a subscription to every tenant's events. It does reject this name.
+  await client.deliveries.listRecoveries({ parent: subscriptionName("-", { tenant }), pageSize: 1 });
+  return `tenants/${tenant}`;
 }

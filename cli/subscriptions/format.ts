@@ -16,9 +16,10 @@ import { formatCount } from "../output/progress.ts";
 const RECENT_FAILURE_MS = 86_400_000;
 
 /** Formats subscriptions as a table. It shows only a webhook's origin, because the rest of a URL often holds a token. */
-export function describeSubscriptions(subscriptions: readonly Subscription[]): string {
+export function describeSubscriptions(subscriptions: readonly Subscription[], showsTenant = false): string {
   const rows = subscriptions.map((each) => [
-    each.name.slice("subscriptions/".length),
+    ...(showsTenant ? [each.name.split("/")[1]!] : []),
+    each.name.split("/").at(-1)!,
     [nameOf(SubscriptionState, each.state), ...problemsOf(each)].join(", "),
     backlogOf(each),
     failedOf(each),
@@ -26,7 +27,11 @@ export function describeSubscriptions(subscriptions: readonly Subscription[]): s
     excerpt(each.filter) || "(all events)",
   ]);
   const ifEmpty = "No subscriptions. Create one with: weir subscriptions create ID --webhook URL";
-  return table(["ID ", "STATE ", "BACKLOG", "FAILED", "DESTINATION ", "FILTER "], rows, ifEmpty);
+  return table(
+    [...(showsTenant ? ["TENANT "] : []), "ID ", "STATE ", "BACKLOG", "FAILED", "DESTINATION ", "FILTER "],
+    rows,
+    ifEmpty,
+  );
 }
 
 /** Formats a subscription's settings and health, and a new secret if there is one. */

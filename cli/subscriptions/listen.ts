@@ -17,6 +17,7 @@ import { stopOnSignals } from "../command/stop.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { excerpt } from "../command/layout.ts";
 import { jsonLine } from "../command/json.ts";
+import { addTenantOption, parentOf, type TenantOption } from "../deliveries/subcommand.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { openOutput, OutputError } from "../output/output.ts";
 import { addFormatOptions, type FormatOptions, readFormat } from "./body-format.ts";
@@ -25,7 +26,7 @@ import { forward, type Forwarded, parseTargetUrl, signingSecret, type Target } f
 import { type HeaderOptions, readHeaders } from "./headers.ts";
 import { createTemporarySubscription } from "./temporary.ts";
 
-interface Options extends ConnectionOptions, HeaderOptions, FormatOptions, SecretOptions {
+interface Options extends ConnectionOptions, HeaderOptions, FormatOptions, SecretOptions, TenantOption {
   readonly forwardTo: string;
   readonly skipVerify?: true;
   readonly timeout: number;
@@ -37,7 +38,7 @@ const MAX_TIMEOUT_MS = 300_000;
 
 /** Defines `weir listen`. */
 export function define(command: WeirCommand): void {
-  addFormatOptions(addSecretOptions(command))
+  addFormatOptions(addSecretOptions(addTenantOption(command)))
     .description(
       "Post events to a local server as signed webhooks, until Ctrl-C. The server needs no public URL. A request that " +
         "fails is retried after 1, 5 and 30 seconds, unless it gets a 4xx status that a webhook would not retry.\n\n" +
@@ -90,7 +91,11 @@ async function listen(options: Options, filter = ""): Promise<number> {
   };
 
   {
-    await using subscription = await createTemporarySubscription(client, filter);
+    await using subscription = await createTemporarySubscription(
+      client,
+      await parentOf(client, options),
+      filter,
+    );
     process.stderr.write(
       `Forwarding ${filter === "" ? "all" : "matching"} events to ${target.url.href} through ${subscription.name}.\n` +
         `Signing secret: ${options.secretEnv === undefined ? target.secret : "from --secret-env"}\nReady. Press Ctrl-C to stop.\n`,

@@ -10,9 +10,11 @@ import { EXIT_CODES } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeAttempts } from "../deliveries/format.ts";
 import {
+  addTenantOption,
   type Context,
   EXPOSE_SCOPES,
   handle,
+  parentOf,
   READ_SCOPE,
   subscriptionName,
   WRITE_SCOPE,
@@ -58,14 +60,12 @@ export function define(command: WeirCommand): void {
     .helpCommand(false)
     .exitCodes(EXIT_CODES);
   const add = (name: string, description: string): WeirCommand =>
-    command
-      .command(name)
+    addTenantOption(command.command(name))
       .description(description)
       .argument("<id>", "the subscription's id: lower-case letters, digits and hyphens");
 
   handle(
-    command
-      .command("list")
+    addTenantOption(command.command("list"), true)
       .description("List subscriptions by id (the default)")
       .option("--query <text>", "only those with this text in their id, description or URL")
       .addOption(
@@ -95,8 +95,8 @@ export function define(command: WeirCommand): void {
     update,
   );
   for (const [name, method, scopes, description] of ACTIONS) {
-    handle(add(name, description), scopes, async ({ client, print }, id: string) => {
-      const { subscription } = await client.subscriptions[method]({ name: subscriptionName(id) });
+    handle(add(name, description), scopes, async ({ client, options, print }: Context, id: string) => {
+      const { subscription } = await client.subscriptions[method]({ name: subscriptionName(id, options) });
       await print([subscription!], describeSubscription(subscription!));
     });
   }
@@ -134,13 +134,15 @@ async function list({ client, options, print }: Context<ListOptions>): Promise<v
   const { query = "", state, failing = false, limit } = options;
   const { items, hasMore } = await listSubscriptions(
     client,
-    { query, state: valueOf(SubscriptionState, state), failing },
+    { parent: await parentOf(client, options), query, state: valueOf(SubscriptionState, state), failing },
     limit,
   );
   const isFiltered = query !== "" || state !== undefined || failing;
   await print(
     items,
-    isFiltered && items.length === 0 ? "No subscription matches.\n" : describeSubscriptions(items),
+    isFiltered && items.length === 0
+      ? "No subscription matches.\n"
+      : describeSubscriptions(items, options.tenant === "-"),
   );
   if (hasMore) process.stderr.write("There are more subscriptions. Raise --limit to see them.\n");
 }
@@ -151,9 +153,13 @@ async function create(
 ): Promise<void> {
   const { webhook = options.webhookEnv, pull, dryRun = false } = options;
   if (webhook === undefined && !pull) throw new UsageError("Give a destination: --webhook URL or --pull.");
+  const [, tenant, subscriptionId] = /^(?:tenants\/(.*?)\/)?subscriptions\/(.*)$/s.exec(
+    subscriptionName(id, options),
+  )!;
   const response = await client.subscriptions.createSubscription(
     {
-      subscriptionId: id.replace(/^subscriptions\//, ""),
+      parent: await parentOf(client, { tenant }),
+      subscriptionId: subscriptionId!,
       subscription: await toSubscription(options, pull ? "pull" : "webhook"),
       secret: readSecret(options) ?? "",
       validateOnly: dryRun,
@@ -168,7 +174,7 @@ async function create(
 async function update({ client, options, print }: Context<Settings>, id: string): Promise<void> {
   const paths = pathsOf(options);
   if (paths.length === 0) throw new UsageError("Give at least one setting to change.");
-  const current = await client.subscriptions.getSubscription({ name: subscriptionName(id) });
+  const current = await client.subscriptions.getSubscription({ name: subscriptionName(id, options) });
   const { name, etag, destination } = current.subscription!;
   const changes =
     destination.case === "webhook"
@@ -188,7 +194,7 @@ async function rotateSecret(
 ): Promise<void> {
   const overlap = options.overlap === undefined ? undefined : fromMillis(options.overlap);
   const response = await client.subscriptions.rotateSecret({
-    name: subscriptionName(id),
+    name: subscriptionName(id, options),
     overlap,
     secret: readSecret(options) ?? "",
   });
@@ -213,7 +219,7 @@ async function test(
 ): Promise<number> {
   const { event = "", eventType = "" } = options;
   const { attempt } = await client.subscriptions.testSubscription(
-    { name: subscriptionName(id), event, eventType },
+    { name: subscriptionName(id, options), event, eventType },
     ENDPOINT_CALL,
   );
   await print([attempt!], describeAttempts([attempt!]));
@@ -221,7 +227,7 @@ async function test(
 }
 
 async function remove({ client, options, print }: Context<{ yes?: true }>, id: string): Promise<number> {
-  const name = subscriptionName(id);
+  const name = subscriptionName(id, options);
   if (!options.yes) {
     const { subscription } = await client.subscriptions.deleteSubscription({ name, validateOnly: true });
     process.stderr.write(

@@ -13,7 +13,7 @@ export interface TemporarySubscription extends AsyncDisposable {
   readonly name: string;
 }
 
-const NAME = /^subscriptions\/listen-[\da-f]{12}$/;
+const NAME = /^(tenants\/[^/]+\/)?subscriptions\/listen-[\da-f]{12}$/;
 const DESCRIPTION = "Temporary subscription of weir listen on ";
 /** Long enough for a development server to restart. */
 const RETRY_DELAYS_MS = [1_000, 5_000, 30_000];
@@ -22,9 +22,11 @@ const ABANDONED_AFTER_MS = 3_600_000;
 /** Creates the subscription, and deletes those that killed listeners have left behind. */
 export async function createTemporarySubscription(
   client: WeirDeliveryClient,
+  parent: string,
   filter: string,
 ): Promise<TemporarySubscription> {
   const { subscription } = await client.subscriptions.createSubscription({
+    parent,
     subscriptionId: `listen-${randomBytes(6).toString("hex")}`,
     subscription: {
       filter,
@@ -35,7 +37,9 @@ export async function createTemporarySubscription(
   });
   const { name, createTime } = subscription!;
   // Cleaning up after others is a courtesy, and the next listener tries again.
-  const { items: all } = await listSubscriptions(client, { query: DESCRIPTION }).catch(() => ({ items: [] }));
+  const { items: all } = await listSubscriptions(client, { parent, query: DESCRIPTION }).catch(() => ({
+    items: [],
+  }));
   for (const abandoned of all.filter((each) => isAbandoned(each, createTime!))) {
     if (await remove(client, abandoned.name))
       process.stderr.write(`Deleted ${abandoned.name}, which an earlier weir listen left behind.\n`);
