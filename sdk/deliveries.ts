@@ -41,7 +41,7 @@ export interface WeirDeliveryClient<Events = unknown> {
    * If a retry would not help (the subscription is deleted, or the token lacks the scope `deliveries.pull`), it waits
    * for the running handlers and rejects with the ConnectError.
    *
-   * @param name "subscriptions/{id}", or just the id.
+   * @param name a subscription's name, or just the id of one of the token's own.
    * @example
    * ```ts
    * await weir.consume<Order>("invoices", (event) => sendInvoice(event.data), { concurrency: 20, signal });

@@ -1,5 +1,5 @@
 import { type Result } from "../reason.ts";
-import { isTenantId } from "../tenants/tenant.ts";
+import { parseTenantName } from "../tenants/name.ts";
 import { quote, reject } from "../violations.ts";
 
 // Inside Weir, the id of "subscriptions/ID" is "ID", and that of "tenants/TENANT/subscriptions/ID" is "TENANT/ID".
@@ -44,7 +44,7 @@ export function formatSubscriptionName(id: string): string {
  */
 export function parseSubscriptionName(name: string, field = "name", defaultTenant?: string): Result<string> {
   const [, tenant = defaultTenant, id = ""] = NAME_PATTERN.exec(name) ?? [];
-  if (isSubscriptionId(id) && (tenant === undefined || isTenantId(tenant)))
+  if (isSubscriptionId(id) && (tenant === undefined || parseTenantName(`tenants/${tenant}`).ok))
     return { ok: true, value: qualifiedId(tenant, id) };
   return reject(
     field,

@@ -1,6 +1,6 @@
 import { readJsonString } from "../encoding/json.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
-import { takeField } from "../filter/field.ts";
+import { allowedFieldsOf, takeField } from "../filter/field.ts";
 import { createScanner } from "../filter/scanner.ts";
 import { type Field } from "../filter/tree.ts";
 import { type Result } from "../reason.ts";
@@ -13,6 +13,7 @@ export type Template = (event: OutgoingEvent) => Uint8Array | undefined;
 
 export const MAX_RENDERED_BYTES = 1_048_576;
 const MAX_TEMPLATE_BYTES = 65_536;
+const MAX_TENANT_PLACEHOLDERS = 100;
 
 /** JSON text to copy, or a field to insert: as a JSON value, or as part of a string. */
 type Part = string | { readonly field: Field; readonly isInText: boolean };
@@ -25,8 +26,10 @@ const PLACEHOLDER = /^((?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[^}"'])*)\}(.*)$/s
 /**
  * Parses JSON whose strings may hold placeholders such as `${data.amount}`. Everything around them is kept as it is
  * written, so `\u0024{` is a literal "${". Violations are on the field "template".
+ *
+ * @param tenant applies the rules for a tenant's template: fewer fields, and fewer placeholders.
  */
-export function parseTemplate(text: string): Result<Template> {
+export function parseTemplate(text: string, tenant?: string): Result<Template> {
   const problem = checkJson(text);
   if (problem !== undefined) return reject("template", "INVALID_REQUEST", problem);
   const violations = createViolationCollector();
@@ -37,10 +40,15 @@ export function parseTemplate(text: string): Result<Template> {
     if (!content!.includes("${")) continue;
     if (colon !== undefined)
       invalid(`The name ${quote(content!)} has a placeholder. Only values can have one.`);
-    parts.push(text.slice(copied, index), ...parseString(content!, invalid));
+    parts.push(text.slice(copied, index), ...parseString(content!, tenant, invalid));
     copied = index + whole.length;
   }
   parts.push(text.slice(copied));
+  if (
+    tenant !== undefined &&
+    parts.filter((part) => typeof part !== "string").length > MAX_TENANT_PLACEHOLDERS
+  )
+    invalid(`At most ${MAX_TENANT_PLACEHOLDERS} placeholders are allowed.`);
   return violations.result(() => (event) => render(parts, event));
 }
 
@@ -58,13 +66,17 @@ function checkJson(text: string): string | undefined {
 }
 
 /** @param content what is between the quotes, still escaped. */
-function parseString(content: string, invalid: (description: string) => void): Part[] {
+function parseString(
+  content: string,
+  tenant: string | undefined,
+  invalid: (description: string) => void,
+): Part[] {
   const [first, ...rest] = content.split("${");
   const parts: Part[] = ['"', first!];
   for (const piece of rest) {
     const decoded = readJsonString(`"${piece}"`, 0, piece.length + 2);
     const [, name, after] = PLACEHOLDER.exec(decoded) ?? [];
-    const field = name === undefined ? "It has no closing brace." : parseField(name.trim());
+    const field = name === undefined ? "It has no closing brace." : parseField(name.trim(), tenant);
     if (typeof field === "string")
       invalid(`In ${quote(`\${${name === undefined ? decoded : `${name}}`}`)}: ${field}`);
     else if (first === "" && after === "" && rest.length === 1) return [{ field, isInText: false }];
@@ -74,9 +86,9 @@ function parseString(content: string, invalid: (description: string) => void): P
 }
 
 /** Returns the field, or what is wrong with it. */
-function parseField(text: string): Field | string {
+function parseField(text: string, tenant: string | undefined): Field | string {
   if (text === "data") return { kind: "data", path: [] };
-  const scanner = createScanner(text);
+  const scanner = createScanner(text, allowedFieldsOf(tenant));
   const field = takeField(scanner);
   const result = scanner.result(() => field!);
   if (!result.ok) return result.violations[0].description.replace(/^At \d+: /, "");

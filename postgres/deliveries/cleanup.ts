@@ -18,7 +18,8 @@ import {
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { attempts, deliveries, deliveryWorkers, queues, subscriptions } from "../schema/tables/deliveries.ts";
-import { IS_PRIVATE, queuesWithPrivateTypes, TYPE_NOT_PUBLIC } from "./private-types.ts";
+import { IS_PRIVATE } from "../subscriptions/restriction.ts";
+import { queuesWithPrivateTypes, TYPE_NOT_PUBLIC } from "./private-types.ts";
 import { expireLeases, IS_LEASE_EXPIRED } from "./pull.ts";
 import { type LockedQueue, withQueue } from "./queue.ts";
 import { finish, QUEUED_DELIVERY } from "./transitions.ts";

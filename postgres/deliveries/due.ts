@@ -5,9 +5,10 @@ import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { eventByKey, type EventRow, toStoredEvent } from "../store/joins.ts";
+import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { IS_BLOCKED } from "./ordering.ts";
 import { earlier, type QueuePosition } from "./position.ts";
-import { IS_PRIVATE, TYPE_NOT_PUBLIC } from "./private-types.ts";
+import { TYPE_NOT_PUBLIC } from "./private-types.ts";
 import { type DeliveryUpdate, endWithoutAttempt, type QueuedDelivery } from "./transitions.ts";
 
 /** A delivery that may be attempted now, with its event. */

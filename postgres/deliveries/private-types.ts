@@ -1,11 +1,8 @@
 import { type Database } from "../db/pool.ts";
+import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type Ending } from "./transitions.ts";
 
 // A tenant's delivery has its event's type, and may be sent only while that type is public.
-
-/** SQL: the row `delivery` is a tenant's, and its type is no longer public. */
-export const IS_PRIVATE = `(delivery.event_type is not null
-  and (select public from admin.event_type where type = delivery.event_type) is not true)`;
 
 /** How such a delivery ends. */
 export const TYPE_NOT_PUBLIC: Ending = { state: "CANCELLED", failureReason: "TYPE_NOT_PUBLIC" };

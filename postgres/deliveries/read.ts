@@ -1,15 +1,22 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type EventIdentity } from "#core/event-name.ts";
-import { type ChildName } from "#core/subscriptions/name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
-import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { microsSql } from "../db/columns.ts";
 import { and, desc, eq, inArray, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { readVisibility } from "../event-types/public-types.ts";
 import { attempts, deliveries, subscriptions } from "../schema/tables/deliveries.ts";
+import {
+  type ChildRef,
+  EVERY_TENANT,
+  isIn,
+  isParentOf,
+  shownBy,
+  type SubscriptionSet,
+} from "../subscriptions/restriction.ts";
 import { eventHash } from "./keys.ts";
 
 /** A delivery, with what is shown of its subscription. */
@@ -20,8 +27,8 @@ export type DeliveryView = typeof deliveries.$inferSelect & {
 };
 
 /** Which deliveries to list. */
-export interface DeliveryQuery {
-  /** The key of a subscription. Default: all, including deleted ones if `event` is given. */
+export interface DeliveryQuery extends SubscriptionSet {
+  /** The key of a subscription. Default: all in the set, including deleted ones if `event` is given. */
   readonly subscription?: number | undefined;
   readonly state?: DeliveryState | undefined;
   readonly event?: EventIdentity | undefined;
@@ -48,19 +55,27 @@ export async function listDeliveries(
   query: DeliveryQuery,
   signal?: AbortSignal,
 ): Promise<readonly DeliveryView[]> {
-  const { subscription, state, event, webhookId, since, until, before, limit } = query;
+  const { owner, restriction, subscription, state, event, webhookId, since, until, before, limit } = query;
   const { createdAt } = deliveries;
-  const inRange = and(
+  const isListed = and(
+    shownBy(restriction),
     since === undefined ? undefined : sql`${createdAt} >= ${sql.param(since, createdAt)}`,
     until === undefined ? undefined : lt(createdAt, until),
     before &&
       sql`(${createdAt}, ${deliveries.id}) < (${sql.param(before.createdAt, createdAt)}, ${before.id})`,
   );
   const hasWebhookId = webhookId === undefined ? undefined : sql`${WEBHOOK_ID} = ${webhookId}`;
-  const ofSubscription = subscription === undefined ? undefined : eq(subscriptions.key, subscription);
+  const ofSubscription = and(
+    isIn(query),
+    subscription === undefined ? undefined : eq(subscriptions.key, subscription),
+  );
   if (event !== undefined) {
     // The index of deliveries starts with the event's time, which a name does not have.
-    const found = await store.get(event, ALL_EVENTS, signal);
+    const found = await store.get(
+      event,
+      await readVisibility(ormRead(db, signal), restriction.tenant),
+      signal,
+    );
     if (found === undefined) return [];
     const shownState = sql`case when ${subscriptions.deletedAt} is not null and ${deliveries.finishedAt} is null
       then 'CANCELLED' else ${deliveries.state} end`;
@@ -69,20 +84,28 @@ export async function listDeliveries(
       eq(deliveries.eventHash, eventHash(event)),
       ofSubscription,
       state && eq(shownState, state),
-      inRange,
+      isListed,
       hasWebhookId,
     );
     return selectViews(db, condition!, limit, signal);
   }
-  if ([subscription, state, webhookId, since, until].every((each) => each === undefined)) {
+  if (
+    owner === EVERY_TENANT &&
+    [subscription, state, webhookId, since, until].every((each) => each === undefined)
+  ) {
     // Ids follow creation closely enough, and their index saves a lookup in every subscription.
-    const condition = and(isNull(subscriptions.deletedAt), before && lt(deliveries.id, before.id));
+    const condition = and(
+      ofSubscription,
+      shownBy(restriction),
+      isNull(subscriptions.deletedAt),
+      before && lt(deliveries.id, before.id),
+    );
     return selectViews(db, condition!, limit, signal, [desc(deliveries.id)]);
   }
   // The index orders the deliveries of one subscription and state, so the page is merged from the newest of each.
   const inEachState = (states: readonly DeliveryState[]): SQL => sql`
     select newest.id from ${subscriptions}, unnest(${sql.param(state ? [state] : states)}::text[]) as wanted, lateral (
-      select id, created_at from ${deliveries} where ${and(sql`subscription = key and state = wanted`, inRange, hasWebhookId)}
+      select id, created_at from ${deliveries} where ${and(sql`subscription = key and state = wanted`, isListed, hasWebhookId)}
       order by created_at desc, id desc limit ${webhookId === undefined ? limit : 1}
     ) as newest
     where ${and(isNull(subscriptions.deletedAt), ofSubscription)}`;
@@ -97,12 +120,12 @@ export async function listDeliveries(
 /** Returns one delivery, even if its subscription was deleted. */
 export async function getDelivery(
   db: Database,
-  name: ChildName,
+  ref: ChildRef,
   signal?: AbortSignal,
 ): Promise<DeliveryView | undefined> {
   const [view] = await selectViews(
     db,
-    and(eq(deliveries.id, name.id), eq(subscriptions.id, name.subscription))!,
+    and(eq(deliveries.id, ref.id), isParentOf(ref), shownBy(ref.restriction))!,
     1,
     signal,
   );

@@ -1,6 +1,7 @@
 import { and, eq, isNotNull, isNull, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
+import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type LockedQueue } from "./queue.ts";
 import { finish, QUEUED_DELIVERY, requeue } from "./transitions.ts";
 
@@ -12,9 +13,11 @@ update delivery.delivery set due_at = now() where id = any(array(
   select id from delivery.delivery where subscription = $1 and due_at > now() and leased_at is null and state = 'RETRYING'
   order by due_at desc limit ${MAX_RETRIED_AT_ONCE}))`;
 
-/** Queues a finished delivery again, or makes a waiting one due now. */
-export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<void> {
-  if ((await requeue(locked, [id])) === 1) return;
+/** Queues a finished delivery again, or makes a waiting one due now. Returns false if it is a tenant's, of a private type. */
+export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<boolean> {
+  const text = `select from delivery.delivery where id = $1 and ${IS_PRIVATE}`;
+  if ((await locked.tx.query({ text, values: [id] })).rowCount === 1) return false;
+  if ((await requeue(locked, [id])) === 1) return true;
   const { subscription, dueAt, leasedAt } = deliveries;
   await orm(locked.tx)
     .update(deliveries)
@@ -27,6 +30,7 @@ export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<vo
         isNull(leasedAt),
       ),
     );
+  return true;
 }
 
 /** Makes the deliveries that wait for a retry due now, up to {@link MAX_RETRIED_AT_ONCE} of them. */

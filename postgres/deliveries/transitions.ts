@@ -7,6 +7,7 @@ import { type Tx } from "../db/tx.ts";
 import { replaceNul, truncateText } from "../persist/record-values.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { recordFailures } from "../subscriptions/failures.ts";
+import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { addChanges } from "./notices.ts";
 import { releaseKeys } from "./ordering.ts";
 import { type LockedQueue } from "./queue.ts";
@@ -154,9 +155,12 @@ with new as materialized (select id, nextval('delivery.position') as position fr
 update delivery.delivery
 set position = new.position, state = 'PENDING', failure_reason = null, schedule_start = attempt_count, queued_at = now(),
   due_at = now(), finished_at = null
-from new where delivery.id = new.id and subscription = $1 and finished_at is not null`;
+from new where delivery.id = new.id and subscription = $1 and finished_at is not null and not ${IS_PRIVATE}`;
 
-/** Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule. Returns how many. */
+/**
+ * Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule. It leaves out a tenant's
+ * deliveries of private types. Returns how many it queued.
+ */
 export async function requeue({ tx, subscription }: LockedQueue, ids: readonly bigint[]): Promise<number> {
   const { rowCount } = await tx.query({ text: REQUEUE, values: [subscription.key, ids] });
   return rowCount ?? 0;

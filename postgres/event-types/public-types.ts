@@ -1,5 +1,7 @@
+import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
+
 import { eq } from "../db/drizzle.ts";
-import { ormRead } from "../db/orm.ts";
+import { type Orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { eventTypes } from "../schema/tables/event-types.ts";
 
@@ -22,12 +24,8 @@ export function createPublicTypes(db: Database): PublicTypes {
   let cached: { readonly at: number; readonly types: Promise<ReadonlySet<string>> } | undefined;
 
   async function read(): Promise<ReadonlySet<string>> {
-    const rows = await ormRead(db)
-      .select({ type: eventTypes.type })
-      .from(eventTypes)
-      .where(eq(eventTypes.public, true));
-    if (rows.length !== latest.size || !rows.every(({ type }) => latest.has(type)))
-      latest = new Set(rows.map(({ type }) => type));
+    const types = await readPublicTypes(ormRead(db));
+    if (types.size !== latest.size || ![...types].every((type) => latest.has(type))) latest = types;
     return latest;
   }
 
@@ -41,4 +39,20 @@ export function createPublicTypes(db: Database): PublicTypes {
     },
     invalidate: () => (cached = undefined),
   };
+}
+
+/** Reads which events the subscriptions of a tenant may get now, or without a tenant, those of the operator. */
+export async function readVisibility(
+  reader: Pick<Orm, "select">,
+  tenant: string | undefined,
+): Promise<Visibility> {
+  return tenant === undefined ? ALL_EVENTS : { tenant, publicTypes: await readPublicTypes(reader) };
+}
+
+async function readPublicTypes(reader: Pick<Orm, "select">): Promise<ReadonlySet<string>> {
+  const rows = await reader
+    .select({ type: eventTypes.type })
+    .from(eventTypes)
+    .where(eq(eventTypes.public, true));
+  return new Set(rows.map(({ type }) => type));
 }

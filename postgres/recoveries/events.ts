@@ -1,6 +1,7 @@
 import { type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type EventWriter, type FullKey } from "#core/store/writer.ts";
+import { isVisible, type Visibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
@@ -33,20 +34,24 @@ left join lateral (
 where id is null or $4 and state in ('DELIVERED', 'FAILED') order by nth`;
 
 /** The first of `refs` whose payloads fit into one step; at least one. */
-export function withinStep<T extends EventRef>(refs: readonly T[]): readonly T[] {
+export function withinStep<T extends Pick<EventRef, "dataSize">>(refs: readonly T[]): readonly T[] {
   let bytes = 0;
   const last = refs.findIndex(({ dataSize }) => (bytes += dataSize) >= STEP_BYTES);
   return last === -1 ? refs : refs.slice(0, last + 1);
 }
 
 /**
- * Loads those events that are still stored and have no delivery for the subscription, in the order given. In the mode
+ * Loads those events that are still stored, are visible and have no delivery for the subscription, in the order given. In the mode
  * ALL, it also loads those whose delivery was delivered or has failed.
  */
 export async function loadRecoverable<T extends EventRef>(
   tx: Tx,
   store: EventWriter<Tx>,
-  { subscription, mode }: Pick<RecoveryRow, "subscription" | "mode">,
+  {
+    subscription,
+    mode,
+    visibility,
+  }: Pick<RecoveryRow, "subscription" | "mode"> & { readonly visibility: Visibility },
   refs: readonly T[],
 ): Promise<readonly (T & Recoverable)[]> {
   const times = refs.map(({ occurredAt }) => occurredAt);
@@ -64,5 +69,7 @@ export async function loadRecoverable<T extends EventRef>(
     existing: id === null ? undefined : { id: BigInt(id), state },
   }));
   const events = await store.fetch(tx, found);
-  return events.flatMap((stored, index) => (stored === undefined ? [] : { ...found[index]!, stored }));
+  return events.flatMap((stored, index) =>
+    stored === undefined || !isVisible(stored.event, visibility) ? [] : { ...found[index]!, stored },
+  );
 }

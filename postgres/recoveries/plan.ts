@@ -1,15 +1,18 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
-import { type EventWriter } from "#core/store/writer.ts";
+import { type EventStore } from "#core/store/store.ts";
 
 import { and, eq, gt, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Tx } from "../db/tx.ts";
 import { type SubscriptionRow } from "../deliveries/queue.ts";
+import { readVisibility } from "../event-types/public-types.ts";
 import { deliveries, queues } from "../schema/tables/deliveries.ts";
 import { recoveries } from "../schema/tables/recoveries.ts";
-import { type EventRef, loadRecoverable, type Recoverable, STEP_ROWS, withinStep } from "./events.ts";
+import { IS_PRIVATE } from "../subscriptions/restriction.ts";
+import { type EventRef, loadRecoverable, type Recoverable, STEP_ROWS } from "./events.ts";
+import { listAllEvents, listTenantEvents, type PlanCursor } from "./listing.ts";
 import { type RecoveryCounts, type RecoveryRange } from "./store.ts";
 
 /** A delivery to retry or create. See the table recovery_item. */
@@ -18,9 +21,6 @@ export interface PlanItem extends EventRef {
   readonly sequence: bigint;
   readonly mayRepeat: boolean;
 }
-
-/** The sort key of the last row read; null before the first page. */
-export type PlanCursor = readonly string[] | null;
 
 /** One page of a plan. It may be empty although more follow. */
 export interface PlanPage {
@@ -32,7 +32,7 @@ export interface PlanPage {
 /** Reads a limited number of rows, and returns what a recovery would do for them. It changes nothing. */
 export function planPage(
   tx: Tx,
-  store: EventWriter<Tx>,
+  store: EventStore<Tx>,
   subscription: SubscriptionRow,
   range: RecoveryRange,
   cursor: PlanCursor,
@@ -70,6 +70,7 @@ async function planFailed(
     .select({
       createdAt,
       finishedAt,
+      isPrivate: sql<boolean>`${sql.raw(IS_PRIVATE)}`,
       item: { sequence: id, storedAt, occurredAt, source, eventId, dataSize },
     })
     .from(deliveries)
@@ -79,8 +80,8 @@ async function planFailed(
   const last = rows[STEP_ROWS - 1];
   return {
     // The range is applied here, because in SQL one page could read any number of rows outside it.
-    items: rows.flatMap(({ item, finishedAt: failedAt }) =>
-      contains(range, range.byFailureTime ? failedAt! : item.occurredAt)
+    items: rows.flatMap(({ item, finishedAt: failedAt, isPrivate }) =>
+      !isPrivate && contains(range, range.byFailureTime ? failedAt! : item.occurredAt)
         ? { ...item, mayRepeat: false, existing: { id: item.sequence, state: "FAILED" as const } }
         : [],
     ),
@@ -90,29 +91,33 @@ async function planFailed(
 
 async function planEvents(
   tx: Tx,
-  store: EventWriter<Tx>,
+  store: EventStore<Tx>,
   subscription: SubscriptionRow,
-  { mode, since, until }: RecoveryRange,
+  range: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<PlanPage> {
   const filter = parseStoredFilter(subscription.filter);
   if (!filter.ok) throw new Error("This version of Weir cannot parse the subscription's filter. Upgrade it.");
   const matches = createEvaluator(filter.value);
-  const [time = since, source = "", eventId = ""] = cursor ?? [];
-  const after = { occurredAt: BigInt(time), source, eventId };
-  const rows = await store.listKeys(tx, { after, before: until ?? undefined }, STEP_ROWS);
-  const page = withinStep(rows);
-  const found = await loadRecoverable(tx, store, { subscription: subscription.key, mode }, page);
+  const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
+  const { keys, next } = await (visibility.tenant === undefined
+    ? listAllEvents(tx, store, range, cursor)
+    : listTenantEvents(store, visibility, range, cursor));
+  const found = await loadRecoverable(
+    tx,
+    store,
+    { subscription: subscription.key, mode: range.mode, visibility },
+    keys,
+  );
   // After the deliveries were looked up, so that a purge in between is seen.
   const mayRepeat = await readPurges(tx, subscription);
-  const last = rows.length === STEP_ROWS || page.length < rows.length ? page.at(-1) : undefined;
   return {
     items: found.flatMap(({ stored, ...event }) =>
       matches(examine(stored), 0)
         ? { ...event, sequence: stored.position.offset, mayRepeat: mayRepeat(event) }
         : [],
     ),
-    next: last && [String(last.occurredAt), last.source, last.eventId],
+    next,
   };
 }
 

@@ -1,4 +1,4 @@
-import { type EventWriter } from "#core/store/writer.ts";
+import { type EventStore } from "#core/store/store.ts";
 import { and, eq, inArray, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
@@ -7,6 +7,7 @@ import { createDeliveries } from "../deliveries/create.ts";
 import { type LockedQueue, lockQueue, type SubscriptionRow } from "../deliveries/queue.ts";
 import { requeue } from "../deliveries/transitions.ts";
 import { wakeQueues } from "../deliveries/wakeups.ts";
+import { readVisibility } from "../event-types/public-types.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
 import { loadRecoverable, STEP_ROWS, withinStep } from "./events.ts";
@@ -31,7 +32,7 @@ export async function listRunning(db: Database): Promise<readonly bigint[]> {
 }
 
 /** Takes one step of a recovery. Returns false if it has ended or another worker is taking a step. */
-export async function takeStep(db: Database, store: EventWriter<Tx>, id: bigint): Promise<boolean> {
+export async function takeStep(db: Database, store: EventStore<Tx>, id: bigint): Promise<boolean> {
   const before = await transaction(db, async (tx) => {
     const [found] = await orm(tx)
       .select()
@@ -73,7 +74,7 @@ export async function discardCancelledItems(db: Database): Promise<boolean> {
   return rowCount !== 0;
 }
 
-async function advance(tx: Tx, store: EventWriter<Tx>, recovery: RecoveryRow): Promise<Progress> {
+async function advance(tx: Tx, store: EventStore<Tx>, recovery: RecoveryRow): Promise<Progress> {
   const [subscription] = await orm(tx)
     .select()
     .from(subscriptions)
@@ -86,7 +87,7 @@ async function advance(tx: Tx, store: EventWriter<Tx>, recovery: RecoveryRow): P
 
 async function plan(
   tx: Tx,
-  store: EventWriter<Tx>,
+  store: EventStore<Tx>,
   subscription: SubscriptionRow,
   recovery: RecoveryRow,
 ): Promise<Progress> {
@@ -98,7 +99,7 @@ async function plan(
   return { cursor: next ?? null, planned: next === undefined };
 }
 
-async function queue(locked: LockedQueue, store: EventWriter<Tx>, recovery: RecoveryRow): Promise<Progress> {
+async function queue(locked: LockedQueue, store: EventStore<Tx>, recovery: RecoveryRow): Promise<Progress> {
   const { storedAt, sequence, id } = recoveryItems;
   const isOwn = eq(recoveryItems.recovery, recovery.id);
   const front = await orm(locked.tx)
@@ -136,12 +137,14 @@ async function retry(
 
 async function send(
   locked: LockedQueue,
-  store: EventWriter<Tx>,
+  store: EventStore<Tx>,
   recovery: RecoveryRow,
   items: readonly PlanItem[],
 ): Promise<Progress> {
   const { tx, subscription } = locked;
-  const found = await loadRecoverable(tx, store, recovery, items);
+  // A type may have become private since the plan was made.
+  const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
+  const found = await loadRecoverable(tx, store, { ...recovery, visibility }, items);
   // New and existing deliveries take turns, so that together they keep the order of the plan.
   for (const run of runsOf(found, ({ existing }) => existing === undefined)) {
     const ids = run.flatMap(({ existing }) => existing?.id ?? []);

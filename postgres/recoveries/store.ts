@@ -1,12 +1,12 @@
-import { type ChildName } from "#core/subscriptions/name.ts";
-
-import { and, desc, eq, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
+import { and, count, desc, eq, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
 import { announceJob } from "../db/jobs.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { type Tx } from "../db/tx.ts";
 import { type LockedQueue } from "../deliveries/queue.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries } from "../schema/tables/recoveries.ts";
+import { type ChildRef, isIn, isParentOf, type SubscriptionSet } from "../subscriptions/restriction.ts";
 
 export type RecoveryRow = typeof recoveries.$inferSelect;
 
@@ -22,24 +22,42 @@ export type RecoveryView = RecoveryRow & { readonly subscriptionId: string };
 /** SQL: a recovery that has not ended. */
 export const IS_RUNNING: SQL = sql`${recoveries.state} = 'RUNNING'`;
 
-/** Starts a recovery. If one is already running, returns that one with `isNew` false. */
+/**
+ * Starts a recovery. If one is already running, returns that one with `isNew` false.
+ *
+ * @param limit how many recoveries the subscription's tenant may have running. Beyond that, the result is "limit".
+ */
 export async function startRecovery(
-  { tx, subscription: { key, id: subscriptionId } }: LockedQueue,
+  { tx, subscription: { key, id: subscriptionId, tenant } }: LockedQueue,
   range: RecoveryRange,
   startedBy: string,
-): Promise<{ readonly recovery: RecoveryView; readonly isNew: boolean }> {
+  limit: number,
+): Promise<{ readonly recovery: RecoveryView; readonly isNew: boolean } | "limit"> {
   // Not left to the unique index: the insert would wait for a step that is itself waiting for the queue lock.
   const [running] = await orm(tx)
     .select()
     .from(recoveries)
     .where(and(eq(recoveries.subscription, key), IS_RUNNING));
   if (running !== undefined) return { recovery: { ...running, subscriptionId }, isNew: false };
+  if (tenant !== null && (await countRunning(tx, tenant)) >= limit) return "limit";
   const [row] = await orm(tx)
     .insert(recoveries)
     .values({ ...range, subscription: key, startedBy })
     .returning();
   await announceJob(tx);
   return { recovery: { ...row!, subscriptionId }, isNew: true };
+}
+
+/** The count cannot grow until `tx` ends. */
+async function countRunning(tx: Tx, tenant: string): Promise<number> {
+  const text = "select pg_advisory_xact_lock(hashtext('weir.recoveries'), hashtext($1))";
+  await tx.query({ text, values: [tenant] });
+  const [row] = await orm(tx)
+    .select({ count: count() })
+    .from(recoveries)
+    .innerJoin(subscriptions, eq(subscriptions.key, recoveries.subscription))
+    .where(and(eq(subscriptions.tenant, tenant), isNull(subscriptions.deletedAt), IS_RUNNING));
+  return row!.count;
 }
 
 /** Cancels a recovery, unless it has ended. Once this resolves, it queues nothing more. */
@@ -53,18 +71,18 @@ export async function cancelRecovery(db: Database, id: bigint): Promise<void> {
 /** Returns one recovery, even if its subscription was deleted. */
 export async function getRecovery(
   db: Database,
-  name: ChildName,
+  ref: ChildRef,
   signal?: AbortSignal,
 ): Promise<RecoveryView | undefined> {
-  const isNamed = and(eq(recoveries.id, name.id), eq(subscriptions.id, name.subscription));
+  const isNamed = and(eq(recoveries.id, ref.id), isParentOf(ref));
   const [view] = await selectViews(db, isNamed, 1, signal);
   return view;
 }
 
-/** Lists the recoveries of one subscription or of all, newest first, starting below the id `before`. */
+/** Lists the recoveries of one subscription or of all in a set, newest first, starting below the id `before`. */
 export function listRecoveries(
   db: Database,
-  query: {
+  query: SubscriptionSet & {
     readonly subscription: number | undefined;
     readonly before: bigint | undefined;
     readonly limit: number;
@@ -73,6 +91,7 @@ export function listRecoveries(
 ): Promise<readonly RecoveryView[]> {
   const { subscription, before, limit } = query;
   const condition = and(
+    isIn(query),
     isNull(subscriptions.deletedAt),
     subscription === undefined ? undefined : eq(recoveries.subscription, subscription),
     before === undefined ? undefined : lt(recoveries.id, before),

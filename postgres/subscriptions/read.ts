@@ -5,6 +5,15 @@ import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type SubscriptionRow } from "../deliveries/queue.ts";
 import { deliveries, failureSummaries, queues, subscriptions } from "../schema/tables/deliveries.ts";
+import {
+  EVERY_TENANT,
+  isIn,
+  isNamed,
+  type Restriction,
+  shownBy,
+  type SubscriptionRef,
+  type SubscriptionSet,
+} from "./restriction.ts";
 
 /** A subscription with what is known of its health. */
 export interface SubscriptionView {
@@ -26,7 +35,7 @@ export interface SubscriptionView {
 }
 
 /** Which subscriptions to list. See ListSubscriptionsRequest. */
-export interface SubscriptionQuery {
+export interface SubscriptionQuery extends SubscriptionSet {
   readonly text: string;
   readonly state: SubscriptionState | undefined;
   readonly isFailing: boolean;
@@ -34,6 +43,8 @@ export interface SubscriptionQuery {
 
 /** Counting reads one index entry per delivery, so it stops here. The subscriptions of a page share this limit. */
 export const MAX_COUNTED_DELIVERIES = 1_000_000;
+/** A tenant's requests cost less. */
+const MAX_COUNTED_FOR_TENANT = 100_000;
 
 /** SQL: a failed delivery needs attention for a day. It cannot be dismissed, and is kept much longer. */
 export const RECENT_FAILURES_SINCE = "now() - interval '24 h'";
@@ -41,18 +52,26 @@ export const RECENT_FAILURES_SINCE = "now() - interval '24 h'";
 const oldestIn = (state: string): SQL =>
   sql`(select min(created_at) from delivery.delivery where subscription = ${subscriptions.key} and state = ${state})`;
 
-const LAST_FAILURE = sql`(select max(finished_at) from delivery.delivery
-  where subscription = ${subscriptions.key} and state = 'FAILED')`;
+const isFailed = (restriction: Restriction): SQL => and(sql`state = 'FAILED'`, shownBy(restriction))!;
+
+const lastFailureOf = (key: SQL, restriction: Restriction): SQL =>
+  sql`(select finished_at from delivery.delivery
+    where subscription = ${key} and ${isFailed(restriction)} order by finished_at desc limit 1)`;
 
 // Each list is built once. Testing every subscription's deliveries would take an index lookup for each.
-const IS_FAILING = sql`(${subscriptions.state} = 'DISABLED' or ${subscriptions.state} = 'ACTIVE' and (
-  ${subscriptions.destination} -> 'missingCredentials' is not null or ${subscriptions.key} in (
-  select subscription from delivery.queue
-  where failing_since is not null or lane = 'SLOW' or circuit ->> 'state' <> 'CLOSED'
-  union all
-  select subscription from delivery.failure_summary where (
-    select max(finished_at) from delivery.delivery where subscription = failure_summary.subscription and state = 'FAILED'
-  ) > ${sql.raw(RECENT_FAILURES_SINCE)})))`;
+function needsAttention(set: SubscriptionSet): SQL {
+  const isInSet =
+    set.owner === EVERY_TENANT
+      ? sql`true`
+      : sql`subscription = any(array(select key from ${subscriptions} where ${isIn(set)} and deleted_at is null))`;
+  return sql`(${subscriptions.state} = 'DISABLED' or ${subscriptions.state} = 'ACTIVE' and (
+    ${subscriptions.destination} -> 'missingCredentials' is not null or ${subscriptions.key} in (
+    select subscription from delivery.queue
+    where ${isInSet} and (failing_since is not null or lane = 'SLOW' or circuit ->> 'state' <> 'CLOSED')
+    union all
+    select subscription from delivery.failure_summary where ${isInSet}
+      and ${lastFailureOf(sql`failure_summary.subscription`, set.restriction)} > ${sql.raw(RECENT_FAILURES_SINCE)})))`;
+}
 
 /** The view of a subscription that was just created. */
 export function withoutDeliveries(
@@ -69,31 +88,23 @@ export function withoutDeliveries(
   return { subscription, queue, failures: null, worker: null, ...counts };
 }
 
-/** Returns the subscription with this id without its health, or undefined if there is none. */
+/** Returns a subscription without its health, or undefined if there is none. */
 export async function findSubscription(
   db: Database,
-  id: string,
+  ref: SubscriptionRef,
   signal?: AbortSignal,
 ): Promise<SubscriptionRow | undefined> {
-  const [row] = await ormRead(db, signal)
-    .select()
-    .from(subscriptions)
-    .where(and(eq(subscriptions.id, id), isNull(subscriptions.deletedAt)));
+  const [row] = await ormRead(db, signal).select().from(subscriptions).where(isNamed(ref));
   return row;
 }
 
-/** Returns the subscription with this id, or undefined if there is none. */
+/** Returns a subscription, or undefined if there is none. */
 export async function getSubscription(
   db: Database,
-  id: string,
+  ref: SubscriptionRef,
   signal?: AbortSignal,
 ): Promise<SubscriptionView | undefined> {
-  const [view] = await selectViews(
-    db,
-    and(eq(subscriptions.id, id), isNull(subscriptions.deletedAt))!,
-    1,
-    signal,
-  );
+  const [view] = await selectViews(db, isNamed(ref), ref.restriction, 1, signal);
   return view;
 }
 
@@ -107,12 +118,19 @@ export async function listSubscriptions(
     .select({ key: subscriptions.key })
     .from(subscriptions)
     .where(and(matching(query), gt(subscriptions.id, after)))
-    .orderBy(subscriptions.id)
+    // For one owner the order is the same, and this way its index has it.
+    .orderBy(...(query.owner === EVERY_TENANT ? [] : [subscriptions.tenant]), subscriptions.id)
     .limit(limit);
   const keys = page.map(({ key }) => key);
   return keys.length === 0
     ? []
-    : selectViews(db, sql`${subscriptions.key} = any(${sql.param(keys)}::int4[])`, keys.length, signal);
+    : selectViews(
+        db,
+        sql`${subscriptions.key} = any(${sql.param(keys)}::int4[])`,
+        query.restriction,
+        keys.length,
+        signal,
+      );
 }
 
 /** Counts the subscriptions that {@link listSubscriptions} returns on all its pages. */
@@ -128,13 +146,15 @@ export async function countSubscriptions(
   return row!.count;
 }
 
-function matching({ text, state, isFailing }: SubscriptionQuery): SQL | undefined {
+function matching({ text, state, isFailing, ...set }: SubscriptionQuery): SQL | undefined {
   const pattern = `%${text.replaceAll(/[\\%_]/g, "\\$&")}%`;
-  const { id, description, destination } = subscriptions;
+  const { description, destination } = subscriptions;
+  const id = set.owner === EVERY_TENANT ? subscriptions.id : sql`split_part(${subscriptions.id}, '/', -1)`;
   return and(
+    isIn(set),
     isNull(subscriptions.deletedAt),
     state && eq(subscriptions.state, state),
-    isFailing ? IS_FAILING : undefined,
+    isFailing ? needsAttention(set) : undefined,
     text === ""
       ? undefined
       : sql`(${id} ilike ${pattern} or ${description} ilike ${pattern} or ${destination} ->> 'url' ilike ${pattern})`,
@@ -145,10 +165,13 @@ function matching({ text, state, isFailing }: SubscriptionQuery): SQL | undefine
 async function selectViews(
   db: Database,
   condition: SQL,
+  restriction: Restriction,
   size: number,
   signal: AbortSignal | undefined,
 ): Promise<readonly SubscriptionView[]> {
-  const countLimit = Math.floor(MAX_COUNTED_DELIVERIES / size);
+  const countLimit = Math.floor(
+    (restriction.tenant === undefined ? MAX_COUNTED_DELIVERIES : MAX_COUNTED_FOR_TENANT) / size,
+  );
   const countIn = (states: SQL) => sql<number>`(select count(*)::int4 from (
     select from delivery.delivery where subscription = ${subscriptions.key} and ${states} limit ${countLimit}) as counted)`;
   const rows = await ormRead(db, signal)
@@ -161,8 +184,8 @@ async function selectViews(
       oldestPending: sql`least(${oldestIn("PENDING")}, ${oldestIn("RETRYING")})`.mapWith(
         deliveries.createdAt,
       ),
-      failed: countIn(sql`state = 'FAILED'`),
-      lastFailure: sql`${LAST_FAILURE}`.mapWith(deliveries.createdAt),
+      failed: countIn(isFailed(restriction)),
+      lastFailure: lastFailureOf(sql`${subscriptions.key}`, restriction).mapWith(deliveries.createdAt),
     })
     .from(subscriptions)
     .innerJoin(queues, eq(queues.id, subscriptions.key))

@@ -1,3 +1,4 @@
+import { ownerOf } from "#core/subscriptions/name.ts";
 import { isSameUrl, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 
 import { and, count, eq, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
@@ -11,8 +12,9 @@ import { announceSubscriptionChange } from "../deliveries/wakeups.ts";
 import { queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { announceProblem, forgetOpenedCircuit } from "./failures.ts";
 import { type SubscriptionView, withoutDeliveries } from "./read.ts";
+import { isIn, isNamed, type SubscriptionRef } from "./restriction.ts";
 
-/** Every storing transaction may create a delivery for each subscription, so their number has a limit. */
+/** Every storing transaction may create a delivery for each of the operator's subscriptions, so their number has a limit. */
 export const MAX_SUBSCRIPTIONS = 5_000;
 
 /** The parts of a subscription that a user can write. */
@@ -23,21 +25,26 @@ export interface SubscriptionValues extends SubscriptionSpec {
 /**
  * Creates a subscription. Every event stored after this resolves is fanned out to it.
  *
- * @returns "exists" if the id is in use, and "limit" if there are {@link MAX_SUBSCRIPTIONS} already.
+ * @returns "exists" if the id is in use, and "limit" if its owner has `limit` subscriptions already.
  */
 export async function createSubscription(
   db: Database,
-  id: string,
+  ref: SubscriptionRef,
   values: SubscriptionValues,
+  limit: number,
 ): Promise<SubscriptionView | "exists" | "limit"> {
+  const { id, restriction } = ref;
+  const owner = ownerOf(id);
+  if (restriction.tenant !== undefined && restriction.tenant !== owner)
+    throw new Error("A tenant can create only its own subscriptions.");
   const result = await transaction(db, async (tx) => {
-    await changeRecipients(tx, id.includes("/") ? id.split("/")[0]! : null);
-    if ((await findKey(tx, id)) !== undefined) return "exists";
+    await changeRecipients(tx, owner ?? null);
+    if ((await findKey(tx, ref)) !== undefined) return "exists";
     const [live] = await orm(tx)
       .select({ count: count() })
       .from(subscriptions)
-      .where(isNull(subscriptions.deletedAt));
-    if (live!.count >= MAX_SUBSCRIPTIONS) return "limit";
+      .where(and(isIn({ owner, restriction }), isNull(subscriptions.deletedAt)));
+    if (live!.count >= limit) return "limit";
     const [row] = await orm(tx)
       .insert(subscriptions)
       // Not now(): the transaction may have waited for the lock, and events stored meanwhile were not fanned out to it.
@@ -50,9 +57,9 @@ export async function createSubscription(
   return result;
 }
 
-/** Takes the queue lock of the subscription with this id. Returns undefined if there is none. */
-export async function lockSubscription(tx: Tx, id: string): Promise<LockedQueue | undefined> {
-  const key = await findKey(tx, id);
+/** Takes the queue lock of a subscription. Returns undefined if there is none. */
+export async function lockSubscription(tx: Tx, ref: SubscriptionRef): Promise<LockedQueue | undefined> {
+  const key = await findKey(tx, ref);
   const locked = key === undefined ? undefined : await lockQueue(tx, key);
   return locked?.subscription.deletedAt === null ? locked : undefined;
 }
@@ -60,11 +67,11 @@ export async function lockSubscription(tx: Tx, id: string): Promise<LockedQueue 
 /** Runs `change` on a locked subscription, commits and tells the workers. Returns undefined if there is none. */
 export async function changeSubscription<T>(
   db: Database,
-  id: string,
+  ref: SubscriptionRef,
   change: (locked: LockedQueue) => Promise<T>,
 ): Promise<T | undefined> {
   const result = await transaction(db, async (tx) => {
-    const locked = await lockSubscription(tx, id);
+    const locked = await lockSubscription(tx, ref);
     return locked && change(locked);
   });
   announceSubscriptionChange(db);
@@ -115,11 +122,8 @@ export async function deleteSubscription(locked: LockedQueue): Promise<Subscript
   return write(locked, { deletedAt: sql`now()`, secrets: null });
 }
 
-async function findKey(tx: Tx, id: string): Promise<number | undefined> {
-  const [row] = await orm(tx)
-    .select({ key: subscriptions.key })
-    .from(subscriptions)
-    .where(and(eq(subscriptions.id, id), isNull(subscriptions.deletedAt)));
+async function findKey(tx: Tx, ref: SubscriptionRef): Promise<number | undefined> {
+  const [row] = await orm(tx).select({ key: subscriptions.key }).from(subscriptions).where(isNamed(ref));
   return row?.key;
 }
 

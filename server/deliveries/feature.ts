@@ -14,14 +14,14 @@ const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
 
 /** Shows and repairs deliveries, and serves pull clients. */
 export function deliveriesFeature(context: ServerContext): FeatureParts {
-  const { config, resources, adminDatabase, adminLimiter, schema, stopping } = context;
+  const { config, resources, adminDatabase, schema, stopping } = context;
   const log = context.log.scope("deliveries");
   const pullDatabase = openPool(context, "pull", { settings: QUEUE_SETTINGS, probes: adminDatabase.probes });
   const pulls = createSemaphore({ ...PULL_QUEUE, concurrency: serverPools(config).pull.poolSize });
-  const store = context.storeOn(adminDatabase);
   const service = {
-    ...createRecordMethods(adminDatabase, store, adminLimiter),
-    ...createRecoveryMethods(adminDatabase, store, adminLimiter),
+    ...createRecordMethods(context, context.storeOn(adminDatabase)),
+    // A dry run searches while it holds a connection of the admin pool, so it needs another pool for that.
+    ...createRecoveryMethods(context, context.storeOn(context.readDatabase)),
     ...createPullMethods({
       database: pullDatabase,
       withPermit: createAdminLimiter(pulls, schema, pullCapacityReached),

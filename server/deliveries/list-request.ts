@@ -1,27 +1,32 @@
+import { type HandlerContext } from "@connectrpc/connect";
 import { DELIVERY_STATES } from "#core/deliveries/delivery.ts";
 import { parseEventName } from "#core/event-name.ts";
 import { type Result } from "#core/reason.ts";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
-import { parseSubscriptionName } from "#core/subscriptions/name.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { DeliveryState, type ListDeliveriesRequest } from "#gen/weir/v1/delivery_pb.ts";
 import { type DeliveryQuery, type DeliveryView } from "#postgres/deliveries/read.ts";
 import { valueOf } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { readTimeRange } from "../rpc/time-range.ts";
+import { type Parents, readParents } from "../subscriptions/names.ts";
+import { type Viewer } from "../tenants/viewer.ts";
 
 /** A checked ListDeliveriesRequest. */
 export interface ListRequest {
-  /** The subscription's id. Undefined means all. */
-  readonly id: string | undefined;
-  readonly query: Omit<DeliveryQuery, "subscription" | "limit">;
+  readonly parents: Parents;
+  readonly query: Omit<DeliveryQuery, keyof Parents | "subscription" | "limit">;
   readonly size: number;
   /** The token of the page that follows this delivery. */
   readonly tokenAfter: (last: DeliveryView) => string;
 }
 
 /** @throws ConnectError listing every violation in the request. */
-export function readListRequest(request: ListDeliveriesRequest): ListRequest {
+export function readListRequest(
+  request: ListDeliveriesRequest,
+  context: HandlerContext,
+  { encrypt, decrypt }: Viewer,
+): ListRequest {
   const violations = createViolationCollector();
   const read = <T>(field: string, result: Result<T>): T | undefined => {
     if (result.ok) return result.value;
@@ -37,11 +42,12 @@ export function readListRequest(request: ListDeliveriesRequest): ListRequest {
     filter: JSON.stringify([request.parent, request.state, request.event]),
     order: "deliveries",
   };
-  const id =
-    request.parent === "subscriptions/-" ? undefined : read("parent", parseSubscriptionName(request.parent));
+  const parents = read("parent", readParents(context, request.parent));
   const event = request.event === "" ? undefined : read("event", parseEventName(request.event));
   const cursor =
-    request.pageToken === "" ? undefined : read("page_token", decodePageToken(request.pageToken, tokenQuery));
+    request.pageToken === ""
+      ? undefined
+      : read("page_token", decodePageToken(decrypt(request.pageToken), tokenQuery));
   const state = DELIVERY_STATES.find((each) => DeliveryState[each] === request.state);
   if (state === undefined && request.state !== DeliveryState.UNSPECIFIED)
     violations.add("state", "INVALID_REQUEST", "Unknown delivery state.");
@@ -56,11 +62,11 @@ export function readListRequest(request: ListDeliveriesRequest): ListRequest {
   const before = cursor && { createdAt: cursor.time, id: cursor.offset };
   return valueOf(
     violations.result(() => ({
-      id,
+      parents: parents!,
       query: { state, event, webhookId, ...range, before },
       size: size.value,
       tokenAfter: (last: DeliveryView) =>
-        encodePageToken({ time: last.createdAt, partition: 0, offset: last.id }, tokenQuery),
+        encrypt(encodePageToken({ time: last.createdAt, partition: 0, offset: last.id }, tokenQuery)),
     })),
   );
 }

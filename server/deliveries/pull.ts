@@ -1,5 +1,5 @@
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { formatChildName, parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { formatChildName, ownerOf } from "#core/subscriptions/name.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
@@ -8,14 +8,16 @@ import { transaction } from "#postgres/db/tx.ts";
 import { extend, pull, type Pulled, type PullLease, settle } from "#postgres/deliveries/pull.ts";
 import { type LockedQueue } from "#postgres/deliveries/queue.ts";
 import { wakeQueues } from "#postgres/deliveries/wakeups.ts";
+import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
-import { toDuration, toEventMessage, viewOf } from "../rpc/mappers.ts";
+import { shownTo, toDuration, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { wantsJson } from "../search/service.ts";
 import { found, wrongDestination } from "../subscriptions/errors.ts";
+import { readSubscriptionName } from "../subscriptions/names.ts";
 import { LEASE_RANGE, RETRY_DELAY_RANGE } from "../subscriptions/validation.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
 
@@ -48,26 +50,26 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
   const { database, withPermit, waiters, stopping } = options;
 
   function withPullQueue<T>(
-    id: string,
+    ref: SubscriptionRef,
     signal: AbortSignal,
     work: (locked: LockedQueue, destination: PullDestination) => Promise<T>,
   ): Promise<T> {
     return withPermit(signal, () =>
       transaction(database, async (tx) => {
-        const locked = found(await lockSubscription(tx, id), id);
+        const locked = found(await lockSubscription(tx, ref), ref);
         const { destination } = locked.subscription;
-        if (destination.kind !== "pull") throw wrongDestination(id, "pull");
+        if (destination.kind !== "pull") throw wrongDestination(ref.id, "pull");
         return work(locked, destination);
       }),
     );
   }
 
   function pullOnce(
-    id: string,
+    ref: SubscriptionRef,
     count: number,
     signal: AbortSignal,
   ): Promise<Pulled & { key: number; leaseMs: number }> {
-    return withPullQueue(id, signal, async (locked, { leaseMs }) => {
+    return withPullQueue(ref, signal, async (locked, { leaseMs }) => {
       const { key, state } = locked.subscription;
       const pulled =
         state === "ACTIVE" ? await pull(locked, count, leaseMs) : { leased: [], nextDueMs: undefined };
@@ -77,14 +79,14 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
     });
   }
 
-  async function pullOrWait(id: string, count: number, waitMs: number, context: HandlerContext) {
+  async function pullOrWait(ref: SubscriptionRef, count: number, waitMs: number, context: HandlerContext) {
     const { signal } = context;
     const started = performance.now();
     const limitMs = (context.timeoutMs() ?? Infinity) - DEADLINE_MARGIN_MS;
     const remaining = (ms: number): number => started + Math.min(ms, limitMs) - performance.now();
     const pullUntilClear = async () => {
       for (;;) {
-        const pulled = await pullOnce(id, count, signal);
+        const pulled = await pullOnce(ref, count, signal);
         if (
           pulled.leased.length > 0 ||
           pulled.nextDueMs !== 0 ||
@@ -118,10 +120,10 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
       leaseMs: number,
     ) => Promise<readonly PullLease[]>,
   ): Promise<{ expiredAckIds: string[] }> {
-    const id = allowedId(request.subscription, context);
+    const ref = allowedRef(request.subscription, context);
     const leases = readAckIds(request.ackIds, violations);
     valueOf(violations.result(() => leases));
-    const { key, held } = await withPullQueue(id, context.signal, async (locked, { leaseMs }) => ({
+    const { key, held } = await withPullQueue(ref, context.signal, async (locked, { leaseMs }) => ({
       key: locked.subscription.key,
       held: new Set((await work(locked, leases, leaseMs)).map(formatAckId)),
     }));
@@ -131,19 +133,19 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
 
   return {
     async pullDeliveries({ subscription, maxCount, wait }, context) {
-      const id = allowedId(subscription, context);
+      const ref = allowedRef(subscription, context);
       const violations = createViolationCollector();
       if (maxCount < 0)
         violations.add("max_count", "INVALID_REQUEST", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
       const waitMs = readDuration(wait, "wait", { min: 0, max: MAX_WAIT_MS }, violations) ?? 0;
       const count = valueOf(violations.result(() => Math.min(maxCount || DEFAULT_COUNT, MAX_COUNT)));
-      const { leased, leaseMs } = await pullOrWait(id, count, waitMs, context);
+      const { leased, leaseMs } = await pullOrWait(ref, count, waitMs, context);
       return {
         lease: toDuration(leaseMs),
         deliveries: leased.map((delivery) => ({
-          name: formatChildName("deliveries", id, delivery.id),
+          name: formatChildName("deliveries", ref.id, delivery.id),
           ackId: formatAckId(delivery),
-          event: toEventMessage(viewOf(delivery.stored), wantsJson(context)),
+          event: shownTo(ref.restriction, toEventMessage(viewOf(delivery.stored), wantsJson(context))),
           attempt: delivery.attemptCount + 1,
         })),
       };
@@ -172,11 +174,11 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
   };
 }
 
-/** The id in a subscription's name. Throws SCOPE_MISSING, whether or not it exists, if the token is for other ones. */
-function allowedId(name: string, context: HandlerContext): string {
-  const id = valueOf(parseSubscriptionName(name, "subscription"));
-  requireScope(context, `deliveries.pull:${id}`);
-  return id;
+/** Reads a subscription's name. Throws SCOPE_MISSING, whether or not it exists, if the token is for other ones. */
+function allowedRef(name: string, context: HandlerContext): SubscriptionRef {
+  const ref = valueOf(readSubscriptionName(context, name, "subscription"));
+  requireScope(context, ownerOf(ref.id) === undefined ? `deliveries.pull:${ref.id}` : "deliveries.pull");
+  return ref;
 }
 
 function formatAckId({ id, leasedAt }: PullLease): string {

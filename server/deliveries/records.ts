@@ -1,19 +1,19 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { type ChildName, parseChildName } from "#core/subscriptions/name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Delivery, type DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { type LockedQueue, withQueue } from "#postgres/deliveries/queue.ts";
 import { type DeliveryView, getDelivery, listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
 import { cancelDelivery, retryDelivery } from "#postgres/deliveries/repair.ts";
 import { wakeQueues } from "#postgres/deliveries/wakeups.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { type ChildRef } from "#postgres/subscriptions/restriction.ts";
+import { type ServerContext } from "../context.ts";
+import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { failedPrecondition, found, subscriptionNotFound } from "../subscriptions/errors.ts";
+import { readChildName } from "../subscriptions/names.ts";
 import { readListRequest } from "./list-request.ts";
 import { toDeliveryMessage, visibleTo } from "./mappers.ts";
 
@@ -23,11 +23,10 @@ const NARROW_SEARCH = "Name one subscription, or narrow the search with since an
 
 /** The methods of DeliveryService that show and repair single deliveries. */
 export function createRecordMethods(
-  database: Database,
+  { adminDatabase: database, adminLimiter: withPermit, viewerOf }: ServerContext,
   store: EventLookup,
-  withPermit: AdminLimiter,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
-  async function find(name: ChildName, signal?: AbortSignal): Promise<DeliveryView> {
+  async function find(name: ChildRef, signal?: AbortSignal): Promise<DeliveryView> {
     const delivery = await getDelivery(database, name, signal);
     if (delivery !== undefined) return delivery;
     const message =
@@ -47,7 +46,10 @@ export function createRecordMethods(
       views.map(({ id }) => id),
       options,
     );
-    const types = await store.typesOf(views, ALL_EVENTS, options.signal);
+    // A tenant's deliveries have their types.
+    const types = views.every(({ eventType }) => eventType !== null)
+      ? views.map(({ eventType }) => eventType!)
+      : await store.typesOf(views, ALL_EVENTS, options.signal);
     return views.map((view, index) => {
       const own = attempts.get(view.id) ?? [];
       return toDeliveryMessage(
@@ -58,7 +60,7 @@ export function createRecordMethods(
     });
   }
 
-  async function show(name: ChildName, context: HandlerContext, signal?: AbortSignal): Promise<Delivery> {
+  async function show(name: ChildRef, context: HandlerContext, signal?: AbortSignal): Promise<Delivery> {
     const [delivery] = await describe([await find(name, signal)], context, { ...(signal && { signal }) });
     return delivery!;
   }
@@ -69,7 +71,7 @@ export function createRecordMethods(
     change: (locked: LockedQueue, id: bigint) => Promise<void>,
   ): Promise<Delivery> {
     const { signal } = context;
-    const name = valueOf(parseChildName("deliveries", text));
+    const name = readChildName(context, "deliveries", text);
     return withPermit(signal, async () => {
       const { subscription: key } = await find(name, signal);
       await withQueue(database, key, async (locked) => {
@@ -82,16 +84,16 @@ export function createRecordMethods(
   }
 
   return {
-    listDeliveries(request, context) {
+    async listDeliveries(request, context) {
       const { signal } = context;
-      const { id, query, size, tokenAfter } = readListRequest(request);
+      const { parents, query, size, tokenAfter } = readListRequest(request, context, await viewerOf(context));
+      const { only, ...set } = parents;
       return withPermit(signal, async () => {
-        const subscription =
-          id === undefined ? undefined : found(await findSubscription(database, id, signal), id).key;
+        const subscription = only && found(await findSubscription(database, only, signal), only).key;
         const rows = await listDeliveries(
           database,
           store,
-          { ...query, subscription, limit: size + 1 },
+          { ...query, ...set, subscription, limit: size + 1 },
           signal,
         ).catch((error: unknown) => {
           throw error instanceof QueryTimeoutError ? toReadError(error, undefined, NARROW_SEARCH)! : error;
@@ -107,11 +109,11 @@ export function createRecordMethods(
 
     async getDelivery({ name }, context) {
       const { signal } = context;
-      const parsed = valueOf(parseChildName("deliveries", name));
+      const parsed = readChildName(context, "deliveries", name);
       return { delivery: await withPermit(signal, () => show(parsed, context, signal)) };
     },
 
-    retryDelivery: async ({ name }, context) => ({ delivery: await repair(name, context, retryDelivery) }),
+    retryDelivery: async ({ name }, context) => ({ delivery: await repair(name, context, retry) }),
 
     async cancelDelivery({ name }, context) {
       const delivery = await repair(name, context, cancelDelivery);
@@ -123,4 +125,12 @@ export function createRecordMethods(
       return { delivery };
     },
   };
+}
+
+async function retry(locked: LockedQueue, id: bigint): Promise<void> {
+  if (await retryDelivery(locked, id)) return;
+  throw failedPrecondition(
+    "TYPE_NOT_PUBLIC",
+    "The event's type is not public, so a tenant cannot get it. Make it public first.",
+  );
 }

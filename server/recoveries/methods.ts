@@ -1,15 +1,9 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
-import {
-  type ChildName,
-  formatChildName,
-  formatSubscriptionName,
-  parseChildName,
-  parseSubscriptionName,
-} from "#core/subscriptions/name.ts";
+import { formatChildName, formatSubscriptionName, ownerOf } from "#core/subscriptions/name.ts";
 import { createViolationCollector } from "#core/violations.ts";
-import { type EventWriter } from "#core/store/writer.ts";
+import { type EventStore } from "#core/store/store.ts";
 import {
   type DeliveryService,
   type Recovery,
@@ -18,9 +12,9 @@ import {
   RecoveryState,
   type StartRecoveryRequest,
 } from "#gen/weir/v1/delivery_pb.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
-import { addToCounts, type PlanCursor, planPage, type PlanPage } from "#postgres/recoveries/plan.ts";
+import { type PlanCursor } from "#postgres/recoveries/listing.ts";
+import { addToCounts, planPage, type PlanPage } from "#postgres/recoveries/plan.ts";
 import {
   cancelRecovery,
   getRecovery,
@@ -30,37 +24,47 @@ import {
   startRecovery,
 } from "#postgres/recoveries/store.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
+import {
+  type ChildRef,
+  type Restriction,
+  type SubscriptionRef,
+} from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type ServerContext } from "../context.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { readTimeRange } from "../rpc/time-range.ts";
 import { failedPrecondition, found } from "../subscriptions/errors.ts";
+import { readChildName, readParents, readSubscriptionName } from "../subscriptions/names.ts";
+import { tenantLimitReached } from "../tenants/limiter.ts";
 
 type Methods = "startRecovery" | "getRecovery" | "listRecoveries" | "cancelRecovery";
 
 /** A dry run stops after this long, or after half the time left until the call's deadline. */
 const MAX_DRY_RUN_MS = 10_000;
+/** It holds one of the few permits that all admin calls share. */
+const MAX_TENANT_DRY_RUN_MS = 2_000;
 
 /** The methods of DeliveryService for recoveries. */
 export function createRecoveryMethods(
-  database: Database,
-  store: EventWriter<Tx>,
-  withPermit: AdminLimiter,
+  { adminDatabase: database, adminLimiter: withPermit, tenantLimits, viewerOf }: ServerContext,
+  store: EventStore<Tx>,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
-  async function find(name: ChildName, signal?: AbortSignal): Promise<RecoveryView> {
+  async function find(name: ChildRef, signal?: AbortSignal): Promise<RecoveryView> {
     const recovery = await getRecovery(database, name, signal);
     if (recovery !== undefined) return recovery;
     const message = "There is no such recovery. ListRecoveries shows those that exist.";
     throw toConnectError({ code: Code.NotFound, reason: "RECOVERY_NOT_FOUND", message });
   }
 
-  async function dryRun(id: string, range: RecoveryRange, context: HandlerContext) {
+  async function dryRun(ref: SubscriptionRef, range: RecoveryRange, context: HandlerContext) {
     const { signal } = context;
-    const endsAt = performance.now() + Math.min(MAX_DRY_RUN_MS, (context.timeoutMs() ?? Infinity) / 2);
-    const subscription = found(await findSubscription(database, id, signal), id);
+    const isOperator = ref.restriction.tenant === undefined;
+    const limitMs = isOperator ? MAX_DRY_RUN_MS : MAX_TENANT_DRY_RUN_MS;
+    const endsAt = performance.now() + Math.min(limitMs, (context.timeoutMs() ?? Infinity) / 2);
+    const subscription = found(await findSubscription(database, ref, signal), ref);
     let counts = { retried: 0n, replayed: 0n, created: 0n, mayRepeat: 0n };
     let cursor: PlanCursor | undefined = null;
     do {
@@ -72,10 +76,10 @@ export function createRecoveryMethods(
       counts = addToCounts(counts, page.items);
       cursor = page.next;
     } while (cursor !== undefined && performance.now() < endsAt);
-    const startedBy = callerOf(context).principal;
+    const startedBy = isOperator ? callerOf(context).principal : "";
     return {
       recovery: {
-        ...toRangeFields(id, range),
+        ...toRangeFields(ref.id, range),
         state: RecoveryState.COMPLETED,
         dryRun: true,
         counts,
@@ -85,70 +89,89 @@ export function createRecoveryMethods(
     };
   }
 
-  async function start(id: string, range: RecoveryRange, context: HandlerContext): Promise<Recovery> {
-    const { recovery, isNew } = await transaction(database, async (tx) =>
-      startRecovery(found(await lockSubscription(tx, id), id), range, callerOf(context).principal),
+  async function start(
+    ref: SubscriptionRef,
+    range: RecoveryRange,
+    context: HandlerContext,
+  ): Promise<Recovery> {
+    const tenant = ownerOf(ref.id);
+    const limit = tenant === undefined ? Infinity : (await tenantLimits(tenant, context.signal)).recoveries;
+    const started = await transaction(database, async (tx) =>
+      startRecovery(found(await lockSubscription(tx, ref), ref), range, callerOf(context).principal, limit),
     );
-    const message = toRecoveryMessage(recovery);
-    if (isNew) return message;
+    if (started === "limit") throw tenantLimitReached("recoveries", limit);
+    const message = toRecoveryMessage(started.recovery, ref.restriction);
+    if (started.isNew) return message;
     throw failedPrecondition("RECOVERY_OPEN", `${message.name} is still running. Wait for it, or cancel it.`);
   }
 
   return {
     startRecovery(request, context) {
       requireScope(context, "events.read");
-      const { id, range } = readStart(request);
+      const { ref, range } = readStart(request, context);
       return withPermit(context.signal, async () =>
-        request.dryRun === false ? { recovery: await start(id, range, context) } : dryRun(id, range, context),
+        request.dryRun === false
+          ? { recovery: await start(ref, range, context) }
+          : dryRun(ref, range, context),
       );
     },
 
-    async getRecovery({ name }, { signal }) {
-      const parsed = valueOf(parseChildName("recoveries", name));
-      return { recovery: toRecoveryMessage(await withPermit(signal, () => find(parsed, signal))) };
+    async getRecovery({ name }, context) {
+      const { signal } = context;
+      const ref = readChildName(context, "recoveries", name);
+      return {
+        recovery: toRecoveryMessage(await withPermit(signal, () => find(ref, signal)), ref.restriction),
+      };
     },
 
-    async listRecoveries({ parent, pageSize, pageToken }, { signal }) {
+    async listRecoveries({ parent, pageSize, pageToken }, context) {
+      const { signal } = context;
       const size = readPageSize(pageSize);
       throwIfInvalid(size.violations);
-      const isAll = parent === "" || parent === "subscriptions/-";
-      const id = isAll ? undefined : valueOf(parseSubscriptionName(parent, "parent"));
-      const tokenQuery = { filter: id ?? "", order: "recoveries" };
-      const before = pageToken === "" ? undefined : valueOf(decodePageToken(pageToken, tokenQuery)).offset;
+      const { only, ...set } = valueOf(readParents(context, parent || "subscriptions/-"));
+      const { encrypt, decrypt } = await viewerOf(context);
+      const tokenQuery = { filter: only?.id ?? set.owner ?? "", order: "recoveries" };
+      const before =
+        pageToken === "" ? undefined : valueOf(decodePageToken(decrypt(pageToken), tokenQuery)).offset;
       const rows = await withPermit(signal, async () => {
-        const subscription =
-          id === undefined ? undefined : found(await findSubscription(database, id, signal), id).key;
-        return listRecoveries(database, { subscription, before, limit: size.value + 1 }, signal);
+        const subscription = only && found(await findSubscription(database, only, signal), only).key;
+        return listRecoveries(database, { ...set, subscription, before, limit: size.value + 1 }, signal);
       });
       const page = rows.slice(0, size.value);
       const last = rows.length > page.length ? page.at(-1) : undefined;
       return {
-        recoveries: page.map(toRecoveryMessage),
-        nextPageToken: last ? encodePageToken({ time: 0n, partition: 0, offset: last.id }, tokenQuery) : "",
+        recoveries: page.map((each) => toRecoveryMessage(each, set.restriction)),
+        nextPageToken: last
+          ? encrypt(encodePageToken({ time: 0n, partition: 0, offset: last.id }, tokenQuery))
+          : "",
       };
     },
 
-    async cancelRecovery({ name }, { signal }) {
-      const parsed = valueOf(parseChildName("recoveries", name));
+    async cancelRecovery({ name }, context) {
+      const { signal } = context;
+      const ref = readChildName(context, "recoveries", name);
       const recovery = await withPermit(signal, async () => {
-        await cancelRecovery(database, (await find(parsed, signal)).id);
-        return find(parsed);
+        await cancelRecovery(database, (await find(ref, signal)).id);
+        return find(ref);
       });
       if (recovery.state === "COMPLETED")
         throw failedPrecondition("RECOVERY_ENDED", "The recovery has already completed.");
-      return { recovery: toRecoveryMessage(recovery) };
+      return { recovery: toRecoveryMessage(recovery, ref.restriction) };
     },
   };
 }
 
 /** @throws ConnectError listing every violation in the request. */
-function readStart(request: StartRecoveryRequest): { readonly id: string; readonly range: RecoveryRange } {
+function readStart(
+  request: StartRecoveryRequest,
+  context: HandlerContext,
+): { readonly ref: SubscriptionRef; readonly range: RecoveryRange } {
   const violations = createViolationCollector();
   const invalid = (field: string, description: string): void =>
     violations.add(field, "INVALID_REQUEST", description);
-  const id = parseSubscriptionName(request.subscription, "subscription");
-  if (!id.ok)
-    for (const { field, reason, description } of id.violations) violations.add(field, reason, description);
+  const ref = readSubscriptionName(context, request.subscription, "subscription");
+  if (!ref.ok)
+    for (const { field, reason, description } of ref.violations) violations.add(field, reason, description);
   const byFailureTime = request.failedSince !== undefined;
   const bounds = { since: request.failedSince ?? request.since, until: request.until };
   const { since, until } = readTimeRange(bounds, violations, byFailureTime ? "failed_since" : "since");
@@ -163,7 +186,7 @@ function readStart(request: StartRecoveryRequest): { readonly id: string; readon
     invalid("failed_since", "Only RECOVERY_MODE_FAILED selects by the time of failure. Set since instead.");
   return valueOf(
     violations.result(() => ({
-      id: valueOf(id),
+      ref: valueOf(ref),
       range: { mode: mode!, since: since!, until: until ?? null, byFailureTime },
     })),
   );
@@ -178,17 +201,18 @@ function toRangeFields(subscriptionId: string, { mode, since, until, byFailureTi
   };
 }
 
-function toRecoveryMessage(recovery: RecoveryView): Recovery {
-  const { id, subscriptionId, retried, replayed, created, mayRepeat, startedBy } = recovery;
+function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Recovery {
+  const { id, subscriptionId, retried, replayed, created, mayRepeat, startedBy, error } = recovery;
   return create(RecoverySchema, {
     ...toRangeFields(subscriptionId, recovery),
     name: formatChildName("recoveries", subscriptionId, id),
     state: RecoveryState[recovery.state],
     counts: { retried, replayed, created, mayRepeat },
-    startedBy,
+    startedBy: tenant === undefined ? startedBy : "",
     startTime: fromMicros(recovery.startedAt),
     updateTime: fromMicros(recovery.updatedAt),
     endTime: fromOptionalMicros(recovery.endedAt),
-    error: recovery.error ?? "",
+    // The text can come from the database or the event store.
+    error: (tenant === undefined ? error : error && "A step failed, and will be retried.") ?? "",
   });
 }

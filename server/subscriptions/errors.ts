@@ -9,7 +9,7 @@ export function subscriptionNotFound(id: string): ConnectError {
 }
 
 /** Returns what was found for a subscription, or throws SUBSCRIPTION_NOT_FOUND. */
-export function found<T>(value: T | undefined, id: string): T {
+export function found<T>(value: T | undefined, { id }: { readonly id: string }): T {
   if (value === undefined) throw subscriptionNotFound(id);
   return value;
 }

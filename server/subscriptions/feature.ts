@@ -13,12 +13,14 @@ export function subscriptionsFeature({
   adminDatabase,
   adminLimiter,
   storeOn,
+  tenantLimits,
 }: ServerContext): FeatureParts {
   const webhooks = resources.use(createWebhooks(config.webhooks));
   const service = createSubscriptionService({
     database: adminDatabase,
     withPermit: adminLimiter,
     policyFor: (id) => webhooks.outboundFor(id).policy,
+    tenantLimits,
     setup: createWebhookSetup(webhooks),
     findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),
   });

@@ -15,6 +15,7 @@ import {
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type SubscriptionRow } from "#postgres/deliveries/queue.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
+import { tenantIdOf } from "../auth/auth.ts";
 import { visibleTo } from "../deliveries/mappers.ts";
 import { fromMicros, fromMillis, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
 
@@ -67,9 +68,9 @@ export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription 
   });
 }
 
-/** The etag includes the key, so it never matches a recreated subscription. */
-export function etagOf({ key, revision }: SubscriptionRow): string {
-  return `${key}.${revision}`;
+/** The etag never matches a recreated subscription. A tenant's leaves out the key, which counts everyone's subscriptions. */
+export function etagOf({ key, tenant, createdAt, revision }: SubscriptionRow): string {
+  return `${tenant === null ? key : createdAt}.${revision}`;
 }
 
 /** A subscription as responses have it, without any secret. */
@@ -117,7 +118,7 @@ function toHealthMessage(
       circuit: CircuitState[queue.circuit?.state ?? "CLOSED"],
       lane: Lane[queue.lane],
       holdTime: holdUntil > Date.now() ? fromMillis(holdUntil) : undefined,
-      worker: view.worker ?? "",
+      worker: tenantIdOf(context) === undefined ? (view.worker ?? "") : "",
     }),
   };
 }

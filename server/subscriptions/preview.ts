@@ -1,11 +1,12 @@
 import { create } from "@bufbuild/protobuf";
 import { type ServiceImpl } from "@connectrpc/connect";
-import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { qualifiedId } from "#core/subscriptions/name.ts";
 import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { type SubscriptionService, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
 import { USER_AGENT } from "#webhooks/http-client.ts";
 import { valueOf } from "../rpc/errors.ts";
+import { readOwner } from "./names.ts";
 import { type FindSample } from "./sample-events.ts";
 import { checkWith, readFormat } from "./webhook-validation.ts";
 
@@ -15,11 +16,12 @@ const SIGNATURE_HEADERS = ["webhook-id", "webhook-timestamp", "webhook-signature
 export function createPreviewWebhook(
   findSample: FindSample,
 ): ServiceImpl<typeof SubscriptionService>["previewWebhook"] {
-  return async ({ webhook = create(WebhookSchema), ...request }, context) => {
+  return async ({ parent, webhook = create(WebhookSchema), ...request }, context) => {
+    const { owner } = valueOf(readOwner(context, parent));
     const violations = createViolationCollector();
-    const format = readFormat(webhook, checkWith(violations, "webhook"));
+    const format = readFormat(webhook, owner, checkWith(violations, "webhook"));
     const encode = valueOf(createEncoder(valueOf(violations.result(() => format))));
-    const sample = await findSample(request, formatSubscriptionName("example"), context);
+    const sample = await findSample(request, qualifiedId(owner, "example"), context);
     const { headers, body } = valueOf(encode(sample));
     const hidden = [
       ...SIGNATURE_HEADERS,

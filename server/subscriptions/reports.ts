@@ -1,6 +1,6 @@
-import { type ServiceImpl } from "@connectrpc/connect";
+import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { alignRange, MAX_RANGE_MS, toBuckets } from "#core/deliveries/attempt-stats.ts";
-import { isSubscriptionId, parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { formatSubscriptionName, ownerOf, parseSubscriptionName } from "#core/subscriptions/name.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import {
   type GetSubscriptionStatsRequest,
@@ -11,6 +11,7 @@ import {
 import { type Database } from "#postgres/db/pool.ts";
 import { readAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";
 import { countSubscriptions, findSubscription, listSubscriptions } from "#postgres/subscriptions/read.ts";
+import { EVERY_TENANT } from "#postgres/subscriptions/restriction.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { valueOf } from "../rpc/errors.ts";
 import { fromMillis, toDuration } from "../rpc/mappers.ts";
@@ -18,6 +19,7 @@ import { readPageSize } from "../rpc/page-size.ts";
 import { readTimeRange } from "../rpc/time-range.ts";
 import { found } from "./errors.ts";
 import { toSubscriptionMessage } from "./mappers.ts";
+import { readOwner, readSubscriptionName } from "./names.ts";
 
 const DAY_MS = 86_400_000;
 const MAX_QUERY_BYTES = 256;
@@ -30,7 +32,7 @@ export function createReportMethods(
   return {
     listSubscriptions(request, context) {
       const { signal } = context;
-      const { query, after, size } = readList(request);
+      const { query, after, size } = readList(request, context);
       return withPermit(signal, async () => {
         const views = await listSubscriptions(database, { ...query, after, limit: size + 1 }, signal);
         const page = views.slice(0, size);
@@ -44,11 +46,12 @@ export function createReportMethods(
       });
     },
 
-    async getSubscriptionStats(request, { signal }) {
-      const id = valueOf(parseSubscriptionName(request.name));
+    async getSubscriptionStats(request, context) {
+      const { signal } = context;
+      const ref = valueOf(readSubscriptionName(context, request.name));
       const range = readStatsRange(request);
       const counts = await withPermit(signal, async () => {
-        const { key } = found(await findSubscription(database, id, signal), id);
+        const { key } = found(await findSubscription(database, ref, signal), ref);
         return readAttemptCounts(database, key, range, signal);
       });
       const buckets = toBuckets(range, counts).map(({ timeMs, succeeded, failed, typicalMs, slowMs }) => ({
@@ -64,13 +67,18 @@ export function createReportMethods(
 }
 
 /** @throws ConnectError listing every violation in the request. */
-function readList({ pageSize, pageToken, query: text, state: wanted, failing }: ListSubscriptionsRequest) {
+function readList(request: ListSubscriptionsRequest, context: HandlerContext) {
+  const { parent, pageSize, pageToken, query: text, state: wanted, failing } = request;
+  const set = valueOf(readOwner(context, parent, true));
   const violations = createViolationCollector();
   const size = readPageSize(pageSize);
   for (const { field, reason, description, metadata } of size.violations)
     violations.add(field, reason, description, metadata);
   const after = Buffer.from(pageToken, "base64url").toString();
-  if (pageToken !== "" && !(isSubscriptionId(after) && tokenAfter(after) === pageToken))
+  const isListed =
+    parseSubscriptionName(formatSubscriptionName(after)).ok &&
+    (set.owner === EVERY_TENANT || set.owner === ownerOf(after));
+  if (pageToken !== "" && !(isListed && tokenAfter(after) === pageToken))
     violations.add(
       "page_token",
       "INVALID_PAGE_TOKEN",
@@ -84,7 +92,11 @@ function readList({ pageSize, pageToken, query: text, state: wanted, failing }: 
   if (state === undefined && wanted !== SubscriptionState.UNSPECIFIED)
     violations.add("state", "INVALID_REQUEST", "Unknown subscription state.");
   return valueOf(
-    violations.result(() => ({ query: { text, state, isFailing: failing }, after, size: size.value })),
+    violations.result(() => ({
+      query: { ...set, text, state, isFailing: failing },
+      after,
+      size: size.value,
+    })),
   );
 }
 

@@ -4,12 +4,15 @@ import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { parseEventName } from "#core/event-name.ts";
 import { formatEventTypeName, parseEventTypeName } from "#core/event-types/name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
+import { formatSubscriptionName, ownerOf } from "#core/subscriptions/name.ts";
 import { SUBSCRIPTION_EVENT_PREFIX } from "#core/subscriptions/subscription.ts";
 import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
 import { quote } from "#core/violations.ts";
-import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
+import { ormRead } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findDescription } from "#postgres/event-types/descriptions.ts";
+import { readVisibility } from "#postgres/event-types/public-types.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
@@ -17,11 +20,11 @@ import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 /**
  * Returns the event that a test or preview asks for: a stored one, a type's example, or else the test event.
  *
- * @param subscription the name that the test event has as its subject.
+ * @param subscriptionId says who gets the event. A tenant's subscription gets only what that tenant sees, whoever asks.
  */
 export type FindSample = (
   request: { readonly event: string; readonly eventType: string },
-  subscription: string,
+  subscriptionId: string,
   context: HandlerContext,
 ) => Promise<OutgoingEvent>;
 
@@ -30,38 +33,57 @@ export function createSampleFinder(
   store: EventLookup,
   withPermit: AdminLimiter,
 ): FindSample {
-  async function stored(name: string, signal: AbortSignal): Promise<OutgoingEvent> {
+  async function stored(
+    name: string,
+    tenant: string | undefined,
+    signal: AbortSignal,
+  ): Promise<OutgoingEvent> {
     const key = parseEventName(name);
     if (!key.ok) throwIfInvalid(key.violations.map((violation) => ({ ...violation, field: "event" })));
     const isStorable = key.ok && !(key.value.source + key.value.id).includes("\0");
-    const found = isStorable && (await withPermit(signal, () => store.get(key.value, ALL_EVENTS, signal)));
+    const found =
+      isStorable &&
+      (await withPermit(signal, async () =>
+        store.get(key.value, await readVisibility(ormRead(database, signal), tenant), signal),
+      ));
     if (found) return found.event;
     const message = `Event ${quote(name)} was not found. If it was just accepted, it may not be stored yet.`;
     throw toConnectError({ code: Code.NotFound, reason: "EVENT_NOT_FOUND", message });
   }
 
-  async function example(given: string, signal: AbortSignal): Promise<OutgoingEvent> {
+  async function example(
+    given: string,
+    tenant: string | undefined,
+    signal: AbortSignal,
+  ): Promise<OutgoingEvent> {
     const name = given.startsWith("eventTypes/") ? given : formatEventTypeName(given);
     const type = valueOf(parseEventTypeName(name, "event_type"));
     const description = await withPermit(signal, () => findDescription(database, type, signal));
-    if (description?.example) return madeUp(type, description.example);
-    const message = `The event type ${quote(type)} has no example. Add one, or name a stored event instead.`;
+    if (description?.example && (tenant === undefined || description.public))
+      return madeUp(type, description.example, tenant);
+    const message = `The event type ${quote(type)} has no example${tenant === undefined ? ". Add one, or name" : ", or is not public. Name"} a stored event instead.`;
     throw toConnectError({ code: Code.NotFound, reason: "EVENT_TYPE_NOT_FOUND", message });
   }
 
-  return async ({ event, eventType }, subscription, context) => {
+  return async ({ event, eventType }, subscriptionId, context) => {
+    const [subscription, tenant] = [formatSubscriptionName(subscriptionId), ownerOf(subscriptionId)];
     if (event === "" && eventType === "")
-      return madeUp(`${SUBSCRIPTION_EVENT_PREFIX}test`, JSON.stringify({ subscription }), subscription);
+      return madeUp(
+        `${SUBSCRIPTION_EVENT_PREFIX}test`,
+        JSON.stringify({ subscription }),
+        tenant,
+        subscription,
+      );
     requireScope(context, "events.read");
     if (event !== "" && eventType !== "") {
       const description = "Give either event or event_type, not both.";
       throwIfInvalid([{ field: "event_type", reason: "INVALID_REQUEST", description }]);
     }
-    return event === "" ? example(eventType, context.signal) : stored(event, context.signal);
+    return event === "" ? example(eventType, tenant, context.signal) : stored(event, tenant, context.signal);
   };
 }
 
-function madeUp(type: string, json: string, subject?: string): OutgoingEvent {
+function madeUp(type: string, json: string, tenant: string | undefined, subject?: string): OutgoingEvent {
   return {
     event: {
       id: randomUUID(),
@@ -71,7 +93,7 @@ function madeUp(type: string, json: string, subject?: string): OutgoingEvent {
       time: parseTimestamp(new Date().toISOString()),
       datacontenttype: "application/json",
       dataschema: undefined,
-      extensions: new Map(),
+      extensions: new Map(tenant === undefined ? [] : [[TENANT_EXTENSION, tenant]]),
       data: { bytes: Buffer.from(json), protoType: undefined },
     },
   };

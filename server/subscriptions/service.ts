@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { formatSubscriptionName, isSubscriptionId, parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { formatSubscriptionName, isSubscriptionId, ownerOf, qualifiedId } from "#core/subscriptions/name.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import {
@@ -11,6 +11,7 @@ import {
 import { type Database } from "#postgres/db/pool.ts";
 import { type LockedQueue, type SubscriptionRow } from "#postgres/deliveries/queue.ts";
 import { findSubscription, getSubscription } from "#postgres/subscriptions/read.ts";
+import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import {
   changeSubscription,
   createSubscription,
@@ -23,13 +24,16 @@ import {
 import { type AddressPolicy, originOf } from "#webhooks/address-policy.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { requireScope } from "../auth/auth.ts";
+import { type ServerContext } from "../context.ts";
 import { toAttemptMessage, visibleTo } from "../deliveries/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
+import { tenantLimitReached } from "../tenants/limiter.ts";
 import { found } from "./errors.ts";
 import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
+import { readOwner, readSubscriptionName } from "./names.ts";
 import { createPreviewWebhook } from "./preview.ts";
 import { createReportMethods } from "./reports.ts";
 import { type FindSample } from "./sample-events.ts";
@@ -37,7 +41,7 @@ import { applyUpdateMask } from "./update-mask.ts";
 import { checkSecret, type ReadSubscription, readSubscription } from "./validation.ts";
 import { type Prepared, type PrepareRequest, type WebhookSetup } from "./webhook-setup.ts";
 
-export interface SubscriptionServiceOptions {
+export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits"> {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
   readonly policyFor: (subscriptionId: string) => AddressPolicy;
@@ -53,26 +57,31 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, policyFor, setup, findSample } = options;
+  const { database, withPermit, policyFor, setup, findSample, tenantLimits } = options;
+  const rulesFor = (id: string) => ({ tenant: ownerOf(id), policy: policyFor(id) });
 
-  const find = async (id: string, { signal }: HandlerContext): Promise<SubscriptionRow> =>
-    found(await withPermit(signal, () => findSubscription(database, id, signal)), id);
+  const find = async (ref: SubscriptionRef, { signal }: HandlerContext): Promise<SubscriptionRow> =>
+    found(await withPermit(signal, () => findSubscription(database, ref, signal)), ref);
 
-  const show = async (id: string, context: HandlerContext): Promise<Subscription> => {
+  const show = async (ref: SubscriptionRef, context: HandlerContext): Promise<Subscription> => {
     const { signal } = context;
     return toSubscriptionMessage(
-      found(await withPermit(signal, () => getSubscription(database, id, signal)), id),
+      found(await withPermit(signal, () => getSubscription(database, ref, signal)), ref),
       context,
     );
   };
 
   /** Makes a change and reads the result under one permit, so that a committed change is not reported as rejected. */
-  const change = <T>(id: string, context: HandlerContext, work: (locked: LockedQueue) => Promise<T>) =>
+  const change = <T>(
+    ref: SubscriptionRef,
+    context: HandlerContext,
+    work: (locked: LockedQueue) => Promise<T>,
+  ) =>
     withPermit(context.signal, async () => {
-      const result = found(await changeSubscription(database, id, work), id);
+      const result = found(await changeSubscription(database, ref, work), ref);
       return {
         result,
-        subscription: toSubscriptionMessage(found(await getSubscription(database, id), id), context),
+        subscription: toSubscriptionMessage(found(await getSubscription(database, ref), ref), context),
       };
     });
 
@@ -90,21 +99,24 @@ export function createSubscriptionService(
     ...createReportMethods(database, withPermit),
 
     async createSubscription(
-      { subscriptionId: id, subscription = create(SubscriptionSchema), validateOnly, secret: given },
+      { parent, subscriptionId, subscription = create(SubscriptionSchema), validateOnly, secret: given },
       context,
     ) {
       requireScope(context, "events.read");
+      const { owner, restriction } = valueOf(readOwner(context, parent));
+      const id = qualifiedId(owner, subscriptionId);
+      const ref = { id, restriction };
       const violations = createViolationCollector();
-      if (!isSubscriptionId(id)) {
+      if (!isSubscriptionId(subscriptionId)) {
         const description =
           "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
         violations.add("subscription_id", "INVALID_NAME", description);
       }
-      const read = readSubscription(subscription, policyFor(id), violations);
+      const read = readSubscription(subscription, rulesFor(id), violations);
       const { spec } = read;
       checkSecret(given, spec, violations);
       valueOf(violations.result(() => spec));
-      if (await withPermit(context.signal, () => findSubscription(database, id))) throw alreadyExists(id);
+      if (await withPermit(context.signal, () => findSubscription(database, ref))) throw alreadyExists(id);
       const { secret, ...stored } = await prepare(
         read,
         { id, secret: given, skipHandshake: validateOnly },
@@ -112,20 +124,25 @@ export function createSubscriptionService(
       );
       if (validateOnly) return { subscription: toSpecMessage(id, spec) };
       return withPermit(context.signal, async () => {
-        const created = await createSubscription(database, id, { ...spec, ...stored });
+        const limit = owner === undefined ? MAX_SUBSCRIPTIONS : (await tenantLimits(owner)).subscriptions;
+        const created = await createSubscription(database, ref, { ...spec, ...stored }, limit);
         if (created === "exists") throw alreadyExists(id);
-        if (created === "limit") throw limitReached();
+        if (created === "limit")
+          throw owner === undefined ? limitReached() : tenantLimitReached("subscriptions", limit);
         return { subscription: toSubscriptionMessage(created, context), secret };
       });
     },
 
-    getSubscription: async ({ name }, context) => ({ subscription: await show(idOf(name), context) }),
+    getSubscription: async ({ name }, context) => ({
+      subscription: await show(refOf(name, context), context),
+    }),
 
     async updateSubscription({ subscription: changes = create(SubscriptionSchema), updateMask }, context) {
       requireScope(context, "events.read");
-      const id = valueOf(parseSubscriptionName(changes.name, "subscription.name"));
+      const ref = valueOf(readSubscriptionName(context, changes.name, "subscription.name"));
+      const { id } = ref;
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
-        const current = await find(id, context);
+        const current = await find(ref, context);
         if (changes.etag !== "" && changes.etag !== etagOf(current)) break;
         const violations = createViolationCollector();
         const merged = applyUpdateMask(
@@ -135,13 +152,13 @@ export function createSubscriptionService(
           violations,
         );
         const before = current.destination.kind === "webhook" ? setup.open(current) : undefined;
-        const read = readSubscription(merged, policyFor(id), violations, {
+        const read = readSubscription(merged, rulesFor(id), violations, {
           filter: current.filter,
           webhook: before,
         });
         const { spec } = valueOf(violations.result(() => read));
         const { destination, secrets } = await prepare(read, { id, before }, context);
-        const { result: isUpdated, subscription } = await change(id, context, async (locked) => {
+        const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {
           if (etagOf(locked.subscription) !== etagOf(current)) return false;
           await updateSubscription(locked, { ...spec, destination, secrets });
           return true;
@@ -153,30 +170,30 @@ export function createSubscriptionService(
     },
 
     async deleteSubscription({ name, validateOnly }, context) {
-      const id = idOf(name);
-      const subscription = await show(id, context);
+      const ref = refOf(name, context);
+      const subscription = await show(ref, context);
       if (!validateOnly)
         found(
-          await withPermit(context.signal, () => changeSubscription(database, id, deleteSubscription)),
-          id,
+          await withPermit(context.signal, () => changeSubscription(database, ref, deleteSubscription)),
+          ref,
         );
       return { subscription };
     },
 
     async pauseSubscription({ name }, context) {
-      return { subscription: (await change(idOf(name), context, pauseSubscription)).subscription };
+      return { subscription: (await change(refOf(name, context), context, pauseSubscription)).subscription };
     },
 
     async resumeSubscription({ name }, context) {
-      return { subscription: (await change(idOf(name), context, resumeSubscription)).subscription };
+      return { subscription: (await change(refOf(name, context), context, resumeSubscription)).subscription };
     },
 
     async rotateSecret({ name, overlap, secret: given }, context) {
       const violations = createViolationCollector();
       const overlapMs = readDuration(overlap, "overlap", { min: 0, max: 7 * DAY_MS }, violations) ?? DAY_MS;
-      const id = idOf(name);
+      const ref = refOf(name, context);
       valueOf(violations.result(() => overlapMs));
-      const { result, subscription } = await change(id, context, async (locked) => {
+      const { result, subscription } = await change(ref, context, async (locked) => {
         checkSecret(given, locked.subscription, violations);
         const expiresAt = valueOf(violations.result(() => Date.now() + overlapMs));
         const { secret, ...stored } = setup.rotate(locked.subscription, given, expiresAt);
@@ -187,8 +204,8 @@ export function createSubscriptionService(
     },
 
     async testSubscription({ name, ...request }, context) {
-      const subscription = await find(idOf(name), context);
-      const event = await findSample(request, name, context);
+      const subscription = await find(refOf(name, context), context);
+      const event = await findSample(request, subscription.id, context);
       const attempt = await setup.sendTest(subscription, event, context.signal);
       return { attempt: toAttemptMessage(visibleTo(context, attempt, false)) };
     },
@@ -197,8 +214,8 @@ export function createSubscriptionService(
   };
 }
 
-function idOf(name: string): string {
-  return valueOf(parseSubscriptionName(name));
+function refOf(name: string, context: HandlerContext): SubscriptionRef {
+  return valueOf(readSubscriptionName(context, name));
 }
 
 /** The audit entry leaves out the request's URLs, which may be credentials, so this adds their origins. */

@@ -1,3 +1,4 @@
+import { allowedFieldsOf } from "#core/filter/field.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { checkSigningSecret } from "#core/subscriptions/signing-secret.ts";
 import {
@@ -12,10 +13,10 @@ import {
   type RetryPolicy as RetryMessage,
   type Subscription,
 } from "#gen/weir/v1/subscription_pb.ts";
-import { type AddressPolicy } from "#webhooks/address-policy.ts";
 import { type DurationRange, readDuration } from "../rpc/durations.ts";
 import { readFilter } from "../rpc/filter.ts";
-import { type PlainWebhook, readWebhook } from "./webhook-validation.ts";
+import { checkTenantLimits } from "./tenant-limits.ts";
+import { checkWith, type Owner, type PlainWebhook, readWebhook } from "./webhook-validation.ts";
 
 export const LEASE_RANGE: DurationRange = { min: 1_000, max: 3_600_000 };
 export const RETRY_DELAY_RANGE: DurationRange = { min: 0, max: 24 * 3_600_000 };
@@ -38,7 +39,7 @@ export interface ReadSubscription {
  */
 export function readSubscription(
   message: Subscription,
-  policy: AddressPolicy,
+  owner: Owner,
   violations: ViolationCollector,
   before?: { readonly filter: string; readonly webhook: PlainWebhook | undefined },
 ): ReadSubscription {
@@ -51,13 +52,19 @@ export function readSubscription(
     !description.isWellFormed()
   )
     invalid("description", `Must be text of at most ${MAX_DESCRIPTION_BYTES} bytes.`);
-  if (filter !== before?.filter) checkFilter(filter, violations);
+  if (filter !== before?.filter) checkFilter(filter, owner.tenant, violations);
   if (destination.case === undefined) invalid("destination", 'Set either "webhook" or "pull".');
   const common = { description, filter, ordered, retry: readRetry(retry, invalid, violations) };
-  if (destination.case !== "webhook")
-    return { spec: { ...common, destination: readPull(destination.value, violations) }, webhook: undefined };
-  const webhook = readWebhook(destination.value, policy, violations, before?.webhook);
-  return { spec: { ...common, destination: webhook.destination }, webhook };
+  const webhook =
+    destination.case === "webhook"
+      ? readWebhook(destination.value, owner, violations, before?.webhook)
+      : undefined;
+  const spec = {
+    ...common,
+    destination: webhook?.destination ?? readPull(destination.value as Pull | undefined, violations),
+  };
+  if (owner.tenant !== undefined) checkTenantLimits(spec, checkWith(violations, "subscription"));
+  return { spec, webhook };
 }
 
 /** Checks the `secret` field of a request, which may be empty. */
@@ -74,9 +81,9 @@ export function checkSecret(
   if (problem !== undefined) violations.add("secret", "INVALID_REQUEST", problem);
 }
 
-function checkFilter(text: string, violations: ViolationCollector): void {
+function checkFilter(text: string, tenant: string | undefined, violations: ViolationCollector): void {
   const field = "subscription.filter";
-  const parsed = readFilter(text);
+  const parsed = readFilter(text, allowedFieldsOf(tenant));
   if (!parsed.ok)
     for (const { reason, description, metadata } of parsed.violations)
       violations.add(field, reason, description, metadata);

@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { Code } from "@connectrpc/connect";
 import { type Attempt } from "#core/deliveries/delivery.ts";
 import { retriedStatuses } from "#core/deliveries/http-outcome.ts";
+import { ownerOf } from "#core/subscriptions/name.ts";
 import { isSameUrl, needsVersion2, type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
 import { type SubscriptionRow } from "#postgres/deliveries/queue.ts";
@@ -12,6 +13,7 @@ import { type Webhooks } from "#webhooks/index.ts";
 import { SecretKeyError, type WebhookSecrets } from "#webhooks/keyring.ts";
 import { requesterFor } from "#webhooks/requester.ts";
 import { generateSigningKey, webhookId } from "#webhooks/signing.ts";
+import { onAbort } from "../rpc/call.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createSemaphore } from "../semaphore.ts";
 import { failedPrecondition, wrongDestination } from "./errors.ts";
@@ -50,13 +52,16 @@ export interface WebhookSetup {
 
 /** Every key adds a signature to each request. */
 const MAX_SIGNING_KEYS = 5;
-const MAX_CONCURRENT_REQUESTS = 32;
+/** Concurrent tests and handshakes. Tenants together have their own, so that they cannot use up the operator's. */
+const MAX_OPERATOR_REQUESTS = 32;
+const MAX_TENANT_REQUESTS = 256;
 
 export function createWebhookSetup({ outboundFor, keyring, origin }: Webhooks): WebhookSetup {
-  const requests = createSemaphore({ concurrency: MAX_CONCURRENT_REQUESTS, queue: 0, waitMs: 0 });
+  const ofOperator = createSemaphore({ concurrency: MAX_OPERATOR_REQUESTS, queue: 0, waitMs: 0 });
+  const ofTenants = createSemaphore({ concurrency: MAX_TENANT_REQUESTS, queue: 0, waitMs: 0 });
 
-  async function limited<T>(signal: AbortSignal, request: () => Promise<T>): Promise<T> {
-    using permit = await requests.acquire(signal);
+  async function limited<T>(id: string, signal: AbortSignal, request: () => Promise<T>): Promise<T> {
+    using permit = await (ownerOf(id) === undefined ? ofOperator : ofTenants).acquire(signal);
     if (permit !== undefined) return await request();
     const message = "Too many concurrent test and handshake requests. Retry later.";
     throw toConnectError({ code: Code.Unavailable, reason: "ADMIN_CAPACITY", message, retryAfterMs: 1_000 });
@@ -64,13 +69,13 @@ export function createWebhookSetup({ outboundFor, keyring, origin }: Webhooks): 
 
   function open({ id, destination, secrets }: SubscriptionRow): OpenedWebhook {
     if (destination.kind !== "webhook") throw wrongDestination(id, "webhook");
-    const { keys, ...credentials } = withKeyring(() => keyring.decrypt(secrets!, id));
+    const { keys, ...credentials } = withKeyring(id, () => keyring.decrypt(secrets!, id));
     return { destination, credentials, keys };
   }
 
   function seal(id: string, { destination, credentials, keys }: OpenedWebhook): Prepared {
     const secrets = { ...credentials, keys, isVersion2: needsVersion2(destination) };
-    return { destination, secrets: withKeyring(() => keyring.encrypt(secrets, id)), secret: "" };
+    return { destination, secrets: withKeyring(id, () => keyring.encrypt(secrets, id)), secret: "" };
   }
 
   function withNewKey(
@@ -97,7 +102,9 @@ export function createWebhookSetup({ outboundFor, keyring, origin }: Webhooks): 
     if (before && hasHandshake(before.destination) && isSameUrl(before.destination, destination))
       return before.destination.allowedPerMinute;
     const request = requesterFor(outboundFor(id).client, destination, credentials);
-    const consent = await limited(signal, () => requestConsent(request, origin));
+    const consent = await limited(id, signal, () =>
+      requestConsent((options) => abortOn(signal, request(options)), origin),
+    );
     if (consent.isGranted) return consent.allowedPerMinute;
     throw failedPrecondition(
       "HANDSHAKE_FAILED",
@@ -159,7 +166,7 @@ export function createWebhookSetup({ outboundFor, keyring, origin }: Webhooks): 
       });
       // Not the id of the event's delivery, which a receiver would skip as a repeat, now or when it arrives.
       const id = webhookId(subscription.uid, "", randomUUID(), 0n);
-      const { attempt } = await limited(signal, () => post(id, event).sent);
+      const { attempt } = await limited(subscription.id, signal, () => abortOn(signal, post(id, event)).sent);
       return { ...attempt, probe: false };
     },
   };
@@ -170,10 +177,19 @@ function hasHandshake({ handshake, missingCredentials }: WebhookDestination): bo
   return handshake && missingCredentials === undefined;
 }
 
-function withKeyring<T>(work: () => T): T {
+/** A caller's limits count its open calls, so a request must not outlast its call. */
+function abortOn<T extends { abort(error: string): void }>(signal: AbortSignal, request: T): T {
+  onAbort(signal, () => request.abort("The call has ended."));
+  return request;
+}
+
+function withKeyring<T>(id: string, work: () => T): T {
   try {
     return work();
   } catch (error) {
-    throw error instanceof SecretKeyError ? failedPrecondition("SECRET_KEY_MISSING", error.message) : error;
+    if (!(error instanceof SecretKeyError)) throw error;
+    const forTenant =
+      "Webhooks are unavailable, because the server lacks the key for their secrets. Contact its operator.";
+    throw failedPrecondition("SECRET_KEY_MISSING", ownerOf(id) === undefined ? error.message : forTenant);
   }
 }

@@ -5,7 +5,7 @@ import {
   type WebhookDestination,
   type WebhookOAuth,
 } from "#core/subscriptions/subscription.ts";
-import { createEncoder } from "#core/subscriptions/webhook-content.ts";
+import { parseTemplate } from "#core/subscriptions/template.ts";
 import { type ViolationCollector } from "#core/violations.ts";
 import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { type AddressPolicy, originOf } from "#webhooks/address-policy.ts";
@@ -17,6 +17,12 @@ import { type DurationRange, readDuration } from "../rpc/durations.ts";
 export interface PlainWebhook {
   readonly destination: WebhookDestination;
   readonly credentials: WebhookCredentials;
+}
+
+/** Whose subscription is checked: a tenant's or the operator's, each with its own policy for URLs. */
+export interface Owner {
+  readonly tenant: string | undefined;
+  readonly policy: AddressPolicy;
 }
 
 /** Reports what is wrong with a field of the webhook, if anything is. */
@@ -47,7 +53,7 @@ export function checkWith(violations: ViolationCollector, prefix: string): Check
  */
 export function readWebhook(
   message: Webhook,
-  policy: AddressPolicy,
+  { tenant, policy }: Owner,
   violations: ViolationCollector,
   before?: PlainWebhook,
 ): PlainWebhook {
@@ -76,7 +82,7 @@ export function readWebhook(
       url: message.secretUrl ? originOf(url) : url,
       secretUrlId,
       headerNames: Object.keys(message.headers),
-      ...readFormat(message, check, before?.destination.template),
+      ...readFormat(message, tenant, check, before?.destination.template),
       signature: signature ?? "hmac",
       timeoutMs: timeoutMs ?? 15_000,
       maxInFlight: maxInFlight || 50,
@@ -92,6 +98,7 @@ export function readWebhook(
 /** @param storedTemplate the template before an update, which a change to another format drops. */
 export function readFormat(
   { format: given, template }: Webhook,
+  tenant: string | undefined,
   check: Check,
   storedTemplate?: string,
 ): Pick<WebhookDestination, "format" | "template"> {
@@ -105,8 +112,8 @@ export function readFormat(
       );
     return { format: format ?? "structured" };
   }
-  const encoder = createEncoder({ format, template });
-  if (!encoder.ok) for (const { description } of encoder.violations) check("template", description);
+  const parsed = parseTemplate(template, tenant);
+  if (!parsed.ok) for (const { description } of parsed.violations) check("template", description);
   return { format, template };
 }
 

@@ -132,7 +132,11 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
           tokens.refresh(id);
           for (const subscription of await listSubscriptionIds(database, id)) {
             signal.throwIfAborted();
-            await changeSubscription(database, subscription, deleteSubscription);
+            await changeSubscription(
+              database,
+              { id: subscription, restriction: { tenant: id } },
+              deleteSubscription,
+            );
           }
         }
         return { tokenCount, subscriptionCount, dryRun };

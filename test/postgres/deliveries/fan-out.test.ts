@@ -26,6 +26,7 @@ import { createEventStore } from "#postgres/store/index.ts";
 import { createProxy, openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { persistBatch } from "../../support/persist.ts";
 
+const restriction = { tenant: undefined };
 const suite = useDatabase();
 const NEVER = new AbortController().signal;
 const DAY_MS = 86_400_000;
@@ -50,15 +51,20 @@ async function setUp() {
       sketchEvent({ topic: id, source: `/${id}`, id: eventId, offset: BigInt(offset), time, ...more }),
     store: (...events: StoredEvent[]) => persistBatch(suite.db, claim, batch(...events)),
     subscribe: async (values: Partial<SubscriptionValues> = {}) => {
-      const created = await createSubscription(suite.db, id, {
-        description: "",
-        filter: `source = "/${id}"`,
-        ordered: false,
-        retry: { delaysMs: [0], statuses: [] },
-        destination: { kind: "pull", leaseMs: 1_000, coalesce: false },
-        secrets: null,
-        ...values,
-      });
+      const created = await createSubscription(
+        suite.db,
+        { id, restriction },
+        {
+          description: "",
+          filter: `source = "/${id}"`,
+          ordered: false,
+          retry: { delaysMs: [0], statuses: [] },
+          destination: { kind: "pull", leaseMs: 1_000, coalesce: false },
+          secrets: null,
+          ...values,
+        },
+        Infinity,
+      );
       if (typeof created === "string") throw new Error(created);
       return created.subscription.key;
     },
@@ -66,7 +72,14 @@ async function setUp() {
 }
 
 const rowsOf = async (subscription: number) =>
-  (await listDeliveries(suite.db, createEventStore(suite.db), { subscription, limit: 100 })).toReversed();
+  (
+    await listDeliveries(suite.db, createEventStore(suite.db), {
+      owner: undefined,
+      restriction,
+      subscription,
+      limit: 100,
+    })
+  ).toReversed();
 const eventIdsOf = async (subscription: number) => (await rowsOf(subscription)).map(({ eventId }) => eventId);
 const blockedSessions = async () =>
   (
@@ -131,13 +144,13 @@ describe("fan-out", () => {
     const { id, event, store, subscribe } = await setUp();
     const key = await subscribe();
     await store(event("a", 0));
-    await changeSubscription(suite.db, id, (locked) =>
+    await changeSubscription(suite.db, { id, restriction }, (locked) =>
       updateSubscription(locked, { filter: `source = "/${id}" id = c` }),
     );
     await store(event("b", 1), event("c", 2));
     expect(await eventIdsOf(key)).toEqual(["a", "c"]);
 
-    await changeSubscription(suite.db, id, deleteSubscription);
+    await changeSubscription(suite.db, { id, restriction }, deleteSubscription);
     expect(await eventIdsOf(await subscribe())).toEqual([]);
     await cancelDeleted(suite.db, NEVER);
     const { rows } = await suite.db.pool.query(
