@@ -155,10 +155,10 @@ describe("loadConfig", () => {
     const read = (retention: string) =>
       loadConfig(["maintenance"], { WEIR_RETENTION: retention }).maintenance;
     expect(read("13mo")).toMatchObject({ retention: { months: 13, days: 0 }, retentionDrop: false });
-    expect(read("124 d").retention).toEqual({ months: 0, days: 124 });
+    expect(read("1 d").retention).toEqual({ months: 0, days: 1 });
     expect(read("").retention).toBeUndefined();
-    for (const bad of ["3mo", "123d", "0mo", "13", "1y", "13m", "1201mo", "-5mo", "1.5mo", "99999d"]) {
-      const problem: unknown = expect.stringContaining("at least 4mo or 124d");
+    for (const bad of ["0d", "12h", "0mo", "13", "1y", "13m", "1201mo", "-5mo", "1.5mo", "99999d"]) {
+      const problem: unknown = expect.stringContaining("at least 1mo or 1d");
       const problems = problemsOf(["maintenance"], { WEIR_RETENTION: bad });
       expect({ bad, problems }).toEqual({ bad, problems: [{ name: "WEIR_RETENTION", problem }] });
     }

@@ -39,7 +39,7 @@ export interface WorkerContext extends WorkerProcess {
   readonly workerId: string;
   readonly db: Database;
   readonly store: EventStore<Tx>;
-  readonly maintenance: StoreMaintenance;
+  readonly maintenance: StoreMaintenance<Tx>;
   readonly kafka: KafkaClient;
   readonly admin: Admin;
   /** The shared producer, created on first use. */
@@ -77,6 +77,7 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
     log,
     facetExtensions: config.facets.extensions,
     timeBehindMs: config.limits.timeBehindMs,
+    retention: config.maintenance.retention,
     maxPartitions: config.maintenance.maxTablePartitions,
   });
   const workerId = `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`;

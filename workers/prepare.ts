@@ -1,3 +1,4 @@
+import { type Age } from "#core/store/age.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { isRefusal } from "#kafka/errors.ts";
@@ -18,6 +19,8 @@ import { type Logger } from "#runtime/log.ts";
 /** Options for {@link prepare}. */
 export interface PrepareOptions {
   readonly databaseUrl: string;
+  /** How long events are kept. Default: forever. */
+  readonly retention?: Age | undefined;
   readonly admin: Admin;
   readonly topics: TopicSettings;
   /** How long to wait for a service that is still starting, in milliseconds. */
@@ -35,6 +38,7 @@ const RETRY_MS = 500;
  */
 export async function prepare({
   databaseUrl,
+  retention,
   admin,
   topics,
   waitMs,
@@ -50,7 +54,7 @@ export async function prepare({
         remedy: (error) => certificateRemedy(error, "WEIR_DATABASE_URL"),
       },
       async () => {
-        const applied = await migrate({ url: databaseUrl, logger: log });
+        const applied = await migrate({ url: databaseUrl, logger: log, retention });
         log.info("Database is up to date", { applied: applied.length });
       },
     ),

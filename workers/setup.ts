@@ -10,13 +10,14 @@ const WAIT_MS = 60_000;
 /** Prepares the database and the topics. Returns one line per error. */
 async function setup(): Promise<readonly string[]> {
   try {
-    const config = loadConfig(["process", "database", "kafka", "topics"]);
+    const config = loadConfig(["process", "database", "kafka", "topics", "maintenance"]);
     const { logLevel: level, logFormat: format } = config.process;
     const log = await createLogger({ name: "setup", level, format });
     const client = await loadKafkaClient(config.kafka.client);
     await using admin = client.createAdmin({ connection: config.kafka, log });
     return await prepare({
       databaseUrl: config.database.url,
+      retention: config.maintenance.retention,
       admin,
       topics: config.topics,
       waitMs: WAIT_MS,

@@ -32,6 +32,8 @@ export interface EventLog {
   countStored(range: PartitionRange): Promise<StoredOffsets>;
   /** Describes what retention has left of a topic. It does not depend on the current settings. */
   retained(topic: string, signal?: AbortSignal): Promise<Retained>;
+  /** Measures the whole store. The cost does not grow with the number of events. */
+  usage(signal?: AbortSignal): Promise<StoreUsage>;
 }
 
 /** An offset range. `to` is exclusive. */
@@ -94,8 +96,20 @@ export interface NewestQuery extends SearchQuery {
 /** The result of {@link EventLog.retained}. */
 export interface Retained {
   readonly hasRemovedEvents: boolean;
-  /** The earliest month that is kept, such as "2026-08", if it is known. */
-  readonly firstMonth: string | undefined;
+  /** The start of the earliest period that is kept, in milliseconds since 1970, if it is known. */
+  readonly since: number | undefined;
+}
+
+/** The result of {@link EventLog.usage}. */
+export interface StoreUsage {
+  /** The disk space of the events and their indexes. */
+  readonly bytes: number;
+  /** An estimate of the space that one event takes; 0 if there are none. */
+  readonly bytesPerEvent: number;
+  /** The time of the oldest event, if there is any. */
+  readonly oldestTime: bigint | undefined;
+  /** The periods that retention has set aside. Their space is not part of `bytes`. */
+  readonly detached: { readonly count: number; readonly bytes: number };
 }
 
 /** A consumer group's progress in a topic. Partitions from which nothing was ever stored are omitted. */

@@ -1,10 +1,12 @@
 import { type StoredEvent } from "../event.ts";
+import { type OffsetRange, type PartitionRange } from "./log.ts";
+import { type TimeSpan } from "./periods.ts";
 
 /**
  * The work that keeps an event store fast and within its retention. Workers decide when it runs. Any number of them may
- * run each part at once.
+ * run each part at once. `Tx` is a transaction in the database that has the checkpoints and deliveries.
  */
-export interface StoreMaintenance {
+export interface StoreMaintenance<Tx> {
   /** Makes room for events that are about to be written. It is quick for recent events, and never rejects. */
   prepare(events: readonly StoredEvent[]): Promise<void>;
   /**
@@ -12,13 +14,25 @@ export interface StoreMaintenance {
    * newest event. Any of them can be wrong, and trusting one that is ahead would permanently remove live data.
    */
   retentionTime(clock: Date): Promise<Date>;
+  /** Lists the store's periods that end at or before a time, oldest first. Every event in them can be removed. */
+  listExpired(cutoff: Date): Promise<readonly TimeSpan[]>;
   /**
-   * Removes expired events with everything derived from them, and raises the log floor. It may remove them in large
-   * units, so an event can stay until its neighbours have expired too. Events whose deliveries can be retried stay.
-   *
-   * @throws if something could not be removed. Call it again later.
+   * Finds the first `limit` events that were stored from a range and occurred in a period. Returns their offsets as the
+   * fewest ranges, in order. It sees every event whose checkpoint has committed.
    */
-  expire(plan: RetentionPlan, signal: AbortSignal): Promise<void>;
+  listOffsets(
+    tx: Tx,
+    period: TimeSpan,
+    range: PartitionRange,
+    limit: number,
+  ): Promise<readonly OffsetRange[]>;
+  /**
+   * Removes one of the listed periods with everything derived from its events, and raises the log floor. Does nothing if
+   * the period is already gone. An event of that period that is written later is new.
+   *
+   * @throws if it could not be removed. Call it again later.
+   */
+  remove(period: TimeSpan, removal: Removal<Tx>, signal: AbortSignal): Promise<void>;
   /** Run by the maintain role, before its own tasks. */
   readonly tasks: readonly Task[];
   /** Run by the maintain role, beside the tasks. */
@@ -27,17 +41,15 @@ export interface StoreMaintenance {
   readonly indexing: Job;
 }
 
-/** The parameters of a retention run. */
-export interface RetentionPlan {
-  /** Events that occurred before this time are removed. */
-  readonly cutoff: Date;
-  /**
-   * Events accepted or stored since this time may still be in Kafka. They must stay, or a rewind would store them
-   * again.
-   */
-  readonly loggedSince: Date;
-  /** Also frees the space. Otherwise removed events are set aside, for an operator to archive. */
+/** How to remove a period. */
+export interface Removal<Tx> {
+  /** Also frees the space. Otherwise the events are set aside, for an operator to archive. */
   readonly drop: boolean;
+  /**
+   * Saves what must outlive the events, and stops storing until the transaction ends. The store calls it while they can
+   * still be read, in the transaction that raises the log floor. If it fails, nothing is removed.
+   */
+  readonly settle: (tx: Tx) => Promise<void>;
 }
 
 /** A periodic task. If it fails, it is retried in the next round. */

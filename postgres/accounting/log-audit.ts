@@ -5,6 +5,7 @@ import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
+import { expiredWithin, toMultirange } from "../retention/expired-ranges.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
 import { storedOffsets } from "../store/joins.ts";
 
@@ -19,6 +20,8 @@ export interface OffsetAccounting {
   readonly duplicates: bigint;
   readonly deadLetters: bigint;
   readonly skipped: bigint;
+  /** Events that were stored, and that retention has removed. */
+  readonly expired: bigint;
   /** Offsets with none of the outcomes above. */
   readonly unaccounted: bigint;
   /** The first {@link MAX_RANGES} unaccounted ranges, in order. */
@@ -37,6 +40,8 @@ export const MAX_RANGES = 100;
 /** The number of offsets that one statement covers. */
 const CHUNK_OFFSETS = 20_000n;
 
+const RANGE = { topic: "$2", partition: "$3", from: "$4", to: "$5" };
+
 // Each branch is one index range scan. A skip that starts before the chunk can extend into it.
 const accounted = (storedSpans: string): string => `
 with accounted (kind, span) as (
@@ -50,6 +55,8 @@ with accounted (kind, span) as (
   union all
   select case kind when 'NO_RECORD' then 5 else 4 end, int8range(from_offset, to_offset) * int8range($4, $5) from consumer.skip
   where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5 and to_offset > $4 and recorded_at >= $6::timestamptz
+  union all
+  select 0, unnest(${expiredWithin({ ...RANGE, logSince: "$6" })})
 )`;
 const ACCOUNT = `${accounted("select unnest($7::int8multirange) as span")}, counted as (
   select count(*) filter (where kind = 2) as duplicates,
@@ -57,13 +64,16 @@ const ACCOUNT = `${accounted("select unnest($7::int8multirange) as span")}, coun
     coalesce(range_agg(span) filter (where kind >= 4), '{}') as skips,
     coalesce(range_agg(span) filter (where kind = 5), '{}') as empty,
     coalesce(range_agg(span) filter (where kind = 3), '{}') as dead_lettered,
-    coalesce(range_agg(span) filter (where kind < 3), '{}') as read
+    coalesce(range_agg(span) filter (where kind in (1, 2)), '{}') as read,
+    coalesce(range_agg(span) filter (where kind = 0), '{}') as expiring
   from accounted
 ), compared as (
-  select counted.*, int8multirange(int8range($4, $5)) - skips - read - dead_lettered as missing, skips * read + empty * dead_lettered as contradicted from counted
+  select counted.*, int8multirange(int8range($4, $5)) - skips - read - dead_lettered - expiring as missing,
+    expiring - skips - read - dead_lettered as removed, skips * read + empty * dead_lettered as contradicted from counted
 )
 select duplicates, dead_letters,
   (select coalesce(sum(upper(skip) - lower(skip)), 0) from unnest(skips) as skip) as skipped,
+  (select coalesce(sum(upper(span) - lower(span)), 0) from unnest(removed) as span) as expired,
   array(select lower(gap)::text from unnest(missing) as gap order by lower(gap)) as gap_starts,
   array(select upper(gap)::text from unnest(missing) as gap order by lower(gap)) as gap_ends,
   array(select lower(gap)::text from unnest(contradicted) as gap order by lower(gap)) as contradicted_starts,
@@ -74,6 +84,7 @@ interface AccountRow {
   readonly duplicates: string;
   readonly dead_letters: string;
   readonly skipped: string;
+  readonly expired: string;
   readonly gap_starts: readonly string[];
   readonly gap_ends: readonly string[];
   readonly contradicted_starts: readonly string[];
@@ -93,24 +104,24 @@ export async function accountFor(
   signal: AbortSignal,
 ): Promise<OffsetAccounting> {
   const { group, topic, partition, to, logSince } = range;
-  let [stored, duplicates, deadLetters, skipped] = [0n, 0n, 0n, 0n];
+  let [stored, duplicates, deadLetters, skipped, expired] = [0n, 0n, 0n, 0n, 0n];
   const missing = createRanges();
   const contradicted = createRanges();
   for (let from = range.from; from < to; from += CHUNK_OFFSETS) {
     signal.throwIfAborted();
     const end = from + CHUNK_OFFSETS < to ? from + CHUNK_OFFSETS : to;
     const events = await store.countStored({ ...range, from, to: end });
-    const spans = `{${events.ranges.map((each) => `[${each.from},${each.to})`).join(",")}}`;
     const [row] = await read<AccountRow>(db, {
       name: "log-audit.account",
       text: ACCOUNT,
-      values: [group, topic, partition, from, end, logSince, spans],
+      values: [group, topic, partition, from, end, logSince, toMultirange(events.ranges)],
     });
     if (row === undefined) throw new Error("The accounting query returned no row.");
     stored += events.count;
     duplicates += BigInt(row.duplicates);
     deadLetters += BigInt(row.dead_letters);
     skipped += BigInt(row.skipped);
+    expired += BigInt(row.expired);
     missing.add(row.gap_starts, row.gap_ends);
     contradicted.add(row.contradicted_starts, row.contradicted_ends);
   }
@@ -119,14 +130,13 @@ export async function accountFor(
     duplicates,
     deadLetters,
     skipped,
+    expired,
     unaccounted: missing.offsets,
     unaccountedRanges: missing.ranges,
     contradicted: contradicted.offsets,
     contradictedRanges: contradicted.ranges,
   };
 }
-
-const RANGE = { topic: "$2", partition: "$3", from: "$4", to: "$5" };
 
 const NEXT_ACCOUNTED = `
 select least(
@@ -136,7 +146,9 @@ select least(
   (select "offset" from consumer.dead_letter
     where group_id = $1 and topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5 order by "offset" limit 1),
   (select greatest(from_offset, $4) from consumer.skip
-    where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5 and to_offset > $4 order by from_offset limit 1)
+    where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5 and to_offset > $4 order by from_offset limit 1),
+  (select least(greatest(from_offset, $4), $5) from consumer.expired_range
+    where topic = $2 and partition = $3 and log_since = $6::timestamptz and to_offset > $4 order by to_offset limit 1)
 ) as "offset"`;
 
 const STORED_SPANS = `select int8range("offset", "offset", '[]') as span from (${storedOffsets({ ...RANGE, since: "$6" })}) as stored`;
@@ -160,7 +172,7 @@ export async function findUnaccounted(tx: Tx, range: ConsumedRange): Promise<rea
     const probe = await tx.query<{ offset: string | null }>({
       name: "log-audit.next-accounted",
       text: NEXT_ACCOUNTED,
-      values: [group, topic, partition, from, to],
+      values: [group, topic, partition, from, to, logSince],
     });
     const next = BigInt(probe.rows[0]?.offset ?? to);
     add(from, next);

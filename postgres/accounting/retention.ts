@@ -1,4 +1,3 @@
-import { type RetentionPlan } from "#core/store/maintenance.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -99,19 +98,14 @@ export async function accountingDeletedUntil(
 }
 
 /**
- * Deletes the duplicates that were recorded before the cutoff and are no longer in Kafka. Returns how many it deleted.
+ * Deletes the duplicates that were recorded before a time, and returns how many. Kafka must no longer have their records.
  */
-export async function deleteDuplicates(
-  db: Database,
-  { cutoff, loggedSince }: Pick<RetentionPlan, "cutoff" | "loggedSince">,
-  signal: AbortSignal,
-): Promise<number> {
-  const earlier = cutoff < loggedSince ? cutoff : loggedSince;
+export async function deleteDuplicates(db: Database, before: Date, signal: AbortSignal): Promise<number> {
   for (let removed = 0; ;) {
     const { rowCount } = await db.pool.query({
       text: `delete from events.duplicate where ctid = any(array(
         select ctid from events.duplicate where recorded_at < $1 limit ${BATCH_SIZE}))`,
-      values: [earlier],
+      values: [before],
     });
     removed += rowCount ?? 0;
     if ((rowCount ?? 0) < BATCH_SIZE || signal.aborted) return removed;

@@ -4,6 +4,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
+import { fetchHeld } from "../retention/held-events.ts";
 import { eventByKey, type EventRow, toStoredEvent } from "../store/joins.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { IS_BLOCKED } from "./ordering.ts";
@@ -60,6 +61,7 @@ interface Row extends Omit<EventRow, "topic"> {
   readonly queued_at: string;
   readonly order_key: string | null;
   readonly coalesce_key: string | null;
+  readonly event_time: string;
   readonly event_source: string;
   readonly event_id: string;
   readonly state: DeliveryState;
@@ -77,6 +79,7 @@ interface Row extends Omit<EventRow, "topic"> {
 const READ = `
 select key, revision, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
   due.id as delivery, position, ${microsSql("due_at")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
+  ${microsSql("due.occurred_at")} as event_time,
   due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, fits, event.*
 from (
   select key, revision, next_due_ms, front.*,
@@ -126,10 +129,27 @@ export async function readDue(
     ],
   });
   const rowsOfQueue = Map.groupBy(rows, ({ key }) => key);
-  return column((request) => toBatch(request, rowsOfQueue.get(request.key)!));
+  const expired = rows.filter(
+    (row) => row.delivery !== null && row.topic === null && row.fits && !row.is_blocked,
+  );
+  const found = await fetchHeld(
+    db,
+    expired.map((row) => ({
+      occurredAt: BigInt(row.event_time),
+      source: row.event_source,
+      eventId: row.event_id,
+    })),
+  );
+  const held = new Map(expired.map((row, index) => [row, found[index]]));
+  const eventOf = (row: Row) => (row.topic === null ? held.get(row) : toStoredEvent(row as EventRow));
+  return column((request) => toBatch(request, rowsOfQueue.get(request.key)!, eventOf));
 }
 
-function toBatch({ limit }: DueRequest, rows: readonly Row[]): DueBatch {
+function toBatch(
+  { limit }: DueRequest,
+  rows: readonly Row[],
+  eventOf: (row: Row) => StoredEvent | undefined,
+): DueBatch {
   const { revision, next_due_ms: nextDueMs, read_at: readAt, delivery: first } = rows[0]!;
   const found = first === null ? [] : rows;
   const ready: DueDelivery[] = [];
@@ -146,15 +166,16 @@ function toBatch({ limit }: DueRequest, rows: readonly Row[]): DueBatch {
       attemptCount: row.attempt_count,
       scheduleStart: row.schedule_start,
     };
+    const stored = eventOf(row);
     if (row.is_private) orphans.push(endWithoutAttempt(delivery, TYPE_NOT_PUBLIC));
-    else if (row.topic === null)
+    else if (stored === undefined)
       orphans.push(endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EVENT_REMOVED" }));
     else
       ready.push({
         ...delivery,
         coalesceKey: row.coalesce_key,
         queuedAt: BigInt(row.queued_at),
-        stored: toStoredEvent(row as EventRow),
+        stored,
       });
   }
   const blocked = found.find((row) => row.is_blocked);

@@ -2,13 +2,14 @@ import { type LogPosition } from "#core/event.ts";
 import { type EventLog } from "#core/store/log.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
+import { isExpired } from "../retention/expired-ranges.ts";
 import { logStartTimes } from "./resets.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 
 /**
  * The outcome of a record that the checkpoint has passed:
- * - stored: its event has a row, written from this record or from one that it duplicates.
+ * - stored: its event has a row, or had one until it expired, written from this record or from one that it duplicates.
  * - conflict: a different event with the same source, id and time has the row, so this one exists only in Kafka.
  * - dead_lettered: it became a dead letter.
  * - skipped: the checkpoint moved past it without reading it.
@@ -23,7 +24,8 @@ select coalesce(
       where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
     (select 'dead_lettered' from consumer.dead_letter
       where group_id = $1 and topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
-    'skipped') as outcome
+    case when ${isExpired({ topic: "$2", partition: "wanted.partition", offset: 'wanted."offset"', logSince: "log.log_since" })}
+      then 'stored' else 'skipped' end) as outcome
 from unnest($3::int4[], $4::int8[]) with ordinality as wanted (partition, "offset", nth)
 left join ${logStartTimes("$2")} as log on log_partition = wanted.partition order by nth`;
 

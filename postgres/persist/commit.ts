@@ -6,6 +6,7 @@ import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type TransactionOptions, type TransactionSource, type Tx } from "../db/tx.ts";
 import { beginFanOut } from "../deliveries/fan-out.ts";
+import { findSettled, type Settled } from "../retention/rereads.ts";
 import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
 import { type Claim } from "./claims.ts";
 
@@ -43,7 +44,7 @@ export interface StoredCounts {
   readonly duplicates: number;
   /** Another record with the same key but different content was already stored. */
   readonly conflicts: number;
-  /** The same record was already stored: the batch, or part of it, was delivered again. */
+  /** The same record was already stored, and may have expired since: the batch, or part of it, was delivered again. */
   readonly redelivered: number;
 }
 
@@ -73,9 +74,15 @@ export async function commitBatches(
   batches: readonly ClaimedBatch[],
   options: TransactionOptions = {},
 ): Promise<readonly PersistResult[]> {
+  const offered = batches.map(({ claim, batch }) => ({
+    events: batch.events,
+    logSince: claim.logSince,
+    isReread: isReread(claim, batch),
+  }));
+  const settled = await findSettled(db.pool, offered);
   const write = await store.write(
     batches.map(({ claim, batch }) => ({
-      events: batch.events,
+      events: settled.size === 0 ? batch.events : batch.events.filter((event) => !settled.has(event)),
       logSince: claim.logSince,
       range: {
         topic: claim.topic,
@@ -92,6 +99,9 @@ export async function commitBatches(
       // Throwing rolls back the checkpoints that did advance.
       throw new Error("The batches cannot share a transaction because a claim is fenced.");
     }
+    // Retention cannot remove anything from here on, because the checkpoints are locked.
+    if ((await findSettled(tx, offered)).size > settled.size)
+      throw new Error("Events of the batch expired while it was being stored.");
     for (const { claim, batch } of batches) {
       if (isReread(claim, batch))
         await trimSkips(tx, claim, { from: firstOffset(batch), to: batch.nextOffset });
@@ -99,7 +109,7 @@ export async function commitBatches(
     const outcomes = await write(tx);
     const results: PersistResult[] = [];
     for (const [index, each] of batches.entries())
-      results.push({ outcome: "stored", ...(await accountForRest(tx, each, outcomes[index]!)) });
+      results.push({ outcome: "stored", ...(await accountForRest(tx, each, outcomes[index]!, settled)) });
     const inserted = outcomes.flatMap(({ written, adopted = [] }) => [...adopted, ...written]);
     await fanOut.create(tx, inserted);
     return results;
@@ -148,17 +158,19 @@ async function accountForRest(
   tx: Tx,
   { claim, batch }: ClaimedBatch,
   { written, repeated }: Written,
+  settled: Settled,
 ): Promise<StoredCounts> {
   await insertDuplicates(tx, repeated, claim.logSince);
   await insertDeadLetters(tx, claim.group, batch.deadLetters, claim.logSince);
   await insertSkips(tx, claim, batch.skips);
-  const duplicates = repeated.filter(({ isSamePosition }) => !isSamePosition);
+  const known = [...repeated, ...batch.events.flatMap((event) => settled.get(event) ?? [])];
+  const duplicates = known.filter(({ isSamePosition }) => !isSamePosition);
   const conflicts = duplicates.filter(({ differs }) => differs).length;
   return {
     written: written.length,
     duplicates: duplicates.length - conflicts,
     conflicts,
-    redelivered: repeated.length - duplicates.length,
+    redelivered: known.length - duplicates.length,
   };
 }
 

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import pg from "pg";
 
+import { type Age } from "#core/store/age.ts";
 import { type Logger } from "#runtime/log.ts";
 
 // oxlint-disable-next-line no-restricted-imports -- the migrations create this store's tables
@@ -20,6 +21,8 @@ export interface MigrateOptions {
   readonly logger: Logger;
   /** The time that the event store is prepared for. Default: now. */
   readonly now?: Date;
+  /** How long events are kept, which decides how the event store divides time. Default: forever. */
+  readonly retention?: Age | undefined;
   /** The folder with the SQL files. Default: Weir's migrations/. */
   readonly folder?: string;
   /** How long to wait for another process that is migrating. Default 60,000. */
@@ -78,7 +81,7 @@ export async function migrate(options: MigrateOptions): Promise<readonly string[
       await apply(client, migration);
       logger.info("Migration applied", { name: migration.name });
     }
-    await prepareStore(url, options.now ?? new Date(), logger);
+    await prepareStore(options);
     return pending.map(({ name }) => name);
   } finally {
     await client.end(); // also releases the advisory lock
@@ -117,7 +120,7 @@ export async function compareSchema(db: Pick<Database, "probes">): Promise<Schem
   };
 }
 
-async function prepareStore(url: string, now: Date, logger: Logger): Promise<void> {
+async function prepareStore({ url, now = new Date(), logger, retention }: MigrateOptions): Promise<void> {
   await using db = createDatabase({
     url,
     poolSize: 1,
@@ -126,7 +129,7 @@ async function prepareStore(url: string, now: Date, logger: Logger): Promise<voi
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
     logger,
   });
-  await setUpStore(db, now, logger);
+  await setUpStore(db, now, logger, retention);
 }
 
 async function setUp(client: pg.Client, url: string): Promise<void> {

@@ -13,6 +13,7 @@ import { readLog } from "./log/reader.ts";
 import { offsetsOfNewest, offsetsSince } from "./log/seek.ts";
 import { areStored, countStored } from "./log/stored-offsets.ts";
 import { findAt, findByName, getEvent, timesOf, typesOf } from "./lookup.ts";
+import { readUsage } from "./partitions/usage.ts";
 import { readOverview } from "./rollups/overview.ts";
 import { listTypes } from "./rollups/types.ts";
 import { adviceFor } from "./search/advice.ts";
@@ -90,6 +91,7 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     areStored: reading(areStored),
     countStored: reading(countStored),
     retained: reading(retained),
+    usage: reading(readUsage),
 
     write: writeEvents,
     rejectionOf,

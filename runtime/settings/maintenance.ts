@@ -16,11 +16,10 @@ export const MAINTENANCE: Group<MaintenanceConfig> = {
   settings: {
     retention: {
       name: "WEIR_RETENTION",
-      // The partitions of the last four months always exist.
-      schema: period({ months: 4, days: 124 }),
+      schema: period({ months: 1, days: 1 }),
       unit: "period",
       description:
-        "How long events are kept in PostgreSQL, by their time attribute. A monthly table partition is detached once all of it is older than this. If unset, events are kept forever.",
+        "How long events are kept, by their time attribute. A table partition is detached once all of it is older than this. Partitions are days up to 31d, weeks below 4mo, and otherwise months. Set it for weir migrate too. If unset, events are kept forever.",
     },
     retentionDrop: {
       name: "WEIR_RETENTION_DROP",
@@ -49,7 +48,7 @@ export const MAINTENANCE: Group<MaintenanceConfig> = {
       default: "60",
       unit: "partitions",
       description:
-        "Workers create no table partition for imported history once this many monthly partitions exist. Further months go to the default partition. A search without a time range locks every partition, so raise PostgreSQL's max_locks_per_transaction with it.",
+        "Workers create no table partition for imported history once this many partitions exist. Further months go to the default partition. A search without a time range locks every partition, so raise PostgreSQL's max_locks_per_transaction with it.",
     },
   },
   build: (values) => values,

@@ -52,7 +52,7 @@ export async function notFound(
       retryAfterMs: 1_000,
     });
   const ranges = await lookup.ranges();
-  const [{ hasRemovedEvents, firstMonth: month }, unread, deletedUntil] = await runRead(
+  const [{ hasRemovedEvents, since }, unread, deletedUntil] = await runRead(
     { method: "journey", signal },
     async () =>
       [
@@ -61,6 +61,7 @@ export async function notFound(
         await accountingDeletedUntil(database, topic, signal),
       ] as const,
   );
+  const day = since === undefined ? undefined : new Date(since).toISOString().slice(0, "YYYY-MM-DD".length);
   const waiting = ranges && inFlight(ranges, passed);
   const others = otherTimes(facts, target.time).length;
   const sentences = [
@@ -80,8 +81,8 @@ export async function notFound(
       : [
           `${unread === 1n ? "1 record was" : `${unread} records were`} skipped without being read (because of a restart of the consumer group, or Kafka's retention), and ${mayBeAmong(unread)}. Pass the position from its receipt to check.`,
         ]),
-    ...(hasRemovedEvents && month !== undefined
-      ? [`Retention has removed old events. The earliest month that is kept is ${month}.`]
+    ...(hasRemovedEvents && day !== undefined
+      ? [`It may have expired: retention has removed events, and the earliest day that is kept is ${day}.`]
       : []),
     ...(deletedUntil === undefined
       ? []
@@ -94,7 +95,7 @@ export async function notFound(
     metadata: {
       ...(waiting !== undefined && { in_flight: String(waiting) }),
       ...(unread > 0n && { passed_over: String(unread) }),
-      ...(month !== undefined && { kept_since: month }),
+      ...(day !== undefined && { kept_since: day.slice(0, "YYYY-MM".length), kept_since_day: day }),
       ...(others > 0 && { other_times: String(others) }),
     },
   });

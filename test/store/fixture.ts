@@ -19,7 +19,7 @@ export interface StoreUnderTest {
   readonly store: EventStore<Tx>;
   /** How many events a read checks if its budget is 0 ms. Fewer than 300, and no divisor of that. */
   readonly minEvents: number;
-  readonly maintenance: StoreMaintenance;
+  readonly maintenance: StoreMaintenance<Tx>;
   /** Removes every event. */
   clear(): Promise<void>;
   /** Brings up to date whatever the store derives in the background to search faster. */

@@ -1,9 +1,12 @@
 import { type Logger } from "#runtime/log.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
+import { type Age } from "#core/store/age.ts";
 import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Claim } from "#postgres/persist/claims.ts";
 import { type Batch, commitBatches, type PersistResult } from "#postgres/persist/commit.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+import { expireEvents, type Expiry } from "#postgres/retention/expire.ts";
 import { createEventStore, createStoreMaintenance } from "#postgres/store/index.ts";
 import { silentLogger } from "./logger.ts";
 
@@ -18,6 +21,29 @@ export function storeMaintenance(
   db: Database,
   log: Logger = silentLogger,
   telemetry: Telemetry = createTelemetry(log),
-): StoreMaintenance {
-  return createStoreMaintenance({ db, telemetry, log, timeBehindMs: 0, maxPartitions: 100, intervalMs: 50 });
+  retention?: Age,
+): StoreMaintenance<Tx> {
+  return createStoreMaintenance({
+    db,
+    telemetry,
+    log,
+    retention,
+    timeBehindMs: 0,
+    maxPartitions: 100,
+    intervalMs: 50,
+  });
+}
+
+/** Drops what has expired by `cutoff`, as retention does while Kafka still has every record. Default: PostgreSQL's store. */
+export function expire(db: Database, cutoff: Date, options: Partial<Expiry> = {}): Promise<void> {
+  return expireEvents({
+    db,
+    store: storeMaintenance(db),
+    events: createEventStore(db),
+    cutoff,
+    drop: true,
+    log: { topic: "", starts: new Map() },
+    signal: new AbortController().signal,
+    ...options,
+  });
 }

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 
 import { takeOver } from "#postgres/persist/claims.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createMaintain } from "../../workers/maintain/role.ts";
@@ -23,6 +24,7 @@ function maintain(db: Database, now: () => Date): Running {
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const role = createMaintain({
+    events: createEventStore(db),
     db,
     store: storeMaintenance(db, log, telemetry),
     telemetry,

@@ -4,23 +4,30 @@ import { promisify } from "node:util";
 
 import { describe, expect, test } from "vitest";
 
+import { subtractAge } from "#core/store/age.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { ensureMonthlyPartition, ensurePartitions } from "#postgres/store/partitions/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { safeRetentionTime, retirePartitions } from "#postgres/store/partitions/retention.ts";
+import { createEventStore } from "#postgres/store/index.ts";
+import { safeRetentionTime } from "#postgres/store/partitions/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createMaintain, type Retention } from "../../workers/maintain/role.ts";
+import { type Retention } from "../../workers/maintain/retention.ts";
+import { createMaintain } from "../../workers/maintain/role.ts";
 import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
-import { subtractAge } from "../../workers/maintain/age.ts";
-import { storeMaintenance } from "../support/persist.ts";
+import { expire, storeMaintenance } from "../support/persist.ts";
 
 const soon = { timeout: 30_000, interval: 25 };
 const NOW = new Date("2021-06-15T12:00:00Z");
-const KEEP: Retention = { age: { months: 5, days: 0 }, drop: false, logMs: async () => 7 * 24 * 3_600_000 };
+const KEEP: Retention = {
+  age: { months: 5, days: 0 },
+  drop: false,
+  logMs: async () => 7 * 24 * 3_600_000,
+  logStarts: async () => ({ topic: "events", starts: new Map() }),
+};
 
 interface Running extends AsyncDisposable {
   readonly log: RecordingLogger;
@@ -33,7 +40,8 @@ function maintain(db: Database, retention?: Retention, now: () => Date = () => N
   const telemetry = createTelemetry(log);
   const role = createMaintain({
     db,
-    store: storeMaintenance(db, log, telemetry),
+    store: storeMaintenance(db, log, telemetry, retention?.age),
+    events: createEventStore(db),
     telemetry,
     log,
     retention,
@@ -111,7 +119,7 @@ test("detaches each fully expired partition once and keeps its table", async () 
   expect((await db.pool.query("select from events.event where occurred_at < '2021-01-01'")).rowCount).toBe(0);
 });
 
-test("decides that a partition has expired without scanning its rows", async () => {
+test("removes a partition without reading the rows that Kafka no longer has", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url, { poolSize: 1 });
   await ensureMonthlyPartition(db, "2020-01");
@@ -120,6 +128,10 @@ test("decides that a partition has expired without scanning its rows", async () 
   await db.pool.query(
     `insert into events.event (occurred_at, receive_time, stored_at, "offset", partition, data_size, source, id, type, topic, principal, terms, extensions, tags)
      select '2020-01-10', '2020-01-10', '2020-01-10', n, 0, 0, '/old', n, 'old', 'events', 'alice', '{}', '{}', '{}' from generate_series(1, 50000) as n`,
+  );
+  await db.pool.query(
+    `insert into consumer.checkpoint (group_id, topic, partition, next_offset, high_water, epoch, owner)
+     values ('g', 'events', 0, 50001, 50001, 1, '')`,
   );
   await db.pool.query("vacuum (analyze) events.event_2020_01");
   const pages = async (): Promise<{ read: number; all: number }> => {
@@ -132,8 +144,11 @@ test("decides that a partition has expired without scanning its rows", async () 
   };
   const before = await pages();
   expect(await safeRetentionTime(db, NOW)).toEqual(new Date("2020-01-10T00:00:00Z"));
-  const plan = { cutoff: NOW, loggedSince: new Date("2021-01-01T00:00:00Z"), drop: false };
-  expect(await retirePartitions(db, plan)).toContainEqual({ name: "event_2020_01", outcome: "detached" });
+  await expire(db, NOW, {
+    drop: false,
+    log: { topic: "events", starts: new Map([[0, { start: 49_990n }]]) },
+  });
+  expect((await months(db)).detached).toEqual(["2020_01"]);
   const after = await pages();
   expect(after.all).toBeGreaterThan(500);
   expect(after.read - before.read).toBeLessThan(100);
@@ -159,37 +174,25 @@ test("drops detached partitions if configured to", async () => {
   expect((await months(db)).attached[0]).toBe("2021_01");
 });
 
-test("keeps a partition with an event that may still be in Kafka, including as a replay", async () => {
+test("days replace the empty months, and expire one by one even if no events arrive", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
-  const onLog = new Date("2021-06-08T00:00:00Z");
-  await insert(db, "2020-11-12T00:00:00Z", onLog);
-  await insert(db, "2020-12-12T00:00:00Z", new Date("2020-12-13T00:00:00Z"), onLog);
   let now = NOW;
-  const moveTo = async (time: string): Promise<void> => {
-    const next = new Date(time);
-    await insert(db, time, next);
-    now = next;
-  };
-  // Two weeks later the topic's retention has passed, but the record's segment may still exist.
-  await moveTo("2021-06-22T12:00:00Z");
-  await using running = maintain(db, KEEP, () => now);
-  await expect.poll(() => running.metric("weir_store_partitions_detached"), soon).toBe(1);
-  expect((await months(db)).detached).toEqual(["2020_10"]);
-  for (const partition of ["event_2020_11", "event_2020_12"])
-    expect(running.log.lines).toContainEqual(["warn", expect.stringContaining("is kept"), { partition }]);
-  await moveTo("2021-06-23T12:00:00Z");
-  await expect.poll(() => running.metric("weir_store_partitions_detached"), soon).toBe(3);
-});
-
-test("keeps every event while the topic's retention is unlimited", async () => {
-  await using stack = new AsyncDisposableStack();
-  const db = await filled(stack);
-  await insert(db, "2020-11-12T00:00:00Z", new Date("2020-11-12T00:00:00Z"));
-  await using running = maintain(db, { ...KEEP, logMs: async () => Infinity });
-  await expect
-    .poll(() => running.log.lines, soon)
-    .toContainEqual(["warn", expect.stringContaining("is kept"), { partition: "event_2020_11" }]);
+  const age = { months: 0, days: 2 };
+  await using running = maintain(db, { ...KEEP, age, drop: true, logMs: async () => Infinity }, () => now);
+  const attached = async (): Promise<string[]> => (await months(db)).attached;
+  // June has an event, so it stays a month.
+  await expect.poll(attached, soon).toEqual(["2021_06"]);
+  const july = (from: number, to: number): string[] =>
+    Array.from({ length: to - from + 1 }, (_, index) => `2021_07_${String(from + index).padStart(2, "0")}`);
+  now = new Date("2021-07-02T23:00:00Z");
+  await expect.poll(attached, soon).toEqual(["2021_06", ...july(1, 9)]);
+  await insert(db, "2021-07-01T23:59:59Z", now);
+  await insert(db, "2021-07-02T00:00:00Z", new Date(now.getTime() + 1));
+  now = new Date("2021-07-04T00:00:01Z");
+  await expect.poll(attached, soon).toEqual(july(2, 11));
+  expect((await db.pool.query("select from events.event")).rowCount).toBe(1);
+  await expect.poll(() => running.unhealthyReason, soon).toBeUndefined();
 });
 
 test("a worker whose clock is ahead removes nothing early", async () => {

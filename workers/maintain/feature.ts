@@ -16,9 +16,15 @@ export function maintainFeature(context: WorkerContext): Role {
   return createMaintain({
     db,
     store,
+    events: context.store,
     telemetry,
     log,
-    retention: age && { age, drop, logMs: () => longestRetention(admin, events) },
+    retention: age && {
+      age,
+      drop,
+      logMs: () => longestRetention(admin, events),
+      logStarts: async () => ({ topic: events.name, starts: await admin.logRanges(events.name) }),
+    },
     tasks: [
       depthTask(context),
       ...rowRetentionTasks({

@@ -1,32 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type StoreMaintenance, type Task } from "#core/store/maintenance.ts";
-import { type Database } from "#postgres/db/pool.ts";
-import { type Logger } from "#runtime/log.ts";
-import { type Telemetry } from "#runtime/telemetry.ts";
+import { type Task } from "#core/store/maintenance.ts";
 
 import { type Reconcile } from "../dead-letters/reconcile.ts";
 import { type Role } from "../role.ts";
-import { deleteDuplicates } from "#postgres/accounting/retention.ts";
-import { type Age, subtractAge } from "./age.ts";
-
-/** How long events are kept. */
-export interface Retention {
-  readonly age: Age;
-  /** Free the space of expired events, instead of setting them aside. */
-  readonly drop: boolean;
-  /** Returns the retention of the events topic, in milliseconds or Infinity. Events that may still be in Kafka are kept. */
-  readonly logMs: () => Promise<number>;
-}
+import { type RetentionOptions, retentionTask } from "./retention.ts";
 
 /** Options for {@link createMaintain}. */
-export interface MaintainOptions {
-  readonly db: Database;
-  readonly store: StoreMaintenance;
-  readonly telemetry: Telemetry;
-  readonly log: Logger;
-  /** If omitted, events are kept forever. */
-  readonly retention?: Retention | undefined;
+export interface MaintainOptions extends RetentionOptions {
   /** Reconciles part of the dead-letter index in each round. */
   readonly reconcile?: Reconcile;
   /** More tasks, which run after the built-in ones. */
@@ -38,12 +19,6 @@ export interface MaintainOptions {
 }
 
 const MINUTE_MS = 60_000;
-const DAY_MS = 24 * 60 * MINUTE_MS;
-/**
- * Kafka can keep a record this long past its retention: it deletes whole segments, and a segment spans up to seven
- * days.
- */
-const SEGMENT_MS = 8 * DAY_MS;
 
 /**
  * Maintains the event store and the database. It applies retention at startup and then daily, and reconciles part of
@@ -51,12 +26,12 @@ const SEGMENT_MS = 8 * DAY_MS;
  * advisory locks.
  */
 export function createMaintain(options: MaintainOptions): Role {
-  const { store, retention, reconcile, log, now = () => new Date(), intervalMs = MINUTE_MS } = options;
+  const { store, reconcile, log, now = () => new Date(), intervalMs = MINUTE_MS } = options;
   let lastError: string | undefined = "the first round of maintenance has not finished yet";
   // Reconciliation comes last, because it can block on an unavailable Kafka.
   const tasks: readonly Task[] = [
     ...store.tasks,
-    ...(retention === undefined ? [] : [retentionTask(options, retention)]),
+    retentionTask(options),
     ...(options.tasks ?? []),
     ...(reconcile === undefined ? [] : [{ name: "reconciling dead letters", everyMs: 0, run: reconcile }]),
   ];
@@ -107,29 +82,6 @@ export function createMaintain(options: MaintainOptions): Role {
     failed: false,
     async run(signal) {
       await Promise.all([store.upkeep.run(signal), runRounds(signal)]);
-    },
-  };
-}
-
-function retentionTask({ db, store, telemetry, log }: MaintainOptions, retention: Retention): Task {
-  return {
-    name: "retention",
-    everyMs: DAY_MS,
-    async run(clock, signal) {
-      const time = await store.retentionTime(clock);
-      if (clock.getTime() - time.getTime() > 30 * DAY_MS) {
-        log.warn(
-          "This worker's clock is ahead of PostgreSQL's clock or of the newest event, so retention uses the earlier time",
-          { clock, time },
-        );
-      }
-      const loggedSince = new Date(Math.max(0, time.getTime() - (await retention.logMs()) - SEGMENT_MS));
-      const plan = { cutoff: subtractAge(time, retention.age), loggedSince, drop: retention.drop };
-      try {
-        await store.expire(plan, signal);
-      } finally {
-        telemetry.count("weir.store.retention.duplicates", {}, await deleteDuplicates(db, plan, signal));
-      }
     },
   };
 }

@@ -1,3 +1,4 @@
+import { type Age, subtractAge } from "#core/store/age.ts";
 import { type StoreMaintenance, type Task } from "#core/store/maintenance.ts";
 import { type Admin } from "#kafka/ports.ts";
 import { deleteAccountingRows } from "#postgres/accounting/retention.ts";
@@ -5,12 +6,10 @@ import { deleteEntries } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { type Age, subtractAge } from "./age.ts";
-
 /** Options for {@link rowRetentionTasks}. */
 export interface RowRetentionOptions {
   readonly db: Database;
-  readonly store: Pick<StoreMaintenance, "retentionTime">;
+  readonly store: Pick<StoreMaintenance<unknown>, "retentionTime">;
   readonly admin: Pick<Admin, "logRanges">;
   readonly telemetry: Telemetry;
   readonly topics: { readonly events: string; readonly deadLetters: string };

@@ -4,13 +4,13 @@ import { logStartTimes } from "../../log/resets.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { type Tx } from "../../db/tx.ts";
-import { MONTHLY_PARTITIONS } from "../partitions/partitions.ts";
+import { PARTITIONS } from "../partitions/catalog.ts";
 import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
 // events.rollup_era has a permanent row for every Kafka partition that was ever stored, so finding each one's last
 // event takes one index probe. The `exists` check avoids scanning a whole Kafka partition when the table has no rows
 // from a recreated topic.
-const raiseFrom = (month: string): string => `
+const raiseFrom = (table: string): string => `
 insert into events.log_floor as floor (topic, partition, log_since, next_offset, receive_time)
 select log.topic, log.partition, log.log_since, last."offset" + 1, last.receive_time
 from (
@@ -18,10 +18,10 @@ from (
     select era.topic, era.partition, coalesce(max(log_since), '-infinity') as log_since
     from events.rollup_era as era left join consumer.checkpoint using (topic, partition) group by era.topic, era.partition
   ) as known
-  where log_since = '-infinity' or exists (select from events.${month} where (stored_at at time zone 'UTC') >= (log_since at time zone 'UTC')) offset 0
+  where log_since = '-infinity' or exists (select from events.${table} where (stored_at at time zone 'UTC') >= (log_since at time zone 'UTC')) offset 0
 ) as log
 cross join lateral (
-  select "offset", receive_time from events.${month} as event
+  select "offset", receive_time from events.${table} as event
   where event.topic = log.topic and event.partition = log.partition and ${IS_IN_CURRENT_LOG} order by "offset" desc limit 1
 ) as last
 on conflict (topic, partition) do update
@@ -30,12 +30,14 @@ set log_since = excluded.log_since, next_offset = excluded.next_offset,
 where (floor.log_since, floor.next_offset) < (excluded.log_since, excluded.next_offset)`;
 
 /**
- * Records that a monthly partition's events are being removed from events.event. Call it in the same transaction.
+ * Records that a table partition's events are being removed from events.event. Call it in the same transaction.
  *
- * @param month the table's name. It is interpolated into SQL, so it must never come from a user.
+ * @param table the table's name. It is interpolated into SQL, so it must never come from a user.
  */
-export async function raiseFloor(tx: Tx, month: string): Promise<void> {
-  await tx.query({ text: raiseFrom(month) });
+export async function raiseFloor(tx: Tx, table: string): Promise<void> {
+  // Few pages match, if any, and the indexes find them.
+  await tx.query({ text: "set local enable_seqscan = off" });
+  await tx.query({ text: raiseFrom(table) });
 }
 
 /** @throws QueryTimeoutError if the pool's statement timeout is exceeded. */
@@ -59,11 +61,11 @@ export async function logFloor(db: Database, topic: string, signal?: AbortSignal
 
 const RETAINED = `
 select exists (select from events.log_floor where topic = $1) as has_removed,
-  (select min(replace(substr(relname, 7), '_', '-')) from ${MONTHLY_PARTITIONS}) as month`;
+  (select date_part('epoch', min(starts)) * 1000 from ${PARTITIONS}) as since`;
 
 /** Implements `EventLog.retained`. */
 export async function retained(db: Database, topic: string, signal?: AbortSignal): Promise<Retained> {
   const statement = { name: "log-floor.retained", text: RETAINED, values: [topic] };
-  const [row] = await read<{ has_removed: boolean; month: string | null }>(db, statement, signal);
-  return { hasRemovedEvents: row!.has_removed, firstMonth: row!.month ?? undefined };
+  const [row] = await read<{ has_removed: boolean; since: number | null }>(db, statement, signal);
+  return { hasRemovedEvents: row!.has_removed, since: row!.since ?? undefined };
 }

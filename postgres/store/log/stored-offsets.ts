@@ -1,9 +1,11 @@
 import { type LogPosition } from "#core/event.ts";
-import { type PartitionRange, type StoredOffsets } from "#core/store/log.ts";
+import { type OffsetRange, type PartitionRange, type StoredOffsets } from "#core/store/log.ts";
+import { type TimeSpan } from "#core/store/periods.ts";
 
 import { encodeArray } from "../../db/binary-format.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
+import { type Tx } from "../../db/tx.ts";
 import { logStartTimes } from "../../log/resets.ts";
 import { storedOffsets } from "../joins.ts";
 import { IS_IN_CURRENT_LOG } from "./current-log.ts";
@@ -54,4 +56,28 @@ export async function countStored(db: Database, range: PartitionRange): Promise<
     count: BigInt(rows[0]?.count ?? 0),
     ranges: rows.map((row) => ({ from: BigInt(row.from), to: BigInt(row.to) })),
   };
+}
+
+const LIST_OFFSETS = `
+select lower(span) as from, upper(span) as to from unnest((
+  select range_agg(int8range("offset", "offset", '[]')) from (
+    select "offset" from events.event
+    where topic = $1 and partition = $2 and "offset" >= $3 and "offset" < $4 and stored_at >= $5::timestamptz
+      and occurred_at >= $6 and occurred_at < $7
+    order by "offset" limit $8
+  ) as stored
+)) as span order by span`;
+
+/** Implements `StoreMaintenance.listOffsets`. */
+export async function listOffsets(
+  tx: Tx,
+  period: TimeSpan,
+  { topic, partition, from, to, logSince }: PartitionRange,
+  limit: number,
+): Promise<readonly OffsetRange[]> {
+  const { rows } = await tx.query<{ from: string; to: string }>({
+    text: LIST_OFFSETS,
+    values: [topic, partition, from, to, logSince, new Date(period.from), new Date(period.before), limit],
+  });
+  return rows.map((row) => ({ from: BigInt(row.from), to: BigInt(row.to) }));
 }

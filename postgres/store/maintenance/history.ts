@@ -1,13 +1,12 @@
 import { type StoredEvent } from "#core/event.ts";
+import { type Age } from "#core/store/age.ts";
+import { periodAt, periodOfSize, preparedSpan, type TimeSpan, uncovered } from "#core/store/periods.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { isQueryTimeout } from "../../db/errors.ts";
 import { type Database } from "../../db/pool.ts";
-import {
-  createPartitionWithin,
-  monthsWithoutTable,
-  sampleDefaultPartition,
-} from "../partitions/partitions.ts";
+import { listPartitions } from "../partitions/catalog.ts";
+import { createPartitionWithin, sampleDefaultPartition } from "../partitions/partitions.ts";
 
 /** Options for {@link createHistoryPartitions}. */
 export interface HistoryOptions {
@@ -17,6 +16,8 @@ export interface HistoryOptions {
   readonly timeBehindMs: number;
   /** No partition is created if there are already this many. */
   readonly maxPartitions: number;
+  /** How long events are kept, which decides the size of partitions. Default: forever. */
+  readonly retention?: Age | undefined;
   /** The clock, in milliseconds since 1970. */
   readonly now?: () => number;
 }
@@ -30,10 +31,12 @@ export interface HistoryPartitions {
   readonly prepare: (events: readonly StoredEvent[]) => Promise<void>;
   /** Creates the partitions for rows that are in the default partition, and moves the rows. */
   readonly sweep: () => Promise<void>;
+  /** Like `sweep`, for rows of any age before a time, so that retention can remove them. */
+  readonly sweepBefore: (cutoff: Date) => Promise<void>;
 }
 
-/** The maintain role creates the partitions for the last four months in advance. */
-const RECENT_MS = 120 * 24 * 3_600_000;
+/** Earlier months cannot have a partition. */
+const YEAR_1 = Date.parse("0001-01-01T00:00:00Z");
 const TIMEOUTS = { lockTimeoutMs: 1_000, statementTimeoutMs: 3_000 };
 /** Each failed attempt can stall other sessions, so the pause after one doubles between these bounds. */
 const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [2_000, 60_000];
@@ -42,15 +45,18 @@ const SKIP_MS = 3_600_000;
 
 /** See {@link HistoryPartitions}. */
 export function createHistoryPartitions(options: HistoryOptions): HistoryPartitions {
-  const { db, log, timeBehindMs, maxPartitions, now = Date.now } = options;
+  const { db, log, timeBehindMs, maxPartitions, retention, now = Date.now } = options;
   const skippedUntil = new Map<string, number>();
   let [pausedUntil, pauseMs] = [0, MIN_PAUSE_MS];
   // One attempt at a time, so that waiting batches hold no connections.
   let lastAttempt = Promise.resolve();
 
-  function windowStart(): number {
-    const oldest = new Date(now() - timeBehindMs);
-    return Date.UTC(oldest.getUTCFullYear(), oldest.getUTCMonth());
+  /** The time that ingest accepts, and for which the maintain role creates no partitions in advance. */
+  function history(): TimeSpan {
+    return {
+      from: periodOfSize(now() - timeBehindMs, "month").from,
+      before: preparedSpan(retention, now()).from,
+    };
   }
 
   function skip(month: string, ms: number, message: string): void {
@@ -58,9 +64,9 @@ export function createHistoryPartitions(options: HistoryOptions): HistoryPartiti
     log.warn(`${message} The month's events stay in the default partition.`, { month, maxPartitions });
   }
 
-  async function createMonth(month: string): Promise<void> {
+  async function createMonth(month: string, period: TimeSpan): Promise<void> {
     try {
-      const outcome = await createPartitionWithin(db, month, { ...TIMEOUTS, maxPartitions });
+      const outcome = await createPartitionWithin(db, period, { ...TIMEOUTS, maxPartitions });
       if (outcome === "created") log.info("Table partition created", { month });
       if (outcome === "too many")
         skip(month, SKIP_MS, "There are too many table partitions. Raise WEIR_MAX_TABLE_PARTITIONS.");
@@ -76,12 +82,14 @@ export function createHistoryPartitions(options: HistoryOptions): HistoryPartiti
     }
   }
 
-  async function attempt(months: readonly string[]): Promise<void> {
-    const due = months.filter((month) => (skippedUntil.get(month) ?? 0) <= now());
+  async function attempt(periods: ReadonlyMap<string, TimeSpan>): Promise<void> {
+    const due = [...periods].filter(([month]) => (skippedUntil.get(month) ?? 0) <= now());
     if (due.length === 0 || now() < pausedUntil) return;
     try {
-      for (const month of await monthsWithoutTable(db, due)) {
-        await createMonth(month);
+      const existing = await listPartitions(db.pool);
+      for (const [month, period] of due) {
+        if (uncovered(period, existing).length === 0) continue;
+        await createMonth(month, period);
         pauseMs = MIN_PAUSE_MS;
       }
     } catch (error) {
@@ -93,14 +101,21 @@ export function createHistoryPartitions(options: HistoryOptions): HistoryPartiti
 
   async function ensure(times: readonly number[]): Promise<void> {
     if (times.length === 0) return;
-    const months = new Set(times.map((time) => new Date(time).toISOString().slice(0, "YYYY-MM".length)));
-    lastAttempt = lastAttempt.then(() => attempt([...months]));
+    const months = new Map(
+      times.map((time) => [new Date(time).toISOString().slice(0, "YYYY-MM".length), time]),
+    );
+    const periods = new Map(Array.from(months, ([month, time]) => [month, periodAt(time, retention, now())]));
+    lastAttempt = lastAttempt.then(() => attempt(periods));
     await lastAttempt;
+  }
+
+  async function sweep({ from, before }: TimeSpan): Promise<void> {
+    await ensure((await sampleDefaultPartition(db, new Date(from), new Date(before))).map(Number));
   }
 
   return {
     prepare(events) {
-      const [from, before] = [windowStart(), now() - RECENT_MS];
+      const { from, before } = history();
       const times: number[] = [];
       for (const { event, acceptTime } of events) {
         const time = event.time === undefined ? acceptTime : event.time.seconds * 1_000;
@@ -108,9 +123,7 @@ export function createHistoryPartitions(options: HistoryOptions): HistoryPartiti
       }
       return ensure(times);
     },
-    async sweep() {
-      const times = await sampleDefaultPartition(db, new Date(windowStart()), new Date(now() - RECENT_MS));
-      await ensure(times.map(Number));
-    },
+    sweep: () => sweep(history()),
+    sweepBefore: (cutoff) => sweep({ from: YEAR_1, before: Math.min(cutoff.getTime(), history().before) }),
   };
 }

@@ -1,14 +1,13 @@
-import { type RetentionPlan, type StoreMaintenance } from "#core/store/maintenance.ts";
+import { type Age } from "#core/store/age.ts";
+import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type Database } from "../../db/pool.ts";
-import { countDefaultRows, countMonthsAhead, ensurePartitions } from "../partitions/partitions.ts";
-import {
-  countDetached,
-  deleteTimelessKeys,
-  retirePartitions,
-  safeRetentionTime,
-} from "../partitions/retention.ts";
+import { type Tx } from "../../db/tx.ts";
+import { listOffsets } from "../log/stored-offsets.ts";
+import { countDetached, listPartitions } from "../partitions/catalog.ts";
+import { countDefaultRows, countPartitionsAhead, ensurePartitions } from "../partitions/partitions.ts";
+import { deleteTimelessKeys, removePartition, safeRetentionTime } from "../partitions/retention.ts";
 import { createHistoryPartitions, type HistoryOptions } from "./history.ts";
 import { createIndexTerms } from "./merge-terms.ts";
 import { createRollUp, type RollUpOptions } from "./roll-up.ts";
@@ -18,27 +17,27 @@ export interface MaintenanceOptions extends RollUpOptions, Omit<HistoryOptions, 
 
 const DAY_MS = 86_400_000;
 
-/** Looks after the monthly table partitions, the rollups, the row groups and the term index. */
-export function createStoreMaintenance(options: MaintenanceOptions): StoreMaintenance {
-  const { db, telemetry } = options;
+/** Looks after the table partitions, the rollups, the row groups and the term index. */
+export function createStoreMaintenance(options: MaintenanceOptions): StoreMaintenance<Tx> {
+  const { db, telemetry, retention } = options;
   const log = options.log.scope("maintain");
   const history = createHistoryPartitions({ ...options, log: options.log.scope("partitions") });
   const rollUp = createRollUp({ ...options, log });
-  let seen: Readonly<Record<"defaultRows" | "monthsAhead" | "detached", number>> | undefined;
+  let seen: Readonly<Record<"defaultRows" | "ahead" | "detached", number>> | undefined;
 
   async function count(time: Date): Promise<void> {
     try {
-      const [defaultRows, monthsAhead, detached] = [
+      const [defaultRows, ahead, detached] = [
         await countDefaultRows(db),
-        await countMonthsAhead(db, time),
+        await countPartitionsAhead(db, time),
         await countDetached(db),
       ];
       if (defaultRows > 0 && defaultRows !== seen?.defaultRows) {
-        log.error("The default partition has rows because the table partition for their month was missing", {
+        log.error("The default partition has rows because the table partition for their time was missing", {
           rows: defaultRows,
         });
       }
-      seen = { defaultRows, monthsAhead, detached };
+      seen = { defaultRows, ahead, detached };
     } catch (error) {
       // Report no metrics rather than stale ones.
       seen = undefined;
@@ -46,30 +45,25 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
     }
   }
 
-  async function expire(plan: RetentionPlan, signal: AbortSignal): Promise<void> {
-    const retired = await retirePartitions(db, plan);
-    for (const { name: partition, outcome } of retired) {
-      if (outcome === "failed") continue;
-      if (outcome === "needed") {
-        const message =
-          "An expired table partition is kept because its events may still be in Kafka or have deliveries";
-        log.warn(message, { partition });
-      } else {
-        log.info("Retention removed a table partition", { partition, outcome });
-        telemetry.count("weir.store.retention.partitions", { outcome });
-      }
-    }
-    await deleteTimelessKeys(db, plan, signal);
-    const failed = retired.find((each) => each.outcome === "failed");
-    if (failed !== undefined) throw failed.error;
-  }
-
   return {
     prepare: history.prepare,
     retentionTime: (clock) => safeRetentionTime(db, clock),
-    expire,
+    async listExpired(cutoff) {
+      await history.sweepBefore(cutoff);
+      const partitions = await listPartitions(db.pool);
+      return partitions.flatMap(({ from, before }) => (before <= cutoff.getTime() ? { from, before } : []));
+    },
+    listOffsets,
+    async remove(period, removal, signal) {
+      const removed = await removePartition(db, period, removal);
+      if (removed === undefined) return;
+      const { name: partition, outcome } = removed;
+      log.info("Retention removed a table partition", { partition, outcome });
+      if (outcome !== "empty") telemetry.count("weir.store.retention.partitions", { outcome });
+      await deleteTimelessKeys(db, new Date(period.before), signal);
+    },
     tasks: [
-      { name: "creating partitions", everyMs: DAY_MS, run: (time) => setUpStore(db, time, log) },
+      { name: "creating partitions", everyMs: DAY_MS, run: (time) => setUpStore(db, time, log, retention) },
       { name: "emptying the default partition", everyMs: 0, run: history.sweep },
       { name: "counting rows", everyMs: 0, run: count },
     ],
@@ -82,7 +76,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
           seen ? [[{}, seen.defaultRows]] : [],
         );
         using _ahead = telemetry.observe("weir.store.partitions.ahead", () =>
-          seen ? [[{}, seen.monthsAhead]] : [],
+          seen ? [[{}, seen.ahead]] : [],
         );
         using _detached = telemetry.observe("weir.store.partitions.detached", () =>
           seen ? [[{}, seen.detached]] : [],
@@ -94,7 +88,8 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
   };
 }
 
-/** Prepares a migrated database for the events of the months around `now`. */
-export async function setUpStore(db: Database, now: Date, log: Logger): Promise<void> {
-  for (const partition of await ensurePartitions(db, now)) log.info("Table partition created", { partition });
+/** Prepares a migrated database for the events of the time around `now`. */
+export async function setUpStore(db: Database, now: Date, log: Logger, retention?: Age): Promise<void> {
+  for (const partition of await ensurePartitions(db, now, retention))
+    log.info("Table partition created", { partition });
 }

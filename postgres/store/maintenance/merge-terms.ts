@@ -29,7 +29,7 @@ const BUSY_BYTES = 256 * 1024;
 /**
  * The index role merges the term index's pending lists every second, and up to 20 times a second under load. Searches also
  * find pending entries but read all of them each time, so they slow down if no process has this role. Several processes
- * may have it: one that finds the advisory lock taken skips the round. The role also analyzes new monthly partitions,
+ * may have it: one that finds the advisory lock taken skips the round. The role also analyzes new table partitions,
  * so that PostgreSQL uses their index.
  */
 export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: IndexTermsOptions): Job {

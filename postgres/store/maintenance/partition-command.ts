@@ -9,7 +9,6 @@ const STATEMENT_TIMEOUT_MS = 3_600_000;
 const OUTCOMES = {
   made: "made",
   attached: "is there already",
-  detached: "was detached by retention: its rows stay in the default partition, see docs/operations.md",
 };
 const MONTH = /^(?!0000)[0-9]{4}-(0[1-9]|1[0-2])$/;
 
@@ -18,7 +17,7 @@ const MONTH = /^(?!0000)[0-9]{4}-(0[1-9]|1[0-2])$/;
 async function partition(months: readonly string[]): Promise<void> {
   const bad = months.filter((month) => !MONTH.test(month));
   if (bad.length > 0) throw new Error(`Invalid month: ${bad.join(", ")}. Use the format YYYY-MM.`);
-  const config = loadConfig(["process", "database"]);
+  const config = loadConfig(["process", "database", "maintenance"]);
   const { logLevel: level, logFormat: format } = config.process;
   await using db = createDatabase({
     ...config.database,
@@ -37,7 +36,7 @@ async function partition(months: readonly string[]): Promise<void> {
     );
   }
   for (const month of months) {
-    const outcome = await ensureMonthlyPartition(db, month);
+    const outcome = await ensureMonthlyPartition(db, month, config.maintenance.retention);
     process.stdout.write(`${month} ${OUTCOMES[outcome]}\n`);
     if (outcome === "made")
       process.stderr.write(

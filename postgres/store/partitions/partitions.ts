@@ -1,56 +1,45 @@
+import { type Age } from "#core/store/age.ts";
+import {
+  periodAt,
+  periodOfSize,
+  periodsIn,
+  preparedSpan,
+  type TimeSpan,
+  uncovered,
+} from "#core/store/periods.ts";
+
 import { type Database } from "../../db/pool.ts";
 import { transaction, type Tx } from "../../db/tx.ts";
+import { listPartitions, type Partition, PARTITIONS, reserveMonthNames, unusedName } from "./catalog.ts";
 
-/** How many months before and after the current one get a partition. */
-const MONTHS_BACK = 4;
-const MONTHS_AHEAD = 3;
-
-/** A SQL condition: whether `relname` is the name of a monthly partition. */
-export const IS_MONTHLY_PARTITION: string = "relname ~ '^event_[0-9]{4}_[0-9]{2}$'";
-/**
- * SQL to follow `from`: the pg_class rows of the monthly partitions of events.event. It ends in a `where` condition.
- */
-export const MONTHLY_PARTITIONS: string = `pg_inherits join pg_class on pg_class.oid = inhrelid where inhparent = 'events.event'::regclass and ${IS_MONTHLY_PARTITION}`;
-
-interface Month {
-  /** The partition's table name, without the schema. */
-  readonly name: string;
-  /** The first instants of this month and the next, in UTC, as timestamp literals. */
-  readonly start: string;
-  readonly end: string;
-}
+const LOCK_TIMEOUT_MS = 5_000;
 
 /**
- * Creates the missing monthly partitions of events.event, from four months before `now` to three months after, and
- * returns their names. Each is created in its own transaction, which also moves that month's rows out of the default
- * partition. Safe to call from several processes at once. Throws after waiting 5 s for a lock; call it again later.
+ * Creates the missing partitions of events.event for the time around `now`, in the size that suits the retention, and
+ * returns their names. Larger partitions are replaced only if they are empty. Each is created in its own transaction,
+ * which also moves its rows out of the default partition. Safe to call from several processes at once. Throws after
+ * waiting 5 s for a lock; call it again later.
  */
-export async function ensurePartitions(db: Database, now: Date): Promise<readonly string[]> {
+export async function ensurePartitions(db: Database, now: Date, retention?: Age): Promise<readonly string[]> {
+  const prepared = preparedSpan(retention, now.getTime());
+  const periods = periodsIn(prepared, retention, now.getTime());
   const created: string[] = [];
-  for (let index = -MONTHS_BACK; index <= MONTHS_AHEAD; index++) {
-    const month = monthOf(now, index);
-    if (await transaction(db, (tx) => ensurePartition(tx, month))) created.push(month.name);
+  for (const each of await listPartitions(db.pool)) {
+    const isTooLarge =
+      each.before > periodAt(Math.max(each.from, prepared.from), retention, now.getTime()).before;
+    if (isTooLarge) created.push(...(await replaceIfEmpty(db, each, periods)));
   }
-  return created;
+  return [...created, ...(await cover(db, periods))];
 }
 
-/**
- * Like {@link ensurePartitions}, for one month given as `YYYY-MM`. Returns "attached" if the partition already exists,
- * and "detached" if retention has detached its table, in which case the month's rows stay in the default partition.
- */
+/** Like {@link ensurePartitions}, for one month given as `YYYY-MM`. Returns "attached" if no partition was missing. */
 export async function ensureMonthlyPartition(
   db: Database,
   month: string,
-): Promise<"made" | "attached" | "detached"> {
-  const bounds = parseMonth(month);
-  return transaction(db, async (tx) => {
-    if (await ensurePartition(tx, bounds)) return "made";
-    const { rowCount } = await tx.query({
-      text: "select from pg_inherits where inhrelid = to_regclass($1) and inhparent = 'events.event'::regclass",
-      values: [`events.${bounds.name}`],
-    });
-    return rowCount === 1 ? "attached" : "detached";
-  });
+  retention?: Age,
+): Promise<"made" | "attached"> {
+  const span = periodOfSize(Date.parse(`${month}-01T00:00:00Z`), "month");
+  return (await cover(db, periodsIn(span, retention, Date.now()))).length > 0 ? "made" : "attached";
 }
 
 /** The limits on creating a partition while events are being stored. */
@@ -64,38 +53,46 @@ export interface PartitionLimits {
 }
 
 /**
- * Like {@link ensureMonthlyPartition}, within limits. Returns "exists" also for a detached table.
+ * Creates the partitions that a period lacks, within limits.
  *
  * @throws a lock timeout or a query timeout, with nothing changed.
  */
 export async function createPartitionWithin(
   db: Database,
-  month: string,
+  period: TimeSpan,
   { maxPartitions, lockTimeoutMs, statementTimeoutMs }: PartitionLimits,
 ): Promise<"created" | "exists" | "too many"> {
-  return transaction(db, async (tx) => {
-    await tx.query({ text: `set local statement_timeout = ${statementTimeoutMs}` });
-    const bounds = parseMonth(month);
-    if (await lockAndFind(tx, bounds, lockTimeoutMs)) return "exists";
-    const { rowCount } = await tx.query({ text: `select from ${MONTHLY_PARTITIONS}` });
-    if (rowCount! >= maxPartitions) return "too many";
-    await createPartition(tx, bounds);
-    return "created";
-  });
+  return changePartitions(
+    db,
+    async (tx, existing) => {
+      if (uncovered(period, existing).length === 0) return "exists";
+      if (existing.length >= maxPartitions) return "too many";
+      await tx.query({ text: `set local statement_timeout = ${statementTimeoutMs}` });
+      await createPartitions(tx, uncovered(period, existing));
+      return "created";
+    },
+    lockTimeoutMs,
+  );
 }
 
-/** Returns those of the months (`YYYY-MM`) that have no table, attached or detached. */
-export async function monthsWithoutTable(
+/** Runs `change` in a transaction that excludes other changes to the partitions. */
+export function changePartitions<T>(
   db: Database,
-  months: readonly string[],
-): Promise<readonly string[]> {
-  const { rows } = await db.pool.query<{ month: string }>({
-    name: "partitions.missing",
-    text: `select month from unnest($1::text[]) as month
-      where to_regclass('events.event_' || replace(month, '-', '_')) is null`,
-    values: [months],
-  });
-  return rows.map(({ month }) => month);
+  change: (tx: Tx, existing: readonly Partition[]) => Promise<T>,
+  lockTimeoutMs: number = LOCK_TIMEOUT_MS,
+): Promise<T> {
+  const work = async (tx: Tx): Promise<T> => {
+    await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.partitions'))" });
+    const result = await change(tx, await listPartitions(tx));
+    await reserveMonthNames(tx);
+    return result;
+  };
+  return transaction(db, work, { lockTimeoutMs });
+}
+
+/** Whether a partition has no rows. It cannot have been dropped meanwhile within {@link changePartitions}. */
+export async function isEmpty(tx: Tx, { name }: Partition): Promise<boolean> {
+  return (await tx.query({ text: `select from events.${name} limit 1` })).rowCount === 0;
 }
 
 /** Returns a time in each month that has rows in the default partition, from `from` until `before`. Reads one row per month. */
@@ -141,13 +138,9 @@ export async function countDefaultRows(db: Database): Promise<number> {
   return rows[0]!.count;
 }
 
-/** Counts the partitions for months after that of `now`. */
-export async function countMonthsAhead(db: Database, now: Date): Promise<number> {
-  const { rows } = await db.pool.query<{ count: number }>({
-    text: `select count(*)::int as count from ${MONTHLY_PARTITIONS} and relname > $1`,
-    values: [monthOf(now, 0).name],
-  });
-  return rows[0]!.count;
+/** Counts the partitions that start after `now`. */
+export async function countPartitionsAhead(db: Database, now: Date): Promise<number> {
+  return (await listPartitions(db.pool)).filter(({ from }) => from > now.getTime()).length;
 }
 
 /** A smaller partition is fast to read with any plan. */
@@ -160,32 +153,56 @@ const MIN_ANALYZE_BYTES = 1024 * 1024;
  */
 export async function analyzeNewPartitions(db: Database): Promise<readonly string[]> {
   const { rows } = await db.pool.query<{ name: string }>({
-    name: "partitions.new-months",
-    text: `select relname as name from ${MONTHLY_PARTITIONS} and reltuples < 0 and pg_relation_size(pg_class.oid) > ${MIN_ANALYZE_BYTES}`,
+    name: "partitions.new",
+    text: `select name from ${PARTITIONS} where reltuples < 0 and pg_relation_size(oid) > ${MIN_ANALYZE_BYTES}`,
   });
   for (const { name } of rows) await db.pool.query({ text: `analyze events.${name} (occurred_at)` });
   return rows.map(({ name }) => name);
 }
 
-async function ensurePartition(tx: Tx, month: Month): Promise<boolean> {
-  if (await lockAndFind(tx, month, 5_000)) return false;
-  await createPartition(tx, month);
-  return true;
+async function cover(db: Database, periods: readonly TimeSpan[]): Promise<readonly string[]> {
+  const known = await listPartitions(db.pool);
+  const created: string[] = [];
+  for (const period of periods.filter((each) => uncovered(each, known).length > 0))
+    created.push(
+      ...(await changePartitions(db, (tx, existing) => createPartitions(tx, uncovered(period, existing)))),
+    );
+  return created;
 }
 
-/** Excludes other changes to the partitions until the transaction ends, and returns whether the month has a table. */
-async function lockAndFind(tx: Tx, { name }: Month, lockTimeoutMs: number): Promise<boolean> {
-  await tx.query({ text: `set local lock_timeout = ${lockTimeoutMs}` });
-  await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.partitions'))" });
-  const existing = await tx.query({
-    text: "select 1 where to_regclass($1) is not null",
-    values: [`events.${name}`],
+// One transaction, so that no event goes to the default partition in between.
+function replaceIfEmpty(
+  db: Database,
+  old: Partition,
+  periods: readonly TimeSpan[],
+): Promise<readonly string[]> {
+  return changePartitions(db, async (tx, existing) => {
+    const others = existing.filter(({ name }) => name !== old.name);
+    if (others.length === existing.length || !(await isEmpty(tx, old))) return [];
+    await tx.query({ text: "lock table only events.event in access exclusive mode" });
+    if (!(await isEmpty(tx, old))) return [];
+    await tx.query({ text: `drop table events.${old.name}` });
+    const overlapping = periods.filter(({ from, before }) => from < old.before && before > old.from);
+    return createPartitions(
+      tx,
+      overlapping.flatMap((period) => uncovered(period, others)),
+    );
   });
-  return existing.rowCount === 1;
+}
+
+async function createPartitions(tx: Tx, spans: readonly TimeSpan[]): Promise<readonly string[]> {
+  const names: string[] = [];
+  for (const span of spans) {
+    const name = await unusedName(tx, span);
+    await createPartition(tx, name, span);
+    names.push(name);
+  }
+  return names;
 }
 
 // DDL takes no parameters. The name and bounds are built from integers only, so they are safe to interpolate.
-async function createPartition(tx: Tx, { name, start, end }: Month): Promise<void> {
+async function createPartition(tx: Tx, name: string, span: TimeSpan): Promise<void> {
+  const [start, end] = [toInstant(span.from), toInstant(span.before)];
   // Unlike CREATE TABLE … PARTITION OF, ATTACH does not block writers to the other partitions.
   await tx.query({ text: `create table events.${name} (like events.event including all)` });
   // LIKE does not copy the columns' statistics targets.
@@ -212,24 +229,7 @@ async function createPartition(tx: Tx, { name, start, end }: Month): Promise<voi
   });
 }
 
-function parseMonth(month: string): Month {
-  return monthOf(new Date(`${month}-01T00:00:00Z`), 0);
-}
-
-function monthOf(now: Date, offset: number): Month {
-  const first = (index: number): Date => {
-    const day = new Date(0);
-    // Date.UTC would map the years 0 to 99 to the 1900s.
-    day.setUTCFullYear(now.getUTCFullYear(), now.getUTCMonth() + index, 1);
-    return day;
-  };
-  const start = first(offset);
-  const [year, month] = [start.getUTCFullYear(), start.getUTCMonth() + 1];
-  const name = `event_${String(year).padStart(4, "0")}_${String(month).padStart(2, "0")}`;
-  return { name, start: toInstant(start), end: toInstant(first(offset + 1)) };
-}
-
 /** Formats as ISO 8601, but without the plus sign before years of more than four digits. */
-function toInstant(day: Date): string {
-  return day.toISOString().replace(/^\+0*/, "");
+function toInstant(time: number): string {
+  return new Date(time).toISOString().replace(/^\+0*/, "");
 }

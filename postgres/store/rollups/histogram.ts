@@ -53,7 +53,8 @@ export async function histogramFromRollups(
   const months = (await storeStatistics(db)).months.filter(
     (month) => month.before > from && month.from < before,
   );
-  for (const unit of months.length >= MIN_MONTHS_FOR_DAYS ? [24, 1] : [1]) {
+  const populatedMs = months.reduce((sum, month) => sum + month.before - month.from, 0);
+  for (const unit of populatedMs >= MIN_MS_FOR_DAYS ? [24, 1] : [1]) {
     const statement = countBy(unit, rollupConditions, now, { intervals, maxBuckets });
     const rows = await read<HistogramRow & { readonly is_usable: boolean }>(db, statement, signal);
     if (rows[0]!.is_usable) return rows.filter(({ interval }) => interval !== null);
@@ -61,8 +62,8 @@ export async function histogramFromRollups(
   return undefined;
 }
 
-/** Events in this many months nearly always span more than sixty days. */
-const MIN_MONTHS_FOR_DAYS = 3;
+/** Events in partitions that cover three months nearly always span more than sixty days. */
+const MIN_MS_FOR_DAYS = 89 * 86_400_000;
 
 /** Counts by multiples of `unit` hours. The result is usable only if half a unit would need too many buckets. */
 function countBy(

@@ -16,7 +16,7 @@ const schema = pgSchema("events");
 /** PostgreSQL's one-byte `"char"`, which is not `char(1)`. */
 const singleByteChar = customType<{ data: string }>({ dataType: () => '"char"' });
 
-/** The stored events, partitioned by the month of `occurredAt`. */
+/** The stored events, partitioned by `occurredAt`. */
 export const events = schema.table(
   "event",
   {

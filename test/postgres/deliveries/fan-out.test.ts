@@ -12,8 +12,6 @@ import { CLOSED_CIRCUIT } from "#core/deliveries/circuit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
-import { ensurePartitions } from "#postgres/store/partitions/partitions.ts";
-import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 import {
   changeSubscription,
   createSubscription,
@@ -208,24 +206,18 @@ describe("recording attempts", () => {
 });
 
 describe("retention", () => {
-  it("keeps an event while its delivery can be retried, expires the delivery, and then removes both", async () => {
+  it("fails a delivery that has waited too long, and later removes it", async () => {
     const { event, store, subscribe } = await setUp();
-    await ensurePartitions(suite.db, new Date("2020-06-15"));
     const key = await subscribe();
     await store(event("old", 0, { time: "2020-06-01T00:00:00Z" }));
-    const plan = { cutoff: new Date("2020-07-02"), loggedSince: new Date("2999-01-01"), drop: true };
-    const retire = async () =>
-      (await retirePartitions(suite.db, plan)).find(({ name }) => name.includes("2020_06"))?.outcome;
 
     await applyRetention(suite.db, KEEP, NEVER);
     expect(await rowsOf(key)).toMatchObject([{ state: "PENDING" }]);
     await applyRetention(suite.db, { ...KEEP, expiryMs: 0, deliveredMs: 0 }, NEVER);
     expect(await rowsOf(key)).toMatchObject([{ state: "FAILED", failureReason: "EXPIRED" }]);
-    expect(await retire()).toBe("needed");
 
     await applyRetention(suite.db, { ...KEEP, failedMs: 0 }, NEVER);
     expect(await rowsOf(key)).toEqual([]);
-    expect(await retire()).toBe("dropped");
     expect(
       (await suite.db.pool.query("select from delivery.subscription where deleted_at is not null")).rowCount,
     ).toBe(0);

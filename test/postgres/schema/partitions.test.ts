@@ -3,11 +3,13 @@ import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { type Age } from "#core/store/age.ts";
+import { PARTITIONS } from "#postgres/store/partitions/catalog.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import {
   analyzeNewPartitions,
   countDefaultRows,
-  countMonthsAhead,
+  countPartitionsAhead,
   listDefaultPartitionMonths,
   ensureMonthlyPartition,
   ensurePartitions,
@@ -33,8 +35,8 @@ test("eight partitions are created, from four months back to three ahead, and on
   const names = ["2030_09", "2030_10", "2030_11", "2030_12", "2031_01", "2031_02", "2031_03", "2031_04"];
   expect(await ensurePartitions(suite.db, now)).toEqual(names.map((name) => `event_${name}`));
   expect(await ensurePartitions(suite.db, now)).toEqual([]);
-  expect(await countMonthsAhead(suite.db, now)).toBe(3);
-  expect(await countMonthsAhead(suite.db, new Date("2031-04-01T00:00:00Z"))).toBe(0);
+  expect(await countPartitionsAhead(suite.db, now)).toBe(3);
+  expect(await countPartitionsAhead(suite.db, new Date("2031-04-01T00:00:00Z"))).toBe(0);
   expect(await ensurePartitions(suite.db, new Date("2031-02-01T00:00:00Z"))).toEqual(["event_2031_05"]);
 });
 
@@ -69,7 +71,7 @@ test("a partition has the same statistics targets as the parent table", async ()
     return rows;
   };
   const targets = await targetsOf("events.event");
-  expect(targets).toHaveLength(10);
+  expect(targets).toHaveLength(11);
   expect(await targetsOf("events.event_2046_06")).toEqual(targets);
 });
 
@@ -162,11 +164,14 @@ test("months in the earliest and latest years get the right partitions", async (
   );
 });
 
-test("a detached partition is distinguished from an attached one", async () => {
+test("a month whose table was detached gets a partition with another name", async () => {
   expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("made");
   expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("attached");
   await suite.db.pool.query("alter table events.event detach partition events.event_2101_01");
-  expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("detached");
+  expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("made");
+  const event = sketchEvent({ time: "2101-01-31T23:00:00Z", offset: 0n });
+  await insert([event]);
+  expect(await partitionOf(event)).toBe("events.event_2101_01_v2");
 });
 
 test("creating a partition fails after a lock timeout, and succeeds once the lock is released", async () => {
@@ -190,4 +195,34 @@ test("an open write transaction and the creation of a partition do not block eac
     expect(await ensurePartitions(suite.db, now)).toHaveLength(8);
     await insertEvents(tx, [sketchEvent({ offset: 1n })]);
   });
+});
+
+test("partitions of different sizes fit together when the retention changes", async () => {
+  const now = new Date("2136-02-27T12:00:00Z");
+  const create = async (retention?: Age): Promise<string> =>
+    (await ensurePartitions(suite.db, now, retention)).join(" ").replaceAll("event_2136_", "");
+  const views = async (): Promise<unknown> =>
+    (await suite.db.pool.query("select viewname from pg_views where viewname like 'event_2136%' order by 1"))
+      .rows;
+  expect(await create({ months: 0, days: 1 })).toBe("02_26 02_27 02_28 02_29 03_01 03_02 03_03 03_04 03_05");
+  // Older workers create a month unless its name is taken.
+  expect(await views()).toEqual([{ viewname: "event_2136_02" }, { viewname: "event_2136_03" }]);
+  expect(await create({ months: 0, days: 32 })).toBe(
+    "01_22_31 02_01_07 02_08_14 02_15_21 02_22_25 03_06_07 03_08_14 03_15_21",
+  );
+  expect(await create()).toBe("event_2135_10 event_2135_11 event_2135_12 01_01_21 03_22_31 04 05");
+
+  const events = ["02-25T23:59:59", "02-29T00:00:00", "03-31T23:59:59", "04-01T00:00:00"].map((time) =>
+    sketchEvent({ time: `2136-${time}Z`, offset: 0n }),
+  );
+  await insert(events);
+  await create({ months: 0, days: 1 });
+  expect(await Promise.all(events.map(partitionOf))).toEqual(
+    ["02_22_25", "02_29", "03_22_31", "04"].map((name) => `events.event_2136_${name}`),
+  );
+  const { rows } = await suite.db.pool.query<{ is_right: boolean }>(
+    `select distinct pg_get_expr(relpartbound, oid) = format('FOR VALUES FROM (%L) TO (%L)', starts, ends) as is_right
+     from ${PARTITIONS} join pg_class using (oid)`,
+  );
+  expect(rows).toEqual([{ is_right: true }]);
 });

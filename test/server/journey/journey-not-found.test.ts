@@ -18,7 +18,11 @@ describe("the journey of an unknown event", () => {
     expect(plain).toMatchObject({
       code: Code.NotFound,
       reason: "EVENT_NOT_FOUND",
-      metadata: { in_flight: "0", kept_since: expect.stringMatching(/^\d{4}-\d{2}$/) as string },
+      metadata: {
+        in_flight: "0",
+        kept_since: expect.stringMatching(/^\d{4}-\d{2}$/) as string,
+        kept_since_day: expect.stringMatching(/^\d{4}-\d{2}-01$/) as string,
+      },
     });
     expect(plain.message).toMatch(
       /^Event "events\/%2Fnobody:nothing" was not found .*All records in the topic have been consumed\.$/,

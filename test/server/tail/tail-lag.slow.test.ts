@@ -5,11 +5,11 @@ import { Code } from "@connectrpc/connect";
 import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { OnLag } from "#gen/weir/v1/tail_pb.ts";
-import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 
 import { rejectionOf } from "../clients.ts";
-import { subtractAge } from "../../../workers/maintain/age.ts";
+import { subtractAge } from "#core/store/age.ts";
 import { openTail, positionOf, storedPosition, untilOffset, useTails } from "./tailing.ts";
+import { expire } from "../../support/persist.ts";
 
 /** Uses the smallest allowed ring, which holds 256 events without data. */
 const suite = useTails({
@@ -258,12 +258,7 @@ describe("a cursor that retention has passed", () => {
     const month = old.time.slice(0, 7);
     const { ensureMonthlyPartition: ensureMonth } = await import("#postgres/store/partitions/partitions.ts");
     await ensureMonth(suite.db, month);
-    const plan = {
-      cutoff: subtractAge(now, { months: 5, days: 0 }),
-      loggedSince: now,
-      drop: true,
-    };
-    expect((await retirePartitions(suite.db, plan)).map(({ outcome }) => outcome)).toContain("dropped");
+    await expire(suite.db, subtractAge(now, { months: 5, days: 0 }));
 
     const start = { case: "cursor", value: cursor } as const;
     const expired = async (request: object) =>

@@ -3,7 +3,6 @@ import { expect, test } from "vitest";
 
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
-import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import {
@@ -15,7 +14,8 @@ import {
   type TailRequest,
   useTails,
 } from "./tailing.ts";
-import { subtractAge } from "../../../workers/maintain/age.ts";
+import { subtractAge } from "#core/store/age.ts";
+import { expire } from "../../support/persist.ts";
 
 const suite = useTails();
 const DAY_MS = 86_400_000;
@@ -33,13 +33,7 @@ test("from_time is valid after the last removed event, even if no earlier event 
   const own = { source: "/retired", partition: 6 };
   await suite.store({ ...own, acceptTime: removed, time }, { ...own, acceptTime: removed, time });
   await ensureMonthlyPartition(suite.db, time.slice(0, 7));
-  const now = new Date();
-  const plan = {
-    cutoff: subtractAge(now, { months: 5, days: 0 }),
-    loggedSince: now,
-    drop: true,
-  };
-  expect((await retirePartitions(suite.db, plan)).map(({ outcome }) => outcome)).toContain("dropped");
+  await expire(suite.db, subtractAge(new Date(), { months: 5, days: 0 }));
   await using tail = await openTail(suite.clients, {
     filter: "source = /retired",
     start: fromTime(Date.now() - 3_600_000),

@@ -1,7 +1,7 @@
 import { attributeTerms } from "#core/search/terms.ts";
 
 import { PAGE_INDEX_PREDICATE } from "./page-index.ts";
-import { MONTHLY_PARTITIONS } from "../../partitions/partitions.ts";
+import { PARTITIONS } from "../../partitions/catalog.ts";
 import { type Database } from "../../../db/pool.ts";
 import { read } from "../../../db/read.ts";
 import { type TimeRange } from "./time-range.ts";
@@ -144,9 +144,7 @@ function combine(
 
 const millis = (moment: string): string => `floor(date_part('epoch', ${moment}) * 1000)`;
 
-const MONTH = `month as (
-  select pg_class.oid, relname as name, reltuples, to_date(relname, '"event_"YYYY"_"MM')::timestamp as first from ${MONTHLY_PARTITIONS}
-)`;
+const MONTH = `month as (select * from ${PARTITIONS})`;
 
 interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added"> {
   readonly name: string;
@@ -158,11 +156,11 @@ interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added">
 // rows on top: VACUUM updates reltuples without resetting that counter. This query never waits for a lock.
 const COUNTS = `
 with ${MONTH}
-select name, ${millis("first")} as from, ${millis("first + interval '1 month'")} as before, rows,
+select name, ${millis("starts")} as from, ${millis("ends")} as before, rows,
   least(rows, pg_stat_get_mod_since_analyze(oid)) as added,
   pg_stat_get_analyze_count(oid) + pg_stat_get_autoanalyze_count(oid) as analyses
 from month, lateral (select greatest(reltuples::float8, pg_stat_get_live_tuples(oid)) as rows) as counted
-order by first`;
+order by starts`;
 
 const MONTH_HEADS = `
 with ${MONTH}
@@ -170,7 +168,7 @@ select name, ${millis("latest")} as time, date_part('epoch', latest - earliest) 
 from month, lateral (
   select max(occurred_at) as latest, min(occurred_at) as earliest, count(*) as events from (
     select occurred_at from events.event
-    where ${PAGE_INDEX_PREDICATE} and occurred_at >= first at time zone 'UTC' and occurred_at < (first + interval '1 month') at time zone 'UTC'
+    where ${PAGE_INDEX_PREDICATE} and occurred_at >= starts and occurred_at < ends
     order by occurred_at desc, partition desc, "offset" desc offset ${FUTURE_OUTLIERS} limit ${PACE_SAMPLE}
   ) as newest
 ) as head

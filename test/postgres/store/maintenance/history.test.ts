@@ -3,7 +3,8 @@ import { expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
-import { ensureMonthlyPartition, MONTHLY_PARTITIONS } from "#postgres/store/partitions/partitions.ts";
+import { PARTITIONS } from "#postgres/store/partitions/catalog.ts";
+import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
 
 import { createHistoryPartitions, type HistoryOptions } from "#postgres/store/maintenance/history.ts";
 import { createRecordingLogger } from "../../../kafka/broker.ts";
@@ -51,7 +52,7 @@ test("only months within the time window get a partition", async () => {
 });
 
 test("beyond the limit on partitions, events go to the default one until the limit is raised", async () => {
-  const { rowCount } = await suite.db.pool.query(`select from ${MONTHLY_PARTITIONS}`);
+  const { rowCount } = await suite.db.pool.query(`select from ${PARTITIONS}`);
   const { prepare, log } = setUp({ maxPartitions: rowCount! + 1 });
   const events = eventsIn("2013-01", "2013-02", "2013-07");
   await prepare(events);
@@ -105,14 +106,17 @@ test("a month that is too large to move is tried only once, and does not hold ba
   expect(await partitionsOf(events)).toEqual(["2016_02", "2016_01"]);
 }, 60_000);
 
-test("a month that retention has detached is not created again", async () => {
-  const events = eventsIn("2015-01");
-  const { prepare, sweep, log } = setUp();
-  await prepare(events);
-  await suite.db.pool.query("alter table events.event detach partition events.event_2015_01");
+test("late events share a partition for the expired part of their month", async () => {
+  const { prepare } = setUp({ retention: { months: 0, days: 7 } });
+  const times = ["2021-05-02", "2021-05-30", "2021-06-01", "2021-06-07", "2021-06-08"];
+  const events = times.map((day) => sketchEvent({ time: `${day}T00:00:00Z`, offset: 0n }));
   await prepare(events);
   await insert(events);
-  await sweep();
-  expect(await partitionsOf(events)).toEqual(["default"]);
-  expect(log.lines.map(([level]) => level)).toEqual(["info"]);
+  expect(await partitionsOf(events)).toEqual([
+    "2021_05",
+    "2021_05",
+    "2021_06_01_07",
+    "2021_06_01_07",
+    "default",
+  ]);
 });

@@ -7,7 +7,6 @@ import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 import { MAX_VALUES, rollUp } from "#postgres/store/rollups/roll-up.ts";
 import { listTypes } from "#postgres/store/rollups/types.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -25,6 +24,7 @@ import {
   sketches,
   store,
 } from "./fixture.ts";
+import { expire } from "../../../support/persist.ts";
 
 test("rollups match the rows by hour, type, source and severity range, however late an event is", async () => {
   const { db } = await openRollupDatabase();
@@ -380,12 +380,7 @@ test("retiring a monthly partition removes its rollups, and its pending rows add
     sketches(40, 80, (index) => ({ ...old, time: times[index % 4] })),
     80n,
   );
-  const plan = {
-    cutoff: new Date("2020-03-01T00:00:00Z"),
-    loggedSince: new Date(),
-    drop: false,
-  };
-  expect(await retirePartitions(db, plan)).toHaveLength(2);
+  await expire(db, new Date("2020-03-01T00:00:00Z"), { drop: false });
   expect(await differences(db)).not.toEqual([]);
   await rollUpAll(db);
   expect(await differences(db)).toEqual([]);

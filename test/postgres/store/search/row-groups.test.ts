@@ -12,7 +12,6 @@ import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { createEventStore } from "#postgres/store/index.ts";
 import { groupRows } from "#postgres/store/search/row-groups/build.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { countMatches, findInGroups, tally } from "#postgres/store/search/row-groups/search.ts";
 import { type ColumnName } from "#postgres/store/search/row-groups/filter.ts";
@@ -23,6 +22,7 @@ import { NOW } from "../../../store/filter-values.ts";
 import { erase } from "../../../store/fixture.ts";
 import { openDatabase, useDatabase } from "../../fixture.ts";
 import { claim, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
+import { expire } from "../../../support/persist.ts";
 
 const suite = useDatabase();
 const EVENTS = 300;
@@ -184,7 +184,7 @@ test("retiring a monthly partition removes its row groups", async () => {
   expect(await total(db)).toBe(20);
   const cutoff = new Date();
   cutoff.setUTCMonth(cutoff.getUTCMonth() - 1, 2);
-  await retirePartitions(db, { cutoff, loggedSince: new Date(Date.now() + 60_000), drop: false });
+  await expire(db, cutoff, { drop: false });
   expect(await countRows(db)).toBe(15);
   expect(await total(db)).toBe(15);
 });

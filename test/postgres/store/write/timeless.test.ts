@@ -9,7 +9,7 @@ import { type PersistResult } from "#postgres/persist/commit.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { findTimelessRetries } from "#postgres/store/write/timeless.ts";
 import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
-import { deleteTimelessKeys, retirePartitions } from "#postgres/store/partitions/retention.ts";
+import { deleteTimelessKeys, removePartition } from "#postgres/store/partitions/retention.ts";
 import { getEvent } from "#postgres/store/lookup.ts";
 
 import { type EventSketch, sketchEvent, useDatabase } from "../../fixture.ts";
@@ -103,13 +103,14 @@ test("retention deletes the keys of the events that it removed, and no others", 
       at("in the default partition", "2005-01-10"),
     ),
   );
-  const plan = { cutoff: new Date("2010-02-20"), loggedSince: new Date("2999-01-01"), drop: true };
-  expect(await retirePartitions(suite.db, plan)).toEqual([{ name: "event_2010_01", outcome: "dropped" }]);
+  const january = { from: Date.parse("2010-01-01"), before: Date.parse("2010-02-01") };
+  const removed = await removePartition(suite.db, january, { drop: true, settle: () => Promise.resolve() });
+  expect(removed).toEqual({ name: "event_2010_01", outcome: "dropped" });
   const resent = logOf(at("resent", "2020-01-10"), at("resent", "2020-01-11"));
   expect(await store(resent)).toMatchObject({ written: 1, duplicates: 1 });
 
   const keys = await count("events.timeless_key");
-  await deleteTimelessKeys(suite.db, plan, new AbortController().signal);
+  await deleteTimelessKeys(suite.db, new Date(january.before), new AbortController().signal);
   expect(await count("events.timeless_key")).toBe(keys - 1);
   const retries = logOf({ id: "resent" }, { id: "kept" }, { id: "in the default partition" });
   expect(await store(retries)).toMatchObject({ written: 0, duplicates: 3 });

@@ -11,7 +11,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/accounting.proto.
  */
 export const file_weir_admin_v1_accounting: GenFile = /*@__PURE__*/
-  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEQoPQXVkaXRMb2dSZXF1ZXN0Ip4DChBBdWRpdExvZ1Jlc3BvbnNlEg0KBWdyb3VwGAEgASgJEg0KBXRvcGljGAIgASgJEhEKCXBhcnRpdGlvbhgDIAEoBRIRCglsb2dfc3RhcnQYBCABKAMSDwoHbG9nX2VuZBgFIAEoAxIXCgpoaWdoX3dhdGVyGAYgASgDSACIAQESDgoGc3RvcmVkGAcgASgDEhIKCmR1cGxpY2F0ZXMYCCABKAMSFAoMZGVhZF9sZXR0ZXJzGAkgASgDEg8KB3NraXBwZWQYCiABKAMSEwoLdW5hY2NvdW50ZWQYCyABKAMSNgoSdW5hY2NvdW50ZWRfcmFuZ2VzGAwgAygLMhoud2Vpci5hZG1pbi52MS5PZmZzZXRSYW5nZRITCgthbm90aGVyX2xvZxgNIAEoCBIUCgxjb250cmFkaWN0ZWQYDiABKAMSNwoTY29udHJhZGljdGVkX3JhbmdlcxgPIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEQoJdW5jaGVja2VkGBAgASgDQg0KC19oaWdoX3dhdGVyIicKC09mZnNldFJhbmdlEgwKBGZyb20YASABKAMSCgoCdG8YAiABKAMydQoRQWNjb3VudGluZ1NlcnZpY2USYAoIQXVkaXRMb2cSHi53ZWlyLmFkbWluLnYxLkF1ZGl0TG9nUmVxdWVzdBofLndlaXIuYWRtaW4udjEuQXVkaXRMb2dSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWQwAWIGcHJvdG8z", [file_weir_v1_options]);
+  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEQoPQXVkaXRMb2dSZXF1ZXN0Iq8DChBBdWRpdExvZ1Jlc3BvbnNlEg0KBWdyb3VwGAEgASgJEg0KBXRvcGljGAIgASgJEhEKCXBhcnRpdGlvbhgDIAEoBRIRCglsb2dfc3RhcnQYBCABKAMSDwoHbG9nX2VuZBgFIAEoAxIXCgpoaWdoX3dhdGVyGAYgASgDSACIAQESDgoGc3RvcmVkGAcgASgDEhIKCmR1cGxpY2F0ZXMYCCABKAMSFAoMZGVhZF9sZXR0ZXJzGAkgASgDEg8KB3NraXBwZWQYCiABKAMSEwoLdW5hY2NvdW50ZWQYCyABKAMSNgoSdW5hY2NvdW50ZWRfcmFuZ2VzGAwgAygLMhoud2Vpci5hZG1pbi52MS5PZmZzZXRSYW5nZRITCgthbm90aGVyX2xvZxgNIAEoCBIUCgxjb250cmFkaWN0ZWQYDiABKAMSNwoTY29udHJhZGljdGVkX3JhbmdlcxgPIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEQoJdW5jaGVja2VkGBAgASgDEg8KB2V4cGlyZWQYESABKANCDQoLX2hpZ2hfd2F0ZXIiJwoLT2Zmc2V0UmFuZ2USDAoEZnJvbRgBIAEoAxIKCgJ0bxgCIAEoAzJ1ChFBY2NvdW50aW5nU2VydmljZRJgCghBdWRpdExvZxIeLndlaXIuYWRtaW4udjEuQXVkaXRMb2dSZXF1ZXN0Gh8ud2Vpci5hZG1pbi52MS5BdWRpdExvZ1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZDABYgZwcm90bzM", [file_weir_v1_options]);
 
 /**
  * The request of AuditLog.
@@ -107,7 +107,7 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
   skipped: bigint;
 
   /**
-   * The number of offsets that are none of the above. Should be 0.
+   * The number of offsets that are none of the above, and not expired. Should be 0.
    *
    * @generated from field: int64 unaccounted = 11;
    */
@@ -150,6 +150,13 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
    * @generated from field: int64 unchecked = 16;
    */
   unchecked: bigint;
+
+  /**
+   * The number of offsets whose event was stored, and has since been removed by retention.
+   *
+   * @generated from field: int64 expired = 17;
+   */
+  expired: bigint;
 };
 
 /**
@@ -195,17 +202,16 @@ export const OffsetRangeSchema: GenMessage<OffsetRange> = /*@__PURE__*/
 export const AccountingService: GenService<{
   /**
    * Compares the events topic with the database. Every offset from the log start to the consumer group's high-water
-   * mark must be a stored event, a duplicate, a dead letter or a recorded skip. Any other offset is reported as
-   * unaccounted. An offset that is both a skip and something else is reported as contradicted. Skips that claim the log
-   * has no record are checked against Kafka. The stream has one response per partition, in partition order.
+   * mark must be a stored event, an expired event, a duplicate, a dead letter or a recorded skip. Any other offset is
+   * reported as unaccounted. An offset that is both a skip and something else is reported as contradicted. Skips that claim
+   * the log has no record are checked against Kafka. The stream has one response per partition, in partition order.
    *
    * Everything is accounted for if each non-empty partition has a high_water between log_start and log_end, and no
    * unaccounted or contradicted offsets. A high_water below log_start means that records left the log before the group
    * read them.
    *
    * The audit reads PostgreSQL in small steps, so it is safe to run in production. It can take minutes on a long log,
-   * within the caller's deadline. An event that retention has removed from the database while its record is still in
-   * Kafka is reported as unaccounted, so keep events longer than Kafka does.
+   * within the caller's deadline.
    *
    * Errors:
    * - UNAVAILABLE with RetryInfo if PostgreSQL (DATABASE_UNAVAILABLE) or Kafka (KAFKA_UNAVAILABLE) is unavailable, or

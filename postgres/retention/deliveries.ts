@@ -1,0 +1,94 @@
+import { type TimeSpan } from "#core/store/periods.ts";
+
+import { encodeTimestamptz } from "../db/binary-format.ts";
+import { microsSql } from "../db/columns.ts";
+import { type Database } from "../db/pool.ts";
+import { type Tx } from "../db/tx.ts";
+import { type EventRef } from "../recoveries/events.ts";
+
+// Each statement examines one page of deliveries, however few of them it is looking for.
+
+const PAGE_ROWS = 5_000;
+const IS_OPEN = "state in ('PENDING', 'RETRYING', 'FAILED')";
+
+/** Where the next page starts: after a delivery's id, or after its key in delivery_event_idx. */
+export interface DeliveryCursor {
+  readonly by: "id" | "event";
+  readonly key: readonly string[];
+}
+
+/** The cursor before all deliveries of events from a time on. */
+export function fromTime(time: string): DeliveryCursor {
+  return { by: "event", key: [time, "0".repeat(32), "0"] };
+}
+
+const BY_EVENT = `page as materialized (
+  select *, array[occurred_at::text, event_hash::text, subscription::text] as cursor from delivery.delivery
+  where (occurred_at, event_hash, subscription) > (($1::text[])[1]::timestamptz, ($1::text[])[2]::uuid, ($1::text[])[3]::int)
+    and occurred_at < $2::timestamptz
+  order by occurred_at, event_hash, subscription limit ${PAGE_ROWS}
+), last as (select cursor from page order by occurred_at desc, event_hash desc, subscription desc limit 1)`;
+
+const BY_ID = `page as materialized (
+  select * from delivery.delivery where id > ($1::text[])[1]::int8 order by id limit ${PAGE_ROWS}
+), last as (select array[max(id)::text] as cursor from page having count(*) = ${PAGE_ROWS})`;
+
+const needed = (page: string): string => `
+with ${page}
+select cursor, event.* from (select (table last) as cursor) as next left join (
+  select ${microsSql("occurred_at")} as micros, source, event_id, max(data_size) as data_size
+  from page join delivery.subscription on key = subscription
+  where page.${IS_OPEN} and deleted_at is null and occurred_at < $2::timestamptz and occurred_at >= $3::timestamptz
+  group by occurred_at, source, event_id
+) as event on true`;
+
+interface NeededRow {
+  readonly cursor: readonly string[] | null;
+  readonly micros: string | null;
+  readonly source: string;
+  readonly event_id: string;
+  readonly data_size: number;
+}
+
+/** Finds, in one page of deliveries, the events of a period whose delivery is unfinished or has failed. */
+export async function findNeeded(
+  tx: Tx,
+  { from, before }: TimeSpan,
+  after: DeliveryCursor,
+): Promise<{ readonly events: readonly EventRef[]; readonly next: DeliveryCursor | undefined }> {
+  const { rows } = await tx.query<NeededRow>({
+    text: needed(after.by === "id" ? BY_ID : BY_EVENT),
+    values: [after.key, new Date(before), new Date(from)],
+  });
+  const { cursor } = rows[0]!;
+  return {
+    events: rows.flatMap(({ micros, source, event_id: eventId, data_size: dataSize }) =>
+      micros === null ? [] : { occurredAt: BigInt(micros), source, eventId, dataSize },
+    ),
+    next: cursor === null ? undefined : { ...after, key: cursor },
+  };
+}
+
+// The queue lock is not needed: a retry that has locked the row wins, and one that comes later finds no delivery.
+const PURGE = `
+with ${BY_EVENT}, purged as (
+  delete from delivery.delivery where id = any(array(
+    select id from delivery.delivery where id = any(array(select id from page)) and not ${IS_OPEN} for update skip locked))
+  returning id
+), attempts as (delete from delivery.attempt where delivery = any(array(table purged)))
+table last`;
+
+/**
+ * Deletes the delivered, coalesced and cancelled deliveries of events before a time, in microseconds since 1970. Those
+ * events must have been removed, or a recovery would take them for undelivered.
+ */
+export async function purgeFinished(db: Database, before: bigint, signal: AbortSignal): Promise<void> {
+  for (let { key } = fromTime("-infinity"); !signal.aborted;) {
+    const { rows } = await db.pool.query<{ cursor: readonly string[] }>(PURGE, [
+      key,
+      encodeTimestamptz(before),
+    ]);
+    if (rows[0] === undefined) return;
+    key = rows[0].cursor;
+  }
+}

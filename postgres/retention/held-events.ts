@@ -1,0 +1,154 @@
+import { occurredAt } from "#core/event-time.ts";
+import { type CloudEvent, type LogPosition, type StoredEvent } from "#core/event.ts";
+import { type EventWriter, type FullKey } from "#core/store/writer.ts";
+
+import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
+import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
+import { type Database } from "../db/pool.ts";
+import { type Tx } from "../db/tx.ts";
+import { eventHash } from "../deliveries/keys.ts";
+
+// A held event is a copy of an expired event that a delivery still needs. Only deliveries and journeys read it.
+
+/** A position in the order of {@link listHeld}. */
+type HeldKey = readonly [hash: string, time: Buffer];
+
+/** Sorts before every key. */
+const FIRST_KEY: HeldKey = ["0".repeat(32), encodeTimestamptz(-INFINITE_MICROS)];
+
+/** An event without its payload's bytes, in types that JSON has. */
+interface Envelope extends Omit<StoredEvent, "event" | "position"> {
+  readonly event: Omit<CloudEvent, "extensions" | "data"> & { readonly extensions: [string, string][] };
+  readonly protoType: string | undefined;
+  readonly position: Omit<LogPosition, "offset"> & { readonly offset: string };
+}
+
+interface Row {
+  readonly envelope: string;
+  readonly data: Buffer | null;
+}
+
+const KEYS = "unnest($1::uuid[], $2::timestamptz[]) with ordinality as wanted (event_hash, occurred_at, nth)";
+const LOCK = "hashtext('weir.held-events')";
+
+// An expired event can be sent again with other content, and deliveries then read that one from the store.
+const HOLD = `
+insert into delivery.held_event as held (event_hash, occurred_at, envelope, data)
+select * from unnest($1::uuid[], $2::timestamptz[], $3::text[], $4::bytea[]) order by 1, 2
+on conflict (event_hash, occurred_at) do update set envelope = excluded.envelope, data = excluded.data
+where (held.envelope, held.data) is distinct from (excluded.envelope, excluded.data)`;
+
+/** Copies these events from the store, if it has them. The keys must be distinct. */
+export async function holdEvents(
+  tx: Tx,
+  store: Pick<EventWriter<Tx>, "fetch">,
+  keys: readonly FullKey[],
+): Promise<void> {
+  await tx.query({ text: `select pg_advisory_xact_lock_shared(${LOCK})` });
+  const events = (await store.fetch(tx, keys)).filter((each) => each !== undefined);
+  const payloads = events.map(({ event }) => event.data?.bytes);
+  await tx.query({
+    text: HOLD,
+    values: [...keyValues(events.map(keyOf)), events.map(toEnvelope), encodeArray("bytea", payloads)],
+  });
+}
+
+/** Returns the held events with these keys, in order; undefined where there is none. */
+export async function fetchHeld(
+  db: Pick<Tx, "query">,
+  keys: readonly FullKey[],
+): Promise<readonly (StoredEvent | undefined)[]> {
+  if (keys.length === 0) return [];
+  const { rows } = await db.query<Row & { readonly nth: number }>({
+    text: `select nth::int, envelope, data from ${KEYS} join delivery.held_event using (event_hash, occurred_at)`,
+    values: keyValues(keys),
+  });
+  const found = new Map(rows.map((row) => [row.nth - 1, toEvent(row)]));
+  return keys.map((_, index) => found.get(index));
+}
+
+/**
+ * Lists up to `limit` held events after one, in a fixed order. It first waits for the copies in progress, so a change
+ * that the store made before the call is either in a later copy or precedes the listing.
+ */
+export async function listHeld(
+  tx: Tx,
+  after: FullKey | undefined,
+  limit: number,
+): Promise<readonly StoredEvent[]> {
+  await tx.query({ text: `select pg_advisory_xact_lock(${LOCK})` });
+  const { rows } = await tx.query<Row>({
+    text: `select envelope, data from delivery.held_event where (event_hash, occurred_at) > ($1::uuid, $2::timestamptz)
+      order by event_hash, occurred_at limit $3`,
+    values: [
+      ...(after === undefined ? FIRST_KEY : [hashOf(after), encodeTimestamptz(after.occurredAt)]),
+      limit,
+    ],
+  });
+  return rows.map(toEvent);
+}
+
+/** Deletes the held copies of these events. Their deliveries can then no longer be sent. */
+export async function deleteHeld(tx: Tx, events: readonly StoredEvent[]): Promise<void> {
+  await tx.query({
+    text: `delete from delivery.held_event as held using ${KEYS}
+      where (held.event_hash, held.occurred_at) = (wanted.event_hash, wanted.occurred_at)`,
+    values: keyValues(events.map(keyOf)),
+  });
+}
+
+const RELEASE = `
+with page as materialized (
+  select event_hash, occurred_at from delivery.held_event where (event_hash, occurred_at) > ($1::uuid, $2::timestamptz)
+  order by event_hash, occurred_at limit 5000
+), released as (
+  delete from delivery.held_event as held using page
+  where (held.event_hash, held.occurred_at) = (page.event_hash, page.occurred_at) and not exists (
+    select from delivery.delivery join delivery.subscription on key = subscription
+    where (delivery.occurred_at, delivery.event_hash) = (page.occurred_at, page.event_hash) and deleted_at is null offset 0)
+)
+select event_hash, ${microsSql("occurred_at")} as micros from page order by event_hash desc, occurred_at desc limit 1`;
+
+/** Deletes the held events that have no delivery left, other than those of deleted subscriptions. */
+export async function releaseHeld(db: Database, signal: AbortSignal): Promise<void> {
+  for (let after = FIRST_KEY; !signal.aborted;) {
+    const { rows } = await db.pool.query<{ event_hash: string; micros: string }>(RELEASE, [...after]);
+    if (rows[0] === undefined) return;
+    after = [rows[0].event_hash, encodeTimestamptz(BigInt(rows[0].micros))];
+  }
+}
+
+function keyOf(stored: StoredEvent): FullKey {
+  return { occurredAt: occurredAt(stored), source: stored.event.source, eventId: stored.event.id };
+}
+
+function hashOf({ source, eventId: id }: FullKey): string {
+  return eventHash({ source, id });
+}
+
+function keyValues(keys: readonly FullKey[]): unknown[] {
+  const times = keys.map((key) => key.occurredAt);
+  return [keys.map(hashOf), encodeArray("timestamptz", times)];
+}
+
+function toEnvelope({ event: { extensions, data, ...attributes }, position, ...rest }: StoredEvent): string {
+  return JSON.stringify({
+    ...rest,
+    event: { ...attributes, extensions: [...extensions] },
+    protoType: data?.protoType,
+    position: { ...position, offset: String(position.offset) },
+  } satisfies Envelope);
+}
+
+function toEvent({ envelope, data }: Row): StoredEvent {
+  const { event, protoType, position, ...rest } = JSON.parse(envelope) as Envelope;
+  return {
+    ...rest,
+    event: {
+      ...event,
+      extensions: new Map(event.extensions),
+      data: data === null ? undefined : { bytes: new Uint8Array(data), protoType },
+    },
+    position: { ...position, offset: BigInt(position.offset) },
+  };
+}

@@ -1,0 +1,27 @@
+import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { integer, pgSchema, primaryKey, text, uuid } from "../../db/drizzle.ts";
+
+/** The offsets of events that retention has removed. */
+export const expiredRanges = pgSchema("consumer").table(
+  "expired_range",
+  {
+    topic: text().notNull(),
+    partition: integer().notNull(),
+    logSince: timestampMicros("log_since").notNull(),
+    from: int8("from_offset").notNull(),
+    to: int8("to_offset").notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.topic, table.partition, table.logSince, table.to] })],
+);
+
+/** Expired events that deliveries still need. */
+export const heldEvents = pgSchema("delivery").table(
+  "held_event",
+  {
+    eventHash: uuid("event_hash").notNull(),
+    occurredAt: timestampMicros("occurred_at").notNull(),
+    envelope: text().notNull(),
+    data: bytea(),
+  },
+  (table) => [primaryKey({ columns: [table.eventHash, table.occurredAt] })],
+);

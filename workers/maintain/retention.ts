@@ -1,0 +1,76 @@
+import { type Age, subtractAge } from "#core/store/age.ts";
+import { type Task } from "#core/store/maintenance.ts";
+import { periodOfSize, periodSize } from "#core/store/periods.ts";
+import { deleteDuplicates, type LogStarts } from "#postgres/accounting/retention.ts";
+import { atMostDatabaseTime, expireEvents, type Expiry } from "#postgres/retention/expire.ts";
+import { releaseHeld } from "#postgres/retention/held-events.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Telemetry } from "#runtime/telemetry.ts";
+
+/** How long events are kept. */
+export interface Retention {
+  readonly age: Age;
+  /** Free the space of expired events, instead of setting them aside. */
+  readonly drop: boolean;
+  /** Returns the retention of the events topic, in milliseconds or Infinity. Duplicates are kept at least that long. */
+  readonly logMs: () => Promise<number>;
+  /** Returns where the events topic starts. */
+  readonly logStarts: () => Promise<LogStarts>;
+}
+
+/** Options for {@link retentionTask}. */
+export interface RetentionOptions extends Pick<Expiry, "db" | "store" | "events"> {
+  readonly telemetry: Telemetry;
+  readonly log: Logger;
+  /** If omitted, events are kept forever. */
+  readonly retention?: Retention | undefined;
+}
+
+const DAY_MS = 86_400_000;
+const CHECK_MS = 600_000;
+/**
+ * Kafka can keep a record this long past its retention: it deletes whole segments, and a segment spans up to seven
+ * days.
+ */
+const SEGMENT_MS = 8 * DAY_MS;
+/** Under any retention below four months, every event has expired after this long without a new one. */
+const MAX_QUIET_MS = 150 * DAY_MS;
+
+/** Removes expired events at startup, and then whenever another UTC day has expired. */
+export function retentionTask(options: RetentionOptions): Task {
+  const { db, store, events, telemetry, log, retention } = options;
+  // An earlier setting may have left held events behind.
+  if (retention === undefined)
+    return { name: "releasing held events", everyMs: DAY_MS, run: (_, signal) => releaseHeld(db, signal) };
+  const { age, drop } = retention;
+  let doneDay: number | undefined;
+
+  /** A short retention is a promise to delete, so it must hold while no events arrive. */
+  async function timeToCountFrom(clock: Date): Promise<Date> {
+    const newest = await store.retentionTime(clock);
+    const isQuiet = periodSize(age) !== "month" && clock.getTime() - newest.getTime() < MAX_QUIET_MS;
+    return isQuiet ? atMostDatabaseTime(db, clock) : newest;
+  }
+
+  return {
+    name: "retention",
+    everyMs: CHECK_MS,
+    async run(clock, signal) {
+      const time = await timeToCountFrom(clock);
+      const day = periodOfSize(time.getTime(), "day").from;
+      if (day === doneDay) return;
+      if (clock.getTime() - time.getTime() > 30 * DAY_MS) {
+        log.warn(
+          "This worker's clock is ahead of PostgreSQL's clock or of the newest event, so retention uses the earlier time",
+          { clock, time },
+        );
+      }
+      const cutoff = subtractAge(time, age);
+      const loggedSince = Math.max(0, time.getTime() - (await retention.logMs()) - SEGMENT_MS);
+      const deleted = await deleteDuplicates(db, new Date(Math.min(cutoff.getTime(), loggedSince)), signal);
+      telemetry.count("weir.store.retention.duplicates", {}, deleted);
+      await expireEvents({ db, store, events, cutoff, drop, log: await retention.logStarts(), signal });
+      doneDay = day;
+    },
+  };
+}
