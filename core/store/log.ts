@@ -1,4 +1,4 @@
-import { type LogPosition } from "../event.ts";
+import { type LogPosition, type StoredEvent } from "../event.ts";
 import { type ExaminedEvent } from "../filter/examine.ts";
 import { type LogOffsets } from "../tail/cursor.ts";
 import { type AllEvents, type Visibility } from "../tenants/visibility.ts";
@@ -63,9 +63,12 @@ export interface LogQuery {
   readonly visibility: AllEvents;
   readonly from: LogOffsets;
   readonly to: LogOffsets;
-  /** The read stops at about this size. Each event counts as its payload plus 1 KiB. */
+  /** The read stops at about this size. Each event counts as its payload plus {@link EVENT_OVERHEAD}. */
   readonly bytes: number;
 }
+
+/** The bytes that an event counts for besides its payload. */
+export const EVENT_OVERHEAD = 1_024;
 
 /** The result of {@link EventLog.readLog}. */
 export interface LogChunk {
@@ -73,6 +76,23 @@ export interface LogChunk {
   readonly events: readonly ExaminedEvent[];
   /** The offsets to continue from. */
   readonly next: LogOffsets;
+}
+
+/**
+ * Sorts events by accept time but keeps each partition in offset order, which can differ because of clock skew. Each
+ * partition's events must be given in offset order.
+ */
+export function interleave<Event extends { readonly stored: Pick<StoredEvent, "acceptTime" | "position"> }>(
+  events: readonly Event[],
+): Event[] {
+  const latest = new Map<number, number>();
+  const timed = events.map((event) => {
+    const { acceptTime, position } = event.stored;
+    const time = Math.max(latest.get(position.partition) ?? acceptTime, acceptTime);
+    latest.set(position.partition, time);
+    return { time, event };
+  });
+  return timed.toSorted((a, b) => a.time - b.time).map(({ event }) => event);
 }
 
 /** The input of {@link EventLog.offsetsSince}. */

@@ -101,6 +101,9 @@ export interface Page<Event> {
   readonly next: Continuation | undefined;
 }
 
+/** The limits of a batch of {@link EventSearch.export}. Its last payload may end beyond `bytes`. */
+export const EXPORT_BATCH = { events: 256, bytes: 4_194_304 } as const;
+
 /** A summary and the events that it covers. */
 export interface Covered<T> {
   readonly value: T;

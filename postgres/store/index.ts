@@ -18,7 +18,7 @@ import { readOverview } from "./rollups/overview.ts";
 import { listTypes } from "./rollups/types.ts";
 import { adviceFor } from "./search/advice.ts";
 import { facetEvents } from "./search/facets.ts";
-import { summarizeWithin } from "./search/partial-summary.ts";
+import { summarizeSlices } from "./search/partial-summary.ts";
 import { payloadStarts } from "./search/payload-starts.ts";
 import { exportEvents, searchPage } from "./search/search.ts";
 import { countEvents, histogramEvents } from "./search/summaries.ts";
@@ -57,7 +57,7 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
         summarize(db, { ...query, ...part }, limited);
       const budget = budgetOf(query);
       if (budget === undefined) return { value: await ofPart(query, signal), bounds: undefined };
-      return summarizeWithin(db, query, budget, ofPart, signal);
+      return summarizeSlices(db, query, budget, ofPart, signal);
     });
   return {
     page: (query, signal) => searchPage(db, restricted(query), budgetOf(query), signal).catch(throwReadError),

@@ -1,5 +1,5 @@
-import { type LogChunk, type LogQuery } from "#core/store/log.ts";
-import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
+import { EVENT_OVERHEAD, interleave, type LogChunk, type LogQuery } from "#core/store/log.ts";
+import { examine } from "#core/filter/examine.ts";
 
 import { encodeArray } from "../../db/binary-format.ts";
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
@@ -8,15 +8,12 @@ import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
-/** The bytes counted for each row in addition to its payload. */
-const ROW_BYTES = 1_024;
-
 // Reads the next rows of each partition through event_log_idx, then takes them round-robin up to the byte limit. The
 // result is a prefix of each partition's rows.
 const READ = `
 select ${EVENT_COLUMNS}, terms, total::float8
 from (
-  select event.*, sum(data_size::int8 + ${ROW_BYTES}) over (order by nth, partition) as total
+  select event.*, sum(data_size::int8 + ${EVENT_OVERHEAD}) over (order by nth, partition) as total
   from unnest($2::int4[], $3::int8[], $4::int8[]) as span (part, low, high)
   left join ${logStartTimes("$1")} as log on log_partition = part
   cross join lateral (
@@ -25,7 +22,7 @@ from (
     order by "offset" limit $5
   ) as event
 ) as summed
-where total - data_size - ${ROW_BYTES} < $6
+where total - data_size - ${EVENT_OVERHEAD} < $6
 order by partition, "offset"`;
 
 type LogRow = EventRow & { readonly terms: readonly number[]; readonly total: number };
@@ -43,7 +40,7 @@ export async function readLog(
   const partitions = spans.map(([partition]) => partition);
   const lows = partitions.map((partition) => from.get(partition) ?? 0n);
   const highs = spans.map(([, high]) => high);
-  const limit = Math.ceil(bytes / ROW_BYTES / Math.sqrt(spans.length));
+  const limit = Math.ceil(bytes / EVENT_OVERHEAD / Math.sqrt(spans.length));
   const rows = await read<LogRow>(
     db,
     {
@@ -70,17 +67,5 @@ export async function readLog(
     // Rows are in offset order, so each partition's last row wins.
     if (isTruncated || counts.get(partition) === limit) next.set(partition, BigInt(offset) + 1n);
   }
-  return { events: interleave(rows), next };
-}
-
-/** Sorts by accept time but keeps each partition in offset order, which can differ because of clock skew. */
-function interleave(rows: readonly LogRow[]): ExaminedEvent[] {
-  let [partition, latest] = [-1, 0];
-  const timed = rows.map((row) => {
-    const stored = toStoredEvent(row);
-    latest = row.partition === partition ? Math.max(latest, stored.acceptTime) : stored.acceptTime;
-    partition = row.partition;
-    return { latest, event: examine(stored, row.terms) };
-  });
-  return timed.toSorted((a, b) => a.latest - b.latest).map(({ event }) => event);
+  return { events: interleave(rows.map((row) => examine(toStoredEvent(row), row.terms))), next };
 }

@@ -1,4 +1,5 @@
-import { type Bucket, type Overview, type OverviewQuery, type TopValues } from "#core/store/search.ts";
+import { type Overview, type OverviewQuery, type TopValues } from "#core/store/search.ts";
+import { overviewBuckets, toHistogram } from "#core/store/summaries.ts";
 import { encodeTimestamptz } from "../../db/binary-format.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { type Database } from "../../db/pool.ts";
@@ -62,27 +63,15 @@ export async function readOverview(
       : { name: "overview.hours", text: compileOverview(), values: common },
     signal,
   );
+  const counts = rows
+    .filter(({ kind }) => kind === KINDS.all)
+    .map(({ bucket, severity, n }) => ({ bucket: bucket!, severity: severity ?? undefined, count: n }));
   return {
-    histogram: { interval: intervalHours * 3_600, buckets: bucketsOf(rows, query) },
+    histogram: toHistogram(overviewBuckets(query), counts),
     types: topOf(rows, KINDS.type),
     sources: topOf(rows, KINDS.source),
     stalenessMs: rows[0]!.staleness ?? undefined,
   };
-}
-
-function bucketsOf(rows: readonly Row[], { firstHour, endHour, intervalHours }: OverviewQuery): Bucket[] {
-  const first = Math.floor(firstHour / intervalHours);
-  const counts = Array.from(
-    { length: Math.ceil(endHour / intervalHours) - first },
-    () => new Map<number | undefined, number>(),
-  );
-  for (const { kind, bucket, severity, n } of rows)
-    if (kind === KINDS.all) counts[bucket! - first]!.set(severity ?? undefined, n);
-  return counts.map((bySeverity, index) => ({
-    start: microsOf((first + index) * intervalHours),
-    count: [...bySeverity.values()].reduce((sum, each) => sum + each, 0),
-    bySeverity,
-  }));
 }
 
 function topOf(rows: readonly Row[], kind: number): TopValues {
@@ -94,9 +83,5 @@ function topOf(rows: readonly Row[], kind: number): TopValues {
 }
 
 function atHour(hour: number): Buffer {
-  return encodeTimestamptz(microsOf(hour));
-}
-
-function microsOf(hour: number): bigint {
-  return BigInt(hour) * 3_600_000_000n;
+  return encodeTimestamptz(BigInt(hour) * 3_600_000_000n);
 }

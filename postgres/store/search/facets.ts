@@ -1,7 +1,6 @@
 import { isRestricted } from "#core/filter/restrict.ts";
-import { type Field } from "#core/filter/tree.ts";
-import { withoutField } from "#core/filter/without-field.ts";
 import { type Facet, type FacetField, type FacetRequest, type SearchQuery } from "#core/store/search.ts";
+import { type FieldSet, fieldSets, severityRange } from "#core/store/summaries.ts";
 
 import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
@@ -34,7 +33,7 @@ export async function facetEvents(
   query: FacetQuery,
   signal?: AbortSignal,
 ): Promise<readonly Facet[]> {
-  const sets = setsOf(query);
+  const sets = fieldSets(query.filter, query.fields);
   const inGroups = await countInGroups(db, sets, query, signal);
   return inGroups ?? countBySql(db, sets, query, signal);
 }
@@ -65,8 +64,7 @@ async function countInGroups(
 /** Converts counts of column values to counts of facet values. */
 const TO_FACET_VALUES: Readonly<Record<string, (counts: Counts) => Counts>> = {
   tags: (counts) => sumBy(counts, (tags) => new Set(tags.split(","))),
-  severity: (counts) =>
-    sumBy(counts, (severity) => [String(Number(severity) - ((Number(severity) - 1) % 4))]),
+  severity: (counts) => sumBy(counts, (severity) => [String(severityRange(Number(severity)))]),
 };
 
 function sumBy(counts: Counts, partsOf: (value: string) => Iterable<string>): Counts {
@@ -120,26 +118,9 @@ interface FacetRow {
   readonly count: string;
 }
 
-/** Fields that are counted over the same events, because `withoutField` leaves the same filter for each. */
-interface FieldSet {
-  readonly filter: SearchQuery["filter"];
-  readonly fields: FacetField[];
-}
-
 interface SizedSet extends FieldSet {
   /** Whether the set is believed to have more than `candidates` events. */
   readonly areMany: boolean;
-}
-
-function setsOf({ filter, fields }: FacetQuery): readonly FieldSet[] {
-  const sets: FieldSet[] = [];
-  for (const field of fields) {
-    const left = withoutField(filter, fieldOf(field));
-    const set = sets.find((each) => each.filter === left);
-    if (set === undefined) sets.push({ filter: left, fields: [field] });
-    else set.fields.push(field);
-  }
-  return sets;
 }
 
 /** SQL for a set's events and each field's counts. The events are not read if the rollups suffice. */
@@ -234,12 +215,6 @@ function compileRollupFacet(rollups: RollupQuery, limit: string, parameters: Par
   return `${matchedRollups(rollups, parameters)}
 select v, n, is_exact from accuracy left join (select v, n from matched where v is not null order by n desc, v limit ${limit}) as top on true
 order by n desc, v`;
-}
-
-function fieldOf(field: FacetField): Field {
-  if (field === "severity" || field === "tags") return { kind: field };
-  if (field === "type" || field === "source" || field === "subject") return { kind: "string", name: field };
-  return { kind: "extension", name: field.slice("ext.".length) };
 }
 
 function columnOf(field: FacetField, parameters: Parameters): string {

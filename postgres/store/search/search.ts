@@ -1,5 +1,6 @@
 import { type EventSummary, type StoredEvent } from "#core/event.ts";
-import { type Continuation, cursorOf, type Page } from "#core/store/search.ts";
+import { type Continuation, cursorOf, EXPORT_BATCH, type Page } from "#core/store/search.ts";
+import { type Budget } from "#runtime/budget.ts";
 
 import {
   EVENT_COLUMNS,
@@ -13,7 +14,7 @@ import { createParameters } from "../../db/parameters.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { type PageQuery, planSearch } from "./planner/plan.ts";
-import { type Budget, readSlices, type SlicedQuery, type Slice, type SliceResult } from "./slices.ts";
+import { readSlices, type SlicedQuery, type Slice, type SliceResult } from "./slices.ts";
 import { orderBy, selectEvents, selectStatement } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
 
@@ -84,10 +85,6 @@ function continuationOf(
   return after && { after, hint: sliceRows, isPartial: !found.isFull };
 }
 
-/** The limits of one export batch: events, and approximate payload bytes. */
-const EXPORT_ROWS = 256;
-const EXPORT_BYTES = 4 * 1024 * 1024;
-
 /**
  * Yields all matching events in order, with payloads, in batches of limited size, which may be empty. Each batch is
  * read after the previous one has been consumed. With a budget, a slow scan yields a batch for every slice.
@@ -114,14 +111,14 @@ export async function* exportEvents(
 }
 
 async function readBatch(db: Database, slice: Slice, signal: AbortSignal | undefined) {
-  const query = { ...slice, limit: EXPORT_ROWS };
+  const query = { ...slice, limit: EXPORT_BATCH.events };
   const parameters = createParameters();
   const plan = planSearch(query, await storeStatistics(db));
   const selected = selectEvents("*", query, plan, parameters);
   const order = orderBy(query.order);
   const withTotals = `select *, sum(data_size::int8) over (order by ${order}) as total from (${selected}) as selected`;
-  const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as running where total - data_size < ${parameters.bind(EXPORT_BYTES, "int8")} order by ${order}`;
+  const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as running where total - data_size < ${parameters.bind(EXPORT_BATCH.bytes, "int8")} order by ${order}`;
   const rows = await read<EventRow & { readonly total: string }>(db, parameters.statement(text), signal);
-  const isFull = rows.length === EXPORT_ROWS || Number(rows.at(-1)?.total ?? 0) >= EXPORT_BYTES;
+  const isFull = rows.length === EXPORT_BATCH.events || Number(rows.at(-1)?.total ?? 0) >= EXPORT_BATCH.bytes;
   return { events: rows.map(toStoredEvent), isFull };
 }

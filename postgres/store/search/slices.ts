@@ -1,5 +1,6 @@
 import { isRestricted } from "#core/filter/restrict.ts";
 import { type Cursor } from "#core/store/search.ts";
+import { type Budget, tryWithin, WHOLE_QUERY_SHARE } from "#runtime/budget.ts";
 import { QueryTimeoutError } from "../../db/errors.ts";
 import { createParameters } from "../../db/parameters.ts";
 import { type Database } from "../../db/pool.ts";
@@ -15,14 +16,6 @@ import { selectNth, selectNthVisible } from "./sql.ts";
 // A search with a time budget first runs as one statement, like any other. If that is too slow, it is cancelled, and the
 // events are read in slices: consecutive parts of the sort order, each sized by the speed of the one before. A slice
 // ends at a cursor rather than a time, so it can end among events that share one time.
-
-/** How long one call may search before it returns a partial result. */
-export interface Budget {
-  /** With 0, a call reads only one slice of `minRows` events. */
-  readonly ms: number;
-  /** The size of the first slice. A slice this small is never cancelled, which guarantees progress. */
-  readonly minRows: number;
-}
 
 /** A query that may continue an earlier scan. */
 export interface SlicedQuery extends Omit<PageQuery, "limit" | "through" | "isOrderedScan"> {
@@ -42,8 +35,6 @@ export interface SliceResult<T> {
   readonly sliceRows: number | undefined;
 }
 
-/** The share of the budget for trying a query as one statement. */
-export const WHOLE_QUERY_SHARE = 1 / 2;
 /** The share of the budget that one slice should take. */
 const SLICE_SHARE = 1 / 4;
 const MAX_GROWTH = 8;
@@ -108,29 +99,6 @@ export async function* readSlices<T extends { readonly isFull: boolean }>(
     after = result.through;
     yield { ...result, sliceRows: rows };
     if (performance.now() - startedAt >= ms * (1 - SLICE_SHARE)) return;
-  }
-}
-
-/**
- * Runs `work` and cancels it after `ms`. Returns undefined if it was cancelled or, for a finite `ms`, if the statement
- * timeout came first.
- */
-export async function tryWithin<T>(
-  ms: number,
-  signal: AbortSignal | undefined,
-  work: (signal: AbortSignal | undefined) => Promise<T>,
-): Promise<T | undefined> {
-  if (ms === Infinity) return work(signal);
-  if (ms <= 0) return undefined;
-  const timeout = new AbortController();
-  const timer = setTimeout(() => timeout.abort(), ms);
-  try {
-    return await work(signal ? AbortSignal.any([signal, timeout.signal]) : timeout.signal);
-  } catch (error) {
-    if (error === timeout.signal.reason || error instanceof QueryTimeoutError) return undefined;
-    throw error;
-  } finally {
-    clearTimeout(timer);
   }
 }
 

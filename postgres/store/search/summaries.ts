@@ -1,4 +1,5 @@
 import { type Histogram, MAX_BUCKETS, type SearchQuery } from "#core/store/search.ts";
+import { intervalFor, INTERVALS, toHistogram } from "#core/store/summaries.ts";
 import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { createParameters } from "../../db/parameters.ts";
@@ -35,27 +36,6 @@ export async function countEvents(
   return row!.count;
 }
 
-const DAY = 86_400;
-/** The interval lengths in seconds. After 30 days they double. */
-const INTERVALS: readonly number[] = [
-  1,
-  5,
-  15,
-  30,
-  60,
-  300,
-  900,
-  1_800,
-  3_600,
-  10_800,
-  21_600,
-  43_200,
-  DAY,
-  7 * DAY,
-  30 * DAY,
-  ...Array.from({ length: 12 }, (_, index) => 30 * DAY * 2 ** (index + 1)),
-];
-
 const HISTOGRAM = `
 span as (select floor(extract(epoch from min(occurred_at))) as first, floor(extract(epoch from max(occurred_at))) as last from found),
 width as (
@@ -84,19 +64,14 @@ export async function histogramEvents(
     (await countByInterval(db, request, signal));
   const [first, last] = [rows[0], rows.at(-1)];
   if (first === undefined || last === undefined) return undefined;
-  const interval = Number(first.interval);
-  const [start, end] = [Number(first.bucket), Number(last.bucket)];
-  const counts = Array.from({ length: end - start + 1 }, () => new Map<number | undefined, number>());
-  for (const { bucket, severity, count } of rows)
-    counts[Number(bucket) - start]!.set(severity ?? undefined, Number(count));
-  return {
-    interval,
-    buckets: counts.map((bySeverity, index) => ({
-      start: BigInt(start + index) * BigInt(interval) * 1_000_000n,
-      count: [...bySeverity.values()].reduce((sum, each) => sum + each, 0),
-      bySeverity,
+  return toHistogram(
+    { interval: Number(first.interval), first: Number(first.bucket), last: Number(last.bucket) },
+    rows.map(({ bucket, severity, count }) => ({
+      bucket: Number(bucket),
+      severity: severity ?? undefined,
+      count: Number(count),
     })),
-  };
+  );
 }
 
 /** Returns undefined if the row groups cannot serve the query. */
@@ -119,8 +94,8 @@ async function countInGroups(
       if (second > last) last = second;
     }
   }
-  const interval = INTERVALS.find((each) => Math.floor(last / each) - Math.floor(first / each) < MAX_BUCKETS);
-  if (first > last || interval === undefined) return first > last ? [] : undefined;
+  if (first > last) return [];
+  const interval = intervalFor(first, last);
   const start = Math.floor(first / interval);
   // Seven counters per bucket: no severity, and the six severity ranges.
   const counts = new Uint32Array(MAX_BUCKETS * 7);

@@ -9,10 +9,11 @@ import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
-import { summarizeWithin } from "#postgres/store/search/partial-summary.ts";
+import { summarizeSlices } from "#postgres/store/search/partial-summary.ts";
 import { exportEvents, SEARCH_SETTINGS, searchEvents } from "#postgres/store/search/search.ts";
-import { type Budget, findSliceEnd, readSlices, type Slice } from "#postgres/store/search/slices.ts";
+import { findSliceEnd, readSlices, type Slice } from "#postgres/store/search/slices.ts";
 import { countEvents } from "#postgres/store/search/summaries.ts";
+import { type Budget } from "#runtime/budget.ts";
 
 import { NOW } from "../../../store/filter-values.ts";
 import { openDatabase, useDatabase } from "../../fixture.ts";
@@ -63,7 +64,7 @@ test.each<EventOrder>(["time", "time desc"])(
 test("a summary gets past events that share the time just outside its filter", async () => {
   const filter = filterOf(`time < "${TIE}"`);
   const count = (query: SearchQuery) => countEvents(db, { ...query, limit: 10_000 });
-  const { value } = await summarizeWithin(db, { ...ALL, filter }, { ms: 0, minRows: 10 }, count);
+  const { value } = await summarizeSlices(db, { ...ALL, filter }, { ms: 0, minRows: 10 }, count);
   expect(value).toBe(10);
 });
 
