@@ -71,7 +71,10 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
         },
         { requestTimeout: timeoutMs ?? TIMEOUT_MS },
       );
-      const abort = (): void => response.abort();
+      // It must not return what `abort` does: Node.js treats a listener's rejected promise as an uncaught exception.
+      const abort = (): void => {
+        response.abort();
+      };
       signal?.addEventListener("abort", abort);
       running.add(abort);
       try {
