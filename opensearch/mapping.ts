@@ -24,7 +24,7 @@ const MAPPINGS = {
     topic: { type: "keyword" },
     /** When reading of the topic's log began; 0 for its first. */
     log: { type: "long" },
-    partition: { type: "integer" },
+    partition: { type: "long" },
     offset: { type: "long" },
     source: { type: "keyword" },
     id: { type: "keyword" },
@@ -54,8 +54,9 @@ export function indexDefinition({ shards, replicas }: Pick<OpenSearchConfig, "sh
       codec: "best_compression",
       // Readers refresh when they need to. This only limits how much they find to do.
       refresh_interval: "10s",
-      "sort.field": "time",
-      "sort.order": "desc",
+      // The order of searches, so that a segment is read only as far as a page needs.
+      "sort.field": ["time", "partition", "offset"],
+      "sort.order": ["desc", "desc", "desc"],
       // By default, a segment keeps the bytes of erased events until a tenth of it is deleted.
       "merge.policy.expunge_deletes_allowed": 0,
     },

@@ -1,7 +1,9 @@
 import { type LogPosition } from "#core/event.ts";
 import { type OffsetRange } from "#core/store/log.ts";
 
+import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
+import { logStartTimes } from "../log/resets.ts";
 
 /** One log of a partition. `log` is when reading of it began, in microseconds since 1970, or 0 for the first. */
 export interface PartitionLog extends Omit<LogPosition, "offset"> {
@@ -52,6 +54,20 @@ export async function commitCount(db: Pick<Tx, "query">): Promise<string> {
     text: "select coalesce(sum(commits), 0) as commits from events.committed_offsets",
   });
   return rows[0]!.commits;
+}
+
+/** Returns the `log` of each partition of a topic that has been recreated. */
+export async function currentLogs(
+  db: Pick<Tx, "query">,
+  topic: string,
+): Promise<ReadonlyMap<number, bigint>> {
+  const { rows } = await db.query<{ partition: number; log: string }>({
+    name: "opensearch.logs",
+    text: `select log_partition as partition, ${microsSql("log_since")} as log
+      from ${logStartTimes("$1")} as started where isfinite(log_since)`,
+    values: [topic],
+  });
+  return new Map(rows.map(({ partition, log }) => [partition, BigInt(log)]));
 }
 
 function columnsOf(logs: readonly PartitionLog[]): unknown[][] {

@@ -20,10 +20,17 @@ export interface StoreUnderTest {
   /** How many events a read checks if its budget is 0 ms. Fewer than 300, and no divisor of that. */
   readonly minEvents: number;
   readonly maintenance: StoreMaintenance<Tx>;
+  /** The share of the random cases to run, for a store that is slow to test. Default: all. */
+  readonly share?: number;
   /** Removes every event. */
   clear(): Promise<void>;
   /** Brings up to date whatever the store derives in the background to search faster. */
   optimize(): Promise<void>;
+}
+
+/** How many of a property's random cases to run. */
+export function runs({ share = 1 }: StoreUnderTest, all: number): number {
+  return Math.ceil(all * share);
 }
 
 /** Writes events as one batch, without a checkpoint. */

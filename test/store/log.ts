@@ -10,7 +10,7 @@ import { takeOver } from "#postgres/persist/claims.ts";
 import { commitBatches } from "#postgres/persist/commit.ts";
 
 import { type EventSketch, sketchEvent } from "../postgres/fixture.ts";
-import { offsetsOf, type StoreUnderTest } from "./fixture.ts";
+import { offsetsOf, runs, type StoreUnderTest } from "./fixture.ts";
 
 /** Stores events of one partition with their checkpoint, as a worker does. */
 export async function commit(
@@ -82,7 +82,7 @@ export function testLog(subject: StoreUnderTest): void {
           events,
         );
       }),
-      { numRuns: 20 },
+      { numRuns: runs(subject, 20) },
     );
   });
 

@@ -14,6 +14,7 @@ import {
   createOracle,
   offsetsOf,
   type Oracle,
+  runs,
   type StoreUnderTest,
   write,
 } from "./fixture.ts";
@@ -75,7 +76,7 @@ export function testPages(subject: StoreUnderTest): void {
           expect(idsOf(found.events)).toEqual(idsOf(createOracle(events)(undefined, order)));
         }
       }),
-      { numRuns: 30 },
+      { numRuns: runs(subject, 30) },
     );
   });
 
@@ -122,7 +123,7 @@ export function testPages(subject: StoreUnderTest): void {
           const { events } = await follow({ ...ALL, filter, now: NOW, order, size, budgetMs });
           expect(offsetsOf(events)).toEqual(offsetsOf(matching(filter, order)));
         }),
-        { numRuns: 80 },
+        { numRuns: runs(subject, 80) },
       );
     }, 120_000);
 
@@ -141,15 +142,17 @@ export function testPages(subject: StoreUnderTest): void {
           });
           expect(offsetsOf(events)).toEqual(offsetsOf(matching(filter, order)));
         }),
-        { numRuns: 10 },
+        { numRuns: runs(subject, 10) },
       );
     }, 120_000);
 
     test.each<EventOrder>(["time", "time desc"])(
       "every call advances among events that share one time: %s",
       async (order) => {
-        const filter = filterOf(`time = "${TIE}" id = "*99"`);
-        const { events, calls } = await follow({ ...ALL, filter, now: NOW, order, size: 50, budgetMs: 0 });
+        // No index serves a text without words, so every store must check each event.
+        const filter = filterOf(`time = "${TIE}" id = "*99" OR "?"`);
+        const size = subject.minEvents - 1;
+        const { events, calls } = await follow({ ...ALL, filter, now: NOW, order, size, budgetMs: 0 });
         expect(offsetsOf(events)).toEqual(offsetsOf(matching(filter, order)));
         expect(calls).toBe(Math.ceil(TIED / subject.minEvents));
       },
@@ -163,7 +166,7 @@ export function testPages(subject: StoreUnderTest): void {
           );
           expect(batches.flatMap(({ events }) => events)).toEqual(matching(filter, order));
         }),
-        { numRuns: 25 },
+        { numRuns: runs(subject, 25) },
       );
     }, 120_000);
 
@@ -188,7 +191,7 @@ export function testPages(subject: StoreUnderTest): void {
           );
           if (bounds !== undefined) partial += 1;
         }),
-        { numRuns: 50 },
+        { numRuns: runs(subject, 50) },
       );
       expect(partial).toBeGreaterThan(0);
     }, 120_000);

@@ -20,12 +20,12 @@ import {
   offsetsOf,
   type Oracle,
   severityRangeOf,
+  runs,
   type StoreUnderTest,
   write,
 } from "./fixture.ts";
 
 const EVENTS = 300;
-const RUNS = 2_000;
 const ALL = { visibility: ALL_EVENTS, filter: undefined, now: NOW, order: "time", after: undefined } as const;
 
 const orders = fc.constantFrom<EventOrder[]>("time", "time desc");
@@ -46,6 +46,7 @@ export function testSearches(subject: StoreUnderTest): void {
   });
 
   test("a filter selects exactly the events that core's evaluator matches, in order", async () => {
+    const numRuns = runs(subject, 2_000);
     let [some, all] = [0, 0];
     const stored = matching(undefined).length;
     await fc.assert(
@@ -56,11 +57,11 @@ export function testSearches(subject: StoreUnderTest): void {
         if (expected.length > 0) some += 1;
         if (expected.length === stored) all += 1;
       }),
-      { numRuns: RUNS },
+      { numRuns },
     );
     // The test would prove little if nearly all filters matched nothing, or everything.
-    expect(some).toBeGreaterThan(RUNS / 2);
-    expect(all).toBeLessThan(RUNS / 4);
+    expect(some).toBeGreaterThan(numRuns / 2);
+    expect(all).toBeLessThan(numRuns / 4);
   }, 300_000);
 
   test("a page has the first matches after the cursor, and an export has all of them with payloads", async () => {
@@ -82,7 +83,7 @@ export function testSearches(subject: StoreUnderTest): void {
           expect(batches.flatMap((batch) => batch.events)).toEqual(expected);
         },
       ),
-      { numRuns: 100 },
+      { numRuns: runs(subject, 100) },
     );
   }, 120_000);
 
@@ -92,7 +93,7 @@ export function testSearches(subject: StoreUnderTest): void {
         const { value } = await subject.store.count({ ...ALL, filter, limit });
         expect(value).toBe(Math.min(limit, matching(filter).length));
       }),
-      { numRuns: 300 },
+      { numRuns: runs(subject, 300) },
     );
   }, 120_000);
 
@@ -108,7 +109,7 @@ export function testSearches(subject: StoreUnderTest): void {
           })),
         );
       }),
-      { numRuns: 50 },
+      { numRuns: runs(subject, 50) },
     );
   }, 120_000);
 
@@ -135,7 +136,7 @@ export function testSearches(subject: StoreUnderTest): void {
           );
         }
       }),
-      { numRuns: 200 },
+      { numRuns: runs(subject, 200) },
     );
   }, 120_000);
 

@@ -18,6 +18,7 @@ import {
   fieldOf,
   offsetsOf,
   type Oracle,
+  runs,
   type StoreUnderTest,
 } from "./fixture.ts";
 import { commit } from "./log.ts";
@@ -125,7 +126,7 @@ export function testTenants(subject: StoreUnderTest): void {
         const { bounds } = await subject.store.count({ ...partial, limit: 9_999 });
         if (bounds !== undefined) ends.push(bounds.from ?? bounds.before! - 1n);
       }),
-      { numRuns: 12 },
+      { numRuns: runs(subject, 12) },
     );
     expect(ends.filter((end) => !times.includes(end))).toEqual([]);
   });

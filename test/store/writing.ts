@@ -10,7 +10,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { type EventSketch, sketchEvent } from "../postgres/fixture.ts";
 import { NOW } from "./filter-values.ts";
-import { type StoreUnderTest, write } from "./fixture.ts";
+import { runs, type StoreUnderTest, write } from "./fixture.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -155,7 +155,7 @@ export function testWriting(subject: StoreUnderTest): void {
   });
 
   test("an event is still new after a trial, and after a transaction that did not commit", async () => {
-    const event = sketchEvent({ offset: 1n });
+    const event = sketchEvent({ topic: "uncommitted", offset: 1n });
     expect((await subject.store.findRejected([event], new AbortController().signal)).size).toBe(0);
     const finish = await subject.store.write([{ events: [event], logSince: "-infinity" }]);
     const failure = new Error("The worker was fenced.");
@@ -259,7 +259,7 @@ export function testWriting(subject: StoreUnderTest): void {
           expect(listed!.event).not.toHaveProperty("data");
         }
       }),
-      { numRuns: 60 },
+      { numRuns: runs(subject, 60) },
     );
   });
 }

@@ -1,0 +1,115 @@
+import { type LogPosition } from "#core/event.ts";
+import { type EventKey, type EventRecord, type FoundEvent } from "#core/store/lookup.ts";
+import { type FullKey } from "#core/store/writer.ts";
+import { type Visibility } from "#core/tenants/visibility.ts";
+
+import { toRecord, toStoredEvent } from "./document.ts";
+import { visibleTo } from "./filter/compile.ts";
+import { ALL, and, anyOf, compareLong, not, type Query } from "./filter/query.ts";
+import { listPositions } from "./log/positions.ts";
+import { type Hit, listHits, loadSources, type Order, ORDERS } from "./search/hits.ts";
+import { openView, type Reader, type View } from "./search/view.ts";
+
+// Implements EventLookup.
+
+const AS_ACCEPTED: Order = { sort: [{ receive_time: "asc" }, { partition: "asc" }, { offset: "asc" }] };
+const MAX_OTHER_TIMES = 100;
+
+function named(source: string, ids: readonly string[], visibility: Visibility): Query {
+  return and(anyOf("source", [source]), anyOf("id", ids), visibleTo(visibility));
+}
+
+function listNamed(view: View, { source, id, time }: EventKey, size: number, visibility: Visibility) {
+  const query = and(
+    named(source, [id], visibility),
+    time === undefined ? ALL : compareLong("time", "=", time),
+  );
+  return listHits(view, [{ query, order: AS_ACCEPTED, size }]);
+}
+
+export async function getEvent(
+  reader: Reader,
+  key: EventKey,
+  visibility: Visibility,
+  signal?: AbortSignal,
+): Promise<FoundEvent | undefined> {
+  const view = await openView(reader, {}, signal);
+  const [hit] = await listNamed(view, key, 1, visibility);
+  if (hit === undefined) return undefined;
+  const query = and(named(key.source, [key.id], visibility), not(compareLong("time", "=", hit.occurredAt)));
+  const [[source], others] = await Promise.all([
+    loadSources(view, [hit], "payload"),
+    listHits(view, [{ query, order: ORDERS.time, size: MAX_OTHER_TIMES }]),
+  ]);
+  return source && { event: toStoredEvent(source), otherTimes: others.map(({ occurredAt }) => occurredAt) };
+}
+
+export async function timesOf(
+  reader: Reader,
+  keys: readonly EventKey[],
+  visibility: Visibility,
+  signal?: AbortSignal,
+): Promise<readonly (bigint | undefined)[]> {
+  const full = keys.flatMap(({ source, id, time }) =>
+    time === undefined ? [] : [{ source, eventId: id, occurredAt: time }],
+  );
+  const names = keys.filter(({ time }) => time === undefined);
+  const view = await openView(
+    reader,
+    names.length > 0 ? {} : full.map(({ occurredAt }) => occurredAt),
+    signal,
+  );
+  const listings = [...Map.groupBy(names, ({ source }) => source)].map(([source, some]) => {
+    const ids = some.map(({ id }) => id);
+    return { query: named(source, ids, visibility), order: AS_ACCEPTED, size: ids.length, distinct: "id" };
+  });
+  const firsts = new Map(
+    (await listHits(view, listings)).map((hit) => [`${hit.source}\0${hit.eventId}`, hit]),
+  );
+  const stored = (await loadSources(view, full, "attributes", visibleTo(visibility))).values();
+  return keys.map(({ source, id, time }) =>
+    time === undefined ? firsts.get(`${source}\0${id}`)?.occurredAt : stored.next().value && time,
+  );
+}
+
+export async function typesOf(
+  reader: Reader,
+  keys: readonly FullKey[],
+  visibility: Visibility,
+  signal?: AbortSignal,
+): Promise<readonly (string | undefined)[]> {
+  const view = await openView(
+    reader,
+    keys.map(({ occurredAt }) => occurredAt),
+    signal,
+  );
+  const sources = await loadSources(view, keys, "attributes", visibleTo(visibility));
+  return sources.map((source) => source && toRecord(source).event.event.type);
+}
+
+export async function findByName(
+  reader: Reader,
+  key: EventKey,
+  limit: number,
+  visibility: Visibility,
+  signal?: AbortSignal,
+): Promise<readonly EventRecord[]> {
+  const view = await openView(reader, key.time === undefined ? {} : [key.time], signal);
+  return loadRecords(view, await listNamed(view, key, limit, visibility));
+}
+
+export async function findAt(
+  reader: Reader,
+  positions: readonly LogPosition[],
+  limit: number,
+  signal?: AbortSignal,
+): Promise<readonly EventRecord[]> {
+  if (positions.length === 0) return [];
+  const view = await openView(reader, {}, signal);
+  return loadRecords(view, (await listPositions(view, positions, limit)).slice(0, limit));
+}
+
+async function loadRecords(view: View, hits: readonly Hit[]): Promise<readonly EventRecord[]> {
+  const sources = await loadSources(view, hits, "attributes");
+  return sources.flatMap((source) => (source ? [toRecord(source)] : []));
+}
