@@ -17,6 +17,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   store: () => import("./pipeline/store.ts"),
   tail: () => import("./tail/run.ts"),
   telemetry: () => import("./telemetry/run.ts"),
+  tenants: () => import("./deliveries/tenants.ts"),
   timings: () => import("./timings/run.ts"),
   types: () => import("./event-types/run.ts"),
 };

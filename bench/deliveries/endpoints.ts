@@ -1,32 +1,19 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
-import { encodeStructuredJson } from "#core/cloudevents/structured-json.ts";
-
 import { createCustomerWebhooks, SECRET_KEY } from "../../test/deliveries/customers.ts";
-import { createEvents } from "../persist/events.ts";
-import { cpuSince, install, type Installation } from "../support/installation.ts";
+import { install, type Installation } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";
 import { describeLoad, describeRatio, printRow } from "../support/report.ts";
 import { alternate, describeRates, ratiosOf } from "../support/rounds.ts";
 import { compareVersions, currentVersion, VERSION_OPTIONS } from "../support/versions.ts";
 import { openBroker } from "../support/weir.ts";
+import { describeDrain, type Drain, drainBacklog, rateOf } from "./backlog.ts";
 import { type Receiver, startReceiver } from "./receiver.ts";
 
 // `npm run bench -- endpoints`: a backlog in Kafka is stored and delivered to many webhooks, each with a filter of its own.
 // The part "scale" compares 4,000 webhooks with 100, and "release" compares this checkout with a released commit.
 
 const [FEW, MANY] = [100, 4_000];
-const EVENTS_PER_REQUEST = 250;
-
-interface Drain {
-  /** From the first request to the last. */
-  readonly perSecond: number;
-  /** Requests for a delivery that had already arrived. */
-  readonly repeats: number;
-  /** CPU microseconds per delivery, by process. */
-  readonly cpu: Readonly<Record<string, number>>;
-}
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -58,8 +45,8 @@ export async function run(args: readonly string[]): Promise<void> {
       target: "≥ 70 %, without repeats",
       isMet: ratio.median >= 0.7 && results.many.every(({ repeats }) => repeats === 0),
       notes: [
-        ...results.many.map((drain) => `${MANY}: ${describe(drain)}`),
-        ...results.few.map((drain) => `${FEW}: ${describe(drain)}`),
+        ...results.many.map((drain) => `${MANY}: ${describeDrain(drain)}`),
+        ...results.few.map((drain) => `${FEW}: ${describeDrain(drain)}`),
       ],
     });
   }
@@ -67,7 +54,7 @@ export async function run(args: readonly string[]): Promise<void> {
   if (parts.includes("release")) {
     const results = await compareVersions(
       values,
-      (drain: Drain) => [describe(drain)],
+      (drain: Drain) => [describeDrain(drain)],
       async (version) => {
         await using weir = await install(version, broker, settings);
         const drain = await prepare(weir, receiver, FEW);
@@ -79,8 +66,6 @@ export async function run(args: readonly string[]): Promise<void> {
   }
 }
 
-let created = 0;
-
 /** Creates webhooks, and returns a function that spreads a backlog evenly over them and measures its delivery. */
 async function prepare(
   weir: Installation,
@@ -89,50 +74,5 @@ async function prepare(
 ): Promise<(events: number) => Promise<Drain>> {
   const prefix = `of-${count}`;
   await createCustomerWebhooks(weir, { prefix, count, url: receiver.url("fast") });
-  const { consumers } = weir.clients;
-  const { name } = (await consumers.listConsumers({})).consumers[0]!;
-
-  return async (events) => {
-    await consumers.pauseConsumer({ name, wait: { seconds: 30n } });
-    const bodies = createEvents(created, events, Date.now() - 2 * (created + events)).map(({ event }, at) => {
-      const extensions = new Map([["customer", `${prefix}-${at % count}`], ...event.extensions]);
-      return Buffer.from(encodeStructuredJson({ ...event, extensions })).toString();
-    });
-    created += events;
-    while (bodies.length > 0) await publish(weir, bodies.splice(0, EVENTS_PER_REQUEST));
-    const before = weir.cpuSeconds();
-    await consumers.resumeConsumer({ name });
-    const { perSecond, repeats } = await receiver.arrivals(events);
-    while ((await weir.count("select count(*) from delivery.delivery where due_at is not null")) > 0)
-      await sleep(100);
-    const cpu = Object.entries(cpuSince(weir, before)).map(([part, seconds]) => [
-      part,
-      (seconds * 1e6) / events,
-    ]);
-    const late = await receiver.arrivals(0);
-    return {
-      perSecond,
-      repeats: repeats + late.count + late.repeats,
-      cpu: Object.fromEntries(cpu) as Drain["cpu"],
-    };
-  };
-}
-
-async function publish({ port, token }: Installation, bodies: readonly string[]): Promise<void> {
-  const response = await fetch(`http://127.0.0.1:${port}/v1/events`, {
-    method: "POST",
-    headers: { authorization: `Bearer ${token}`, "content-type": "application/cloudevents-batch+json" },
-    body: `[${bodies.join(",")}]`,
-  });
-  const text = await response.text();
-  if (!response.ok) throw new Error(`The server returned ${response.status}: ${text}`);
-}
-
-function rateOf({ perSecond }: Drain): number {
-  return perSecond;
-}
-
-function describe({ perSecond, repeats, cpu }: Drain): string {
-  const used = Object.entries(cpu).map(([part, micros]) => `${part} ${micros.toFixed(0)}`);
-  return `${perSecond.toFixed(0)} deliveries/s, ${repeats} repeats; CPU µs each: ${used.join(", ")}`;
+  return (events) => drainBacklog(weir, receiver, events, (at) => ["customer", `${prefix}-${at % count}`]);
 }

@@ -61,8 +61,8 @@ export async function compareIsolation(
   const print = (when: string, ages: readonly number[], notes: readonly string[] = []): void =>
     printRow({
       what: `a healthy endpoint beside ${neighbours} dead and ${neighbours} ten-second ones, one with ${waiting.toLocaleString("en")} waiting: ${when}`,
-      measured: describe(ages),
-      baseline: `${describe(alone)}: alone`,
+      measured: describeAges(ages),
+      baseline: `${describeAges(alone)}: alone`,
       ratio: `${(percentile(ages, 0.99) / p99).toFixed(2)}× the p99`,
       target: `≤ 1.5× or 50 ms more (${limit.toFixed(0)} ms)`,
       isMet: percentile(ages, 0.99) <= limit,
@@ -74,22 +74,23 @@ export async function compareIsolation(
   ]);
 }
 
-function describe(ages: readonly number[]): string {
+export function describeAges(ages: readonly number[]): string {
   return `p50 ${percentile(ages, 0.5)} ms, p99 ${percentile(ages, 0.99)} ms of ${ages.length} events`;
 }
 
 /** An event's time is when it was due to be sent, so a stall counts for every event that it delays. */
-async function latencies(
-  { clients }: DeliveryPlatform,
+export async function latencies(
+  { clients }: Pick<DeliveryPlatform, "clients">,
   receiver: Receiver,
   seconds: number,
+  attributes: Pick<Parameters<typeof cloudEvent>[0], "type" | "extensions"> = { type: "bench" },
 ): Promise<number[]> {
   const [count, began] = [seconds * EVENTS_PER_SECOND, Date.now()];
   const sending = Array.from({ length: count }, async (_, index) => {
     const time = new Date(began + (index * 1_000) / EVENTS_PER_SECOND);
     await sleep(Math.max(0, time.getTime() - Date.now()));
     await clients.ingest.createEvent({
-      event: cloudEvent({ id: randomUUID(), source: SOURCE, type: "bench", time }),
+      event: cloudEvent({ id: randomUUID(), source: SOURCE, time, ...attributes }),
     });
   });
   await Promise.all(sending);

@@ -9,7 +9,10 @@ const EVENT_BYTES = 600;
 /** How densely the events' times follow each other. */
 export const EVENTS_PER_SECOND = 500;
 
-const TYPES = ["created", "paid", "packed", "shipped", "returned"].map((last) => `com.acme.order.${last}`);
+/** The types of the events. */
+export const TYPES: readonly string[] = ["created", "paid", "packed", "shipped", "returned"].map(
+  (last) => `com.acme.order.${last}`,
+);
 const FIRST_NAMES = "Ada Alan Grace Linus Edsger Barbara Donald Margaret Dennis Radia Frances Niklaus".split(
   " ",
 );

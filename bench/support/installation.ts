@@ -74,6 +74,7 @@ export async function install(
     WEIR_JWT_SECRET: secret,
     WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
     WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
+    WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8",
     WEIR_STOP_DELAY: "0s",
     ...settings,
   };

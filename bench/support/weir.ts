@@ -93,7 +93,8 @@ export async function startServer(
 /** Signs a token that can use events and subscriptions for two hours. */
 export async function benchToken(secret: string): Promise<string> {
   return await new SignJWT({
-    scope: "events.write events.read admin.read admin.write subscriptions.read subscriptions.write",
+    scope:
+      "events.write events.read admin.read admin.write subscriptions.read subscriptions.write types.write tenants.write",
   })
     .setProtectedHeader({ alg: "HS256" })
     .setSubject("bench")

@@ -15,6 +15,8 @@ export interface Customers extends Pick<MessageInitShape<typeof SubscriptionSche
   /** Webhook N is `subscriptions/PREFIX-N` and has the filter `ext.customer = "PREFIX-N"`. N starts at 0. */
   readonly prefix: string;
   readonly count: number;
+  /** Instead, webhook N is `tenants/PREFIX-N/subscriptions/hook`, and has a filter for the type `com.acme.order.*`. */
+  readonly areTenants?: boolean;
   /** Webhook N posts to `URL?N`. */
   readonly url: string;
   readonly webhook?: Omit<
@@ -26,9 +28,9 @@ export interface Customers extends Pick<MessageInitShape<typeof SubscriptionSche
 const COPY = `
 with copies as (
   insert into delivery.subscription (id, description, filter, ordered, retry, destination, secrets)
-  select $2 || '-' || n, description, format('ext.customer = "%s-%s"', $2, n), ordered, retry,
+  select copy.id, description, replace(filter, $2 || '-0', $2 || '-' || n), ordered, retry,
     destination || jsonb_build_object('url', $3 || '?' || n), copy.secrets
-  from delivery.subscription, unnest($4::bytea[]) with ordinality as copy (secrets, n) where key = $1
+  from delivery.subscription, unnest($4::text[], $5::bytea[]) with ordinality as copy (id, secrets, n) where key = $1
   returning key
 ), queues as (insert into delivery.queue (subscription) select key from copies)
 update delivery.subscription_list set version = gen_random_uuid()`;
@@ -39,13 +41,16 @@ update delivery.subscription_list set version = gen_random_uuid()`;
  */
 export async function createCustomerWebhooks(
   { clients, databaseUrl }: { readonly clients: Clients; readonly databaseUrl: string },
-  { prefix, count, url, webhook, retry }: Customers,
+  { prefix, count, areTenants, url, webhook, retry }: Customers,
 ): Promise<string> {
-  const first = `${prefix}-0`;
+  const [first = "", ...others] = Array.from(
+    { length: count },
+    (_, at) => `${prefix}-${at}${areTenants ? "/hook" : ""}`,
+  );
   const { secret } = await clients.subscriptions.createSubscription({
-    subscriptionId: first,
+    ...(areTenants ? { parent: `tenants/${prefix}-0`, subscriptionId: "hook" } : { subscriptionId: first }),
     subscription: {
-      filter: `ext.customer = "${first}"`,
+      filter: areTenants ? 'type = "com.acme.order.*"' : `ext.customer = "${first}"`,
       retry,
       destination: { case: "webhook", value: { ...webhook, url: `${url}?0` } },
     },
@@ -57,9 +62,7 @@ export async function createCustomerWebhooks(
   );
   const keyring = createKeyring([SECRET_KEY]);
   const secrets = keyring.decrypt(rows[0]!.secrets, first);
-  const copies = Array.from({ length: count - 1 }, (_, at) =>
-    keyring.encrypt(secrets, `${prefix}-${at + 1}`),
-  );
-  await pool.query(COPY, [rows[0]!.key, prefix, url, copies]);
+  const copies = others.map((id) => keyring.encrypt(secrets, id));
+  await pool.query(COPY, [rows[0]!.key, prefix, url, others, copies]);
   return secret;
 }
