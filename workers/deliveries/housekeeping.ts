@@ -1,3 +1,4 @@
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   applyRetention,
@@ -35,7 +36,10 @@ export function createHousekeeping(
     try {
       return keyring.encrypt(keyring.decrypt(secrets, subscription), subscription);
     } catch (error) {
-      log.warn("The secrets of a subscription cannot be re-encrypted", { subscription, error });
+      log.warn("The secrets of a subscription cannot be re-encrypted", {
+        subscription: formatSubscriptionName(subscription),
+        error,
+      });
       return undefined;
     }
   }
