@@ -1,6 +1,8 @@
 import { parseFilter } from "#core/filter/parse.ts";
+import { restrictFilter } from "#core/filter/restrict.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type FacetField, type Cursor, type SearchQuery } from "#core/store/search.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { facetEvents } from "#postgres/store/search/facets.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { searchEvents } from "#postgres/store/search/search.ts";
@@ -30,6 +32,8 @@ export interface Scenario {
   readonly maxQueries?: number;
   /** Generates a filter with random values. */
   readonly filterAt: (inputs: RandomInputs) => string;
+  /** Picks the tenant whose token is used. Default: the operator's. */
+  readonly tenantAt?: (inputs: RandomInputs) => string;
   /**
    * "page": the first 50 events; "later page": the 1,000th page; "summaries": facets, histogram and total concurrently;
    * "all": the first page and the summaries.
@@ -130,6 +134,13 @@ export const SCENARIOS: readonly Scenario[] = [
     target: 5,
     kind: "page",
     filterAt: (inputs) => inputs.pick(INDEXED)(inputs),
+  },
+  {
+    what: "a page with an indexed condition, the first, with a small tenant's token",
+    target: 5,
+    kind: "page",
+    filterAt: (inputs) => inputs.pick([() => "", ...INDEXED])(inputs),
+    tenantAt: ({ random }) => `t${TENANTS - 1 - random(TENANTS / 4)}`,
   },
   {
     what: "a page with an indexed condition, the 1,000th",
@@ -274,12 +285,16 @@ export const SCENARIOS: readonly Scenario[] = [
   },
 ];
 
+/** Every type but one is public. */
+const PUBLIC_TYPES: ReadonlySet<string> = new Set(TYPES.slice(1));
+
 /** Parses a filter, with `now` fixed at the end of the events' period. */
-export function queryOf(text: string): SearchQuery {
+export function queryOf(text: string, tenant?: string): SearchQuery {
   const parsed = parseFilter(text);
   if (!parsed.ok)
     throw new Error(`${text}: ${parsed.violations.map(({ description }) => description).join(" ")}`);
-  return { filter: parsed.value, now: END };
+  const visibility = tenant === undefined ? ALL_EVENTS : { tenant, publicTypes: PUBLIC_TYPES };
+  return { filter: restrictFilter(parsed.value, visibility), now: END };
 }
 
 const PAGE = 50;

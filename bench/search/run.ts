@@ -106,7 +106,7 @@ async function queriesOf(
   const queries: PreparedQuery[] = [];
   for (let each = 0; each < Math.min(times, scenario.maxQueries ?? times); each++) {
     const text = scenario.filterAt(inputs);
-    const query = queryOf(text);
+    const query = queryOf(text, scenario.tenantAt?.(inputs));
     if (scenario.kind === "later page" && !cursors.has(text))
       cursors.set(text, await cursorOf(db, query, LATER_PAGE));
     queries.push({ text, query, after: cursors.get(text) });

@@ -43,8 +43,9 @@ export async function startSearchServer(store: SearchStore): Promise<SearchServe
 
 /** Repeats the queries over RPC against a server process, to show the server's overhead. */
 export async function measureServer({ client }: SearchServer, prepared: Prepared): Promise<void> {
-  for (const [{ what, kind, target }, queries] of prepared) {
-    if (kind === "later page" || kind === "summaries" || target === undefined) continue;
+  for (const [{ what, kind, target, tenantAt }, queries] of prepared) {
+    if (kind === "later page" || kind === "summaries" || target === undefined || tenantAt !== undefined)
+      continue;
     // The server's `now` differs from the events' fixed `now`.
     const filters = queries.map(({ text }) =>
       text.replace("now-1d", JSON.stringify(new Date(END - 86_400_000).toISOString())),

@@ -72,10 +72,12 @@ async function get(options: Options, nameOrSource: string, id?: string): Promise
 export function describeEvent(event: Event): string {
   const { name, id, source, type, subject, time, datacontenttype, dataschema, extensions, receiveTime } =
     toPlainEvent(event);
+  // A tenant is shown neither the position nor the sender.
+  const sender = event.position === undefined ? "" : ` from ${event.principal || "an unknown sender"}`;
   const attributes = fields([
     ...Object.entries({ name, id, source, type, subject, time, datacontenttype, dataschema }),
     ...Object.entries(extensions),
-    ["received", `${receiveTime} from ${event.principal || "an unknown sender"}`],
+    ["received", `${receiveTime}${sender}`],
   ]);
   const { data } = event.cloudEvent!;
   if (data.case === undefined) return attributes;

@@ -32,7 +32,12 @@ export function findDescriptions(
  */
 export function listDescribedTypes(
   db: Database,
-  page: { readonly after: string; readonly containing: string; readonly limit: number },
+  page: {
+    readonly after: string;
+    readonly containing: string;
+    readonly limit: number;
+    readonly publicOnly: boolean;
+  },
   signal?: AbortSignal,
 ): Promise<readonly { readonly type: string; readonly bytes: number }[]> {
   const { type, description, schema, example } = eventTypes;
@@ -42,7 +47,13 @@ export function listDescribedTypes(
       bytes: sql<number>`octet_length(${description}) + octet_length(${schema}) + octet_length(${example})`,
     })
     .from(eventTypes)
-    .where(and(gt(type, page.after), sql`strpos(lower(${type}), lower(${page.containing} collate "C")) > 0`))
+    .where(
+      and(
+        gt(type, page.after),
+        sql`strpos(lower(${type}), lower(${page.containing} collate "C")) > 0`,
+        page.publicOnly ? eq(eventTypes.public, true) : undefined,
+      ),
+    )
     .orderBy(type)
     .limit(page.limit);
 }

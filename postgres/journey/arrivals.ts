@@ -1,7 +1,7 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
-import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { type Visibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
@@ -20,14 +20,14 @@ const ARRIVALS = `
 select nth::int, stored_time is not null as is_stored, letter.topic, letter.partition, letter."offset",
   array(
     select array[subscription.id, delivery.id::text] from delivery.delivery join delivery.subscription on key = delivery.subscription
-    where delivery.occurred_at = stored_time and event_hash = wanted.hash::uuid
+    where delivery.occurred_at = stored_time and event_hash = wanted.hash::uuid and ($7::text is null or subscription.tenant = $7)
     order by delivery.subscription limit ${MAX_DELIVERIES + 1}
   ) as deliveries
 from unnest($2::text[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::text[])
   with ordinality as wanted (source, id, time, stored_time, hash, nth)
 left join lateral (
   select topic, partition, "offset" from consumer.dead_letter
-  where stored_time is null and group_id = $1 and source = wanted.source and id = wanted.id and replays = 0
+  where stored_time is null and $7::text is null and group_id = $1 and source = wanted.source and id = wanted.id and replays = 0
     and (wanted.time is null or coalesce(event_time, record_time) = wanted.time)
   order by recorded_at desc limit 1
 ) as letter on true
@@ -43,7 +43,8 @@ interface Row {
 }
 
 /**
- * Returns the arrival of each event, in order; undefined for one that has not arrived.
+ * Returns the arrival of each event, in order; undefined for one that has not arrived. A tenant gets only its own
+ * deliveries, and no dead letters.
  *
  * @param group the consumer group whose dead letters are read.
  */
@@ -52,6 +53,7 @@ export async function arrivalsOf(
   store: EventLookup,
   group: string,
   events: readonly EventKey[],
+  visibility: Visibility,
   signal: AbortSignal,
 ): Promise<readonly (Arrival | undefined)[]> {
   const times = events.map(({ time }) => time);
@@ -60,8 +62,9 @@ export async function arrivalsOf(
     events.map(({ source }) => source),
     events.map(({ id }) => id),
     encodeArray("timestamptz", times),
-    encodeArray("timestamptz", await store.timesOf(events, ALL_EVENTS, signal)),
+    encodeArray("timestamptz", await store.timesOf(events, visibility, signal)),
     events.map((event) => eventHash(event)),
+    visibility.tenant ?? null,
   ];
   const rows = await read<Row>(db, { name: "journey.arrivals", text: ARRIVALS, values }, signal);
   const arrivals: (Arrival | undefined)[] = events.map(() => undefined);

@@ -7,6 +7,7 @@ import { type Database } from "../db/pool.ts";
 import { eventHash } from "../deliveries/keys.ts";
 import { type DeliveryView, readAttempts, toView, VIEW_FIELDS } from "../deliveries/read.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
+import { allowedBy, type Restriction } from "../subscriptions/restriction.ts";
 import { MAX_ROWS } from "./facts.ts";
 
 /** Enough for the default retry schedule. */
@@ -22,10 +23,14 @@ export interface DeliveryFacts {
   readonly truncated: boolean;
 }
 
-/** Looks up an event's deliveries, including those of deleted subscriptions. `time` is the event time. */
+/**
+ * Looks up an event's deliveries, including those of deleted subscriptions. A tenant gets only its own. `time` is the
+ * event time.
+ */
 export async function deliveriesOf(
   db: Database,
   event: EventIdentity & { readonly time: bigint },
+  restriction: Restriction,
   signal: AbortSignal,
 ): Promise<DeliveryFacts> {
   // A delivery that a recovery created is younger than its event's row.
@@ -34,7 +39,13 @@ export async function deliveriesOf(
     .select({ ...VIEW_FIELDS, fannedOut })
     .from(deliveries)
     .innerJoin(subscriptions, eq(subscriptions.key, deliveries.subscription))
-    .where(and(eq(deliveries.occurredAt, event.time), eq(deliveries.eventHash, eventHash(event))))
+    .where(
+      and(
+        eq(deliveries.occurredAt, event.time),
+        eq(deliveries.eventHash, eventHash(event)),
+        allowedBy(restriction),
+      ),
+    )
     .orderBy(deliveries.createdAt, deliveries.id)
     .limit(MAX_ROWS + 1);
   const [first] = rows;

@@ -14,6 +14,8 @@ export function eventTypesFeature(context: ServerContext): FeatureParts {
   const service = createEventTypeService({
     database: context.adminDatabase,
     store: context.storeOn(context.readDatabase),
+    viewerOf: context.viewerOf,
+    publicTypes: context.publicTypes,
     runner: context.schemaRunner,
     withPermit: context.adminLimiter,
     withScanPermit: createAdminLimiter(createSemaphore(SCANS), context.schema, schemaCapacityReached),

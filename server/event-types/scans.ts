@@ -93,7 +93,7 @@ export async function checkEvents(
     nextPageToken: query.continueAt(next).nextPageToken,
   });
   for await (const { events, next } of store.export(
-    { ...query, filter, visibility: ALL_EVENTS, budgetMs: SEARCH_BUDGET_MS },
+    { ...query, filter, budgetMs: SEARCH_BUDGET_MS },
     signal,
   )) {
     const payloads = events.map(({ event }) => payloadOf(event));

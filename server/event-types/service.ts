@@ -5,17 +5,23 @@ import { type Violation } from "#core/reason.ts";
 import { quote } from "#core/violations.ts";
 import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
 import { deleteDescription, findDescription, saveDescription } from "#postgres/event-types/descriptions.ts";
+import { type PublicTypes } from "#postgres/event-types/public-types.ts";
+import { requireScope, tenantIdOf } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { readQuery } from "../search/query.ts";
-import { type Catalogue, getType, listTypes, lookUpType, toMessage } from "./catalogue.ts";
+import { OPERATOR, type ViewerOf } from "../tenants/viewer.ts";
+import { type Catalogue, getPublicType, getType, listTypes, lookUpType, toMessage } from "./catalogue.ts";
 import { checkEvents, samplePayloads } from "./scans.ts";
 import { type SchemaRunner } from "./schema-runner.ts";
 import { checkSchemaAndExample, readChanges } from "./update.ts";
 
 /** Dependencies of EventTypeService. */
 export interface EventTypeServiceOptions extends Catalogue {
+  readonly viewerOf: ViewerOf;
+  /** Told of every change, so that it takes effect on this server at once. */
+  readonly publicTypes: Pick<PublicTypes, "invalidate">;
   readonly runner: SchemaRunner;
   /** Limits the short statements on the catalogue. */
   readonly withPermit: AdminLimiter;
@@ -30,14 +36,17 @@ const UPDATE_TRIES = 5;
 export function createEventTypeService(
   options: EventTypeServiceOptions,
 ): ServiceImpl<typeof EventTypeService> {
-  const { database, store, runner, withPermit, withScanPermit } = options;
-  const get = (name: string, signal: AbortSignal) => {
+  const { database, store, runner, viewerOf, publicTypes, withPermit, withScanPermit } = options;
+  const get = (name: string, signal: AbortSignal, find = getType) => {
     const type = valueOf(parseEventTypeName(name));
-    return withPermit(signal, () => getType(options, type, signal));
+    return withPermit(signal, () => find(options, type, signal));
   };
 
   return {
-    async listEventTypes({ query, pageSize, pageToken, describedOnly }, { signal }) {
+    async listEventTypes({ query, pageSize, describedOnly, ...request }, context) {
+      const { signal } = context;
+      const { visibility, encrypt, decrypt } = await viewerOf(context);
+      const pageToken = decrypt(request.pageToken);
       const size = readPageSize(pageSize);
       const after = Buffer.from(pageToken, "base64url").toString();
       const violations: Violation[] = [...size.violations];
@@ -51,23 +60,32 @@ export function createEventTypeService(
       }
       throwIfInvalid(violations);
       const page = { after, containing: query, size: size.value, describedOnly };
-      const { eventTypes, hasMore } = await withPermit(signal, () => listTypes(options, page, signal));
-      return { eventTypes, nextPageToken: hasMore ? tokenAfter(eventTypes.at(-1)!.type) : "" };
+      const { eventTypes, hasMore } = await withPermit(signal, () =>
+        listTypes(options, page, visibility, signal),
+      );
+      return { eventTypes, nextPageToken: hasMore ? encrypt(tokenAfter(eventTypes.at(-1)!.type)) : "" };
     },
 
-    getEventType: async ({ name }, { signal }) => ({ eventType: await get(name, signal) }),
+    async getEventType({ name }, context) {
+      const find = tenantIdOf(context) === undefined ? getType : getPublicType;
+      return { eventType: await get(name, context.signal, find) };
+    },
 
-    async updateEventType({ eventType = create(EventTypeSchema), updateMask, validateOnly }, { signal }) {
+    async updateEventType({ eventType = create(EventTypeSchema), updateMask, validateOnly }, context) {
+      const { signal } = context;
       const type = valueOf(parseEventTypeName(eventType.name, "event_type.name"));
       const changes = readChanges(eventType, updateMask?.paths ?? []);
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
         const { description, count } = await withPermit(signal, () => lookUpType(options, type, signal));
         if (eventType.etag !== "" && eventType.etag !== description.etag) break;
         const changed = { ...description, ...changes };
+        // Tenants can then read its events, and nobody may grant what they cannot do themselves.
+        if (changed.public && !description.public) requireScope(context, "events.read");
         if ("schema" in changes || "example" in changes) await checkSchemaAndExample(runner, changed, signal);
         const saved = validateOnly
           ? changed
           : await withPermit(signal, () => saveDescription(database, changed));
+        publicTypes.invalidate();
         if (saved !== undefined) return { eventType: toMessage(saved, count) };
       }
       throw etagMismatch(type);
@@ -78,6 +96,7 @@ export function createEventTypeService(
       const isDone =
         (etag === "" || etag === eventType.etag) &&
         (eventType.etag === "" || (await withPermit(signal, () => deleteDescription(database, eventType))));
+      publicTypes.invalidate();
       if (!isDone) throw etagMismatch(eventType.type);
       return { eventType };
     },
@@ -94,7 +113,7 @@ export function createEventTypeService(
 
     async checkEvents({ name, filter, pageToken, ...request }, { signal }) {
       const type = valueOf(parseEventTypeName(name));
-      const query = valueOf(readQuery({ filter, pageToken, orderBy: "" }));
+      const query = valueOf(readQuery({ filter, pageToken, orderBy: "" }, OPERATOR));
       const schema =
         request.schema || (await withPermit(signal, () => findDescription(database, type, signal)))?.schema;
       if (!schema) {

@@ -4,21 +4,21 @@ import { type Arrival } from "#postgres/journey/arrivals.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 
 /** Waits for events that are known only by name. All waiters share one lookup each time the checkpoints move. */
-export interface ArrivalWatch {
+export interface ArrivalWatch<Key> {
   /** Joins before the caller's own first lookup, so that no commit is missed. Returns undefined if too many wait. */
-  join(event: EventKey): (Disposable & { readonly arrival: Promise<Arrival> }) | undefined;
+  join(event: Key): (Disposable & { readonly arrival: Promise<Arrival> }) | undefined;
 }
 
-export interface ArrivalWatchOptions {
+export interface ArrivalWatchOptions<Key> {
   readonly progress: Pick<Progress, "follow">;
   /** Called again at the next progress update if it rejects. */
-  readonly lookUp: (events: readonly EventKey[]) => Promise<readonly (Arrival | undefined)[]>;
+  readonly lookUp: (events: readonly Key[]) => Promise<readonly (Arrival | undefined)[]>;
   /** The most waiters at once. */
   readonly capacity: number;
 }
 
-interface Waiter {
-  readonly event: EventKey;
+interface Waiter<Key> {
+  readonly event: Key;
   readonly resolve: (arrival: Arrival) => void;
 }
 
@@ -26,8 +26,12 @@ const MAX_LOOKUP_SIZE = 100;
 /** A rewound consumer can store a skipped record without moving the high-water mark. */
 const RECHECK_MS = 5_000;
 
-export function createArrivalWatch({ progress, lookUp, capacity }: ArrivalWatchOptions): ArrivalWatch {
-  const waiters = new Set<Waiter>();
+export function createArrivalWatch<Key = EventKey>({
+  progress,
+  lookUp,
+  capacity,
+}: ArrivalWatchOptions<Key>): ArrivalWatch<Key> {
+  const waiters = new Set<Waiter<Key>>();
   let following: Disposable | undefined;
   let latest = "";
   let checked = { offsets: "", at: 0 };
@@ -55,7 +59,7 @@ export function createArrivalWatch({ progress, lookUp, capacity }: ArrivalWatchO
     }
   }
 
-  async function checkAll(all: readonly Waiter[]): Promise<void> {
+  async function checkAll(all: readonly Waiter<Key>[]): Promise<void> {
     for (let from = 0; from < all.length; from += MAX_LOOKUP_SIZE) {
       const batch = all.slice(from, from + MAX_LOOKUP_SIZE);
       const arrivals = await lookUp(batch.map(({ event }) => event));

@@ -5,6 +5,7 @@ import { formatEventName, parseEventName } from "#core/event-name.ts";
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
 import { type EventReader } from "#core/store/store.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import {
   type GetEventJourneyRequest,
@@ -33,16 +34,19 @@ import {
 } from "./facts.ts";
 import { recordedStations, unsearchedOutboxes } from "./outbox-stations.ts";
 import { type RecordLookup, type LogLookup, type LogOptions, createLogLookup } from "./log-lookup.ts";
-import { notFound } from "./not-found.ts";
+import { notFound, notStored } from "./not-found.ts";
 import { type Acceptance, type Skipped, stationsOf } from "./stations.ts";
+import { tenantJourney } from "./tenant-journey.ts";
 import { type Outboxes, type OutboxSearch } from "../outbox/outboxes.ts";
 import { type RunRead } from "../search/reads.ts";
+import { type ViewerOf } from "../tenants/viewer.ts";
 
 /** Dependencies of GetEventJourney. */
 export interface JourneyOptions extends Omit<LogOptions, "semaphore"> {
   readonly database: Database;
   readonly store: EventReader;
   readonly runRead: RunRead;
+  readonly viewerOf: ViewerOf;
   readonly outboxes: Pick<Outboxes, "search">;
   /** The consumer group that stores the events of `topic`. */
   readonly group: string;
@@ -72,7 +76,14 @@ export function createGetEventJourney(options: JourneyOptions) {
   const log = { ...options, semaphore: createSemaphore(KAFKA_LIMITS) };
   return async (request: GetEventJourneyRequest, context: HandlerContext): Promise<JourneyResponse> => {
     const { signal } = context;
-    const target = readTarget(request);
+    const { visibility } = await options.viewerOf(context);
+    const target = readTarget(request, visibility.tenant);
+    if (visibility.tenant !== undefined)
+      return options.runRead({ method: "journey", signal }, async () => {
+        const journey = await tenantJourney(options, target, visibility, signal);
+        if (journey === undefined) throw notStored(request);
+        return journey;
+      });
     const showsText = hasScope(context, "subscriptions.read");
     const recorded = await options.outboxes.search(target, signal);
     const store = await options.runRead({ method: "journey", signal }, () => lookUp(options, target, signal));
@@ -101,7 +112,10 @@ export function createGetEventJourney(options: JourneyOptions) {
 }
 
 /** @throws ConnectError listing every violation in the request. */
-function readTarget({ name, time, position }: GetEventJourneyRequest): JourneyTarget {
+function readTarget(
+  { name, time, position }: GetEventJourneyRequest,
+  tenant: string | undefined,
+): JourneyTarget {
   const identity = parseEventName(name);
   const violations: Violation[] = identity.ok ? [] : [...identity.violations];
   const invalid = (field: string, description: string): void =>
@@ -115,7 +129,9 @@ function readTarget({ name, time, position }: GetEventJourneyRequest): JourneyTa
   const micros = time && toMicros(time);
   if (time !== undefined && micros === undefined)
     invalid("time", "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.");
-  if (position !== undefined) {
+  if (position !== undefined && tenant !== undefined)
+    invalid("position", "A position cannot be used with a tenant token. Pass only the name and the time.");
+  else if (position !== undefined) {
     const { topic, partition, offset } = position;
     if (topic === "" || topic.includes("\0"))
       invalid("position.topic", "The position must have a valid topic name.");
@@ -153,7 +169,7 @@ async function lookUp(
   const delivered =
     time === undefined
       ? undefined
-      : { time, facts: await deliveriesOf(database, { ...target, time }, signal) };
+      : { time, facts: await deliveriesOf(database, { ...target, time }, ALL_EVENTS, signal) };
   return { facts, passed, skips, delivered };
 }
 

@@ -25,6 +25,16 @@ export interface FailedLookup {
   readonly unsearched: readonly string[];
 }
 
+/** The error for an event that the caller cannot find in the store. It says nothing about other events. */
+export function notStored({ name, time }: { readonly name: string; readonly time?: unknown }): ConnectError {
+  const which = time === undefined ? "" : " with this time";
+  return toConnectError({
+    code: Code.NotFound,
+    reason: "EVENT_NOT_FOUND",
+    message: `Event ${quote(name)}${which} was not found. If it was just accepted, it may not be stored yet.`,
+  });
+}
+
 /** Builds the error for an event that was not found, with hints about where it might be. */
 export async function notFound(
   {

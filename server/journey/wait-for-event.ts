@@ -4,11 +4,13 @@ import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connec
 import { parseEventName } from "#core/event-name.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
+import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type WaitForEventRequest, type WaitForEventResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Arrival, arrivalsOf } from "#postgres/journey/arrivals.ts";
 import { type Progress } from "#postgres/log/progress.ts";
+import { tenantIdOf } from "../auth/auth.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { waitTime } from "../ingest/receipts.ts";
 import { readDuration } from "../rpc/durations.ts";
@@ -16,6 +18,7 @@ import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type Outboxes } from "../outbox/outboxes.ts";
 import { type RunRead } from "../search/reads.ts";
+import { type Viewer, type ViewerOf } from "../tenants/viewer.ts";
 import { createArrivalWatch } from "./arrival-watch.ts";
 import { toRecorded } from "./outbox-stations.ts";
 
@@ -24,17 +27,23 @@ export interface WaitForEventOptions {
   readonly database: Database;
   readonly store: EventLookup;
   readonly runRead: RunRead;
+  readonly viewerOf: ViewerOf;
   readonly outboxes: Pick<Outboxes, "search">;
   /** The consumer group that stores events. */
   readonly group: string;
   readonly progress: Pick<Progress, "follow">;
-  /** The most calls that can wait at once. */
+  /** The most calls that can wait at once: this many for the operator, and as many for all tenants together. */
   readonly capacity: number;
   /** Ends the waits when the server stops. */
   readonly stopping: AbortSignal;
 }
 
 type Response = MessageInitShape<typeof WaitForEventResponseSchema>;
+
+/** An event that a tenant waits for. */
+interface TenantKey extends EventKey {
+  readonly viewer: Viewer;
+}
 
 const DEFAULT_TIMEOUT_MS = 10_000;
 const MAX_TIMEOUT_MS = 300_000;
@@ -43,12 +52,26 @@ const AWAITABLE: readonly Stage[] = [Stage.UNSPECIFIED, Stage.STORED, Stage.FANN
 /** Implements SearchService/WaitForEvent. */
 export function createWaitForEvent(options: WaitForEventOptions) {
   const { database, store, runRead, group, stopping } = options;
-  const lookUp = (events: readonly EventKey[], signal: AbortSignal) =>
-    runRead({ method: "get", signal }, () => arrivalsOf(database, store, group, events, signal));
-  const watch = createArrivalWatch({ ...options, lookUp: (events) => lookUp(events, stopping) });
+  const lookUp = (events: readonly EventKey[], visibility: Visibility, signal: AbortSignal) =>
+    runRead({ method: "get", signal }, () => arrivalsOf(database, store, group, events, visibility, signal));
+  const watch = createArrivalWatch({ ...options, lookUp: (events) => lookUp(events, ALL_EVENTS, stopping) });
+  const tenantWatch = createArrivalWatch({ ...options, lookUp: lookUpForTenants });
+
+  /** One lookup serves all tenants until something is stored under a name. Only then is its tenant's view needed. */
+  async function lookUpForTenants(keys: readonly TenantKey[]): Promise<readonly (Arrival | undefined)[]> {
+    const times = await runRead({ method: "get", signal: stopping }, () =>
+      store.timesOf(keys, ALL_EVENTS, stopping),
+    );
+    const arrivals: (Arrival | undefined)[] = keys.map(() => undefined);
+    for (const [index, key] of keys.entries())
+      if (times[index] !== undefined)
+        [arrivals[index]] = await lookUp([key], await key.viewer.currentVisibility(), stopping);
+    return arrivals;
+  }
 
   /** Only a wait that fails asks the outboxes, so that the usual one puts no load on the applications' databases. */
   async function notArrived(event: EventKey, context: HandlerContext): Promise<Response> {
+    if (tenantIdOf(context) !== undefined) return { stage: Stage.UNSPECIFIED };
     const timeLeftMs = Math.max(0, context.timeoutMs() ?? Infinity);
     const { entries } = await options.outboxes.search(event, context.signal, timeLeftMs / 2);
     const own = entries.filter(({ eventTime }) => event.time === undefined || eventTime === event.time);
@@ -60,8 +83,12 @@ export function createWaitForEvent(options: WaitForEventOptions) {
     const { signal } = context;
     const { event, timeoutMs } = readRequest(request);
     const endsAt = performance.now() + Math.min(timeoutMs, waitTime(context.timeoutMs() ?? Infinity));
-    using waiter = timeoutMs > 0 ? watch.join(event) : undefined;
-    const [known] = await lookUp([event], signal);
+    const viewer = await options.viewerOf(context);
+    const { visibility } = viewer;
+    const join = () =>
+      visibility.tenant === undefined ? watch.join(event) : tenantWatch.join({ ...event, viewer });
+    using waiter = timeoutMs > 0 ? join() : undefined;
+    const [known] = await lookUp([event], visibility, signal);
     if (known !== undefined) return toResponse(known, request.stage);
     if (timeoutMs === 0) return notArrived(event, context);
     if (waiter === undefined) throw capacityReached();

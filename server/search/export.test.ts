@@ -1,11 +1,21 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { describe, expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
-import { type Continuation } from "#core/store/search.ts";
+import { type ScanQuery } from "#core/store/search.ts";
+import { ALL_EVENTS, isVisible } from "#core/tenants/visibility.ts";
 import { ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
+import { OPERATOR } from "../tenants/viewer.ts";
 import { exportMessages } from "./export.ts";
+import { type SearchQuery } from "./query.ts";
 
-const query = { continueAt: ({ after }: Continuation) => ({ nextPageToken: `after ${after.offset}` }) };
+const query: SearchQuery = {
+  visibility: ALL_EVENTS,
+  filter: undefined,
+  now: 0,
+  order: "time",
+  after: undefined,
+  continueAt: ({ after }) => ({ nextPageToken: `after ${after.offset}` }),
+};
 
 function exported(offset: number, bytes: number, extensions: readonly [string, string][] = []): StoredEvent {
   return {
@@ -31,7 +41,7 @@ function exported(offset: number, bytes: number, extensions: readonly [string, s
 async function messagesOf(...chunks: readonly (readonly StoredEvent[])[]) {
   const messages = [];
   const batches = chunks.map((events) => ({ events, next: undefined }));
-  for await (const message of exportMessages(eachOf(batches), query, false)) {
+  for await (const message of exportMessages(() => eachOf(batches), query, OPERATOR, false)) {
     messages.push(create(ExportEventsResponseSchema, message));
   }
   return messages;
@@ -55,6 +65,26 @@ describe("export messages", () => {
       [[3], "after 3"],
       [[4, 5], "after 5"],
     ]);
+  });
+
+  test("follow a change of the public types, even within a batch that was already read", async () => {
+    const stored = ["old", "new", "old", "old", "new"].map((type, offset) => {
+      const each = exported(offset, 600_000, [["tenant", "acme"]]);
+      return { ...each, event: { ...each.event, type } };
+    });
+    const read = ({ visibility, after }: ScanQuery) => {
+      const rest = stored.slice(Number(after?.offset ?? -1) + 1);
+      return eachOf([{ events: rest.filter(({ event }) => isVisible(event, visibility)), next: undefined }]);
+    };
+    let visibility = { tenant: "acme", publicTypes: new Set(["old"]) };
+    const changed = { tenant: "acme", publicTypes: new Set(["new"]) };
+    const viewer = { currentVisibility: () => Promise.resolve(visibility) };
+    const ids: string[] = [];
+    for await (const { events = [] } of exportMessages(read, { ...query, visibility }, viewer, false)) {
+      ids.push(...events.map(({ cloudEvent }) => cloudEvent!.id!));
+      if (ids.length === 2) visibility = changed;
+    }
+    expect(ids).toEqual(["0", "2", "4"]);
   });
 
   test("contain at most 500 events", async () => {

@@ -25,6 +25,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,
+    viewerOf: context.viewerOf,
     mapError: context.mapError,
     log: { ...context.persist, admin: context.kafkaAdmin, partitions: context.eventsTopic.partitions },
     outboxes: context.outboxes,

@@ -1,13 +1,15 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
+import { allowedFieldsOf } from "#core/filter/field.ts";
 import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, pageTokenViolations } from "#core/search/page-token.ts";
 import { type Violation, type Result } from "#core/reason.ts";
 import { type Continuation, type EventOrder, type ScanQuery } from "#core/store/search.ts";
 import { readFilter } from "../rpc/filter.ts";
 import { fromMicros } from "../rpc/mappers.ts";
+import { type Viewer } from "../tenants/viewer.ts";
 
 /** A validated search. Its `now` is when the first page was requested. */
-export interface SearchQuery extends Omit<ScanQuery, "budgetMs" | "visibility"> {
+export interface SearchQuery extends Omit<ScanQuery, "budgetMs"> {
   /** Returns the response fields that say where to continue. */
   continueAt(this: void, next: Continuation): ContinuationFields;
 }
@@ -32,9 +34,12 @@ const ORDERS: readonly EventOrder[] = ["time desc", "time"];
  * Validates a query and returns all violations. If one field is invalid, the others are still checked as far as
  * possible.
  */
-export function readQuery(fields: QueryFields): Result<SearchQuery> {
+export function readQuery(
+  fields: QueryFields,
+  { visibility, encrypt, decrypt }: Viewer,
+): Result<SearchQuery> {
   const violations: Violation[] = [];
-  const parsed = readFilter(fields.filter);
+  const parsed = readFilter(fields.filter, allowedFieldsOf(visibility.tenant));
   if (!parsed.ok) violations.push(...parsed.violations);
   const wanted = fields.orderBy.trim().replace(/\s+/g, " ") || DEFAULT_ORDER;
   const order = ORDERS.find((each) => each === wanted);
@@ -42,7 +47,7 @@ export function readQuery(fields: QueryFields): Result<SearchQuery> {
     const description = `Unsupported order ${quote(fields.orderBy)}. Use "time desc" (newest first, the default) or "time".`;
     violations.push({ field: "order_by", reason: "INVALID_ORDER_BY", description });
   }
-  const { pageToken } = fields;
+  const pageToken = decrypt(fields.pageToken);
   if (!parsed.ok || order === undefined) {
     if (pageToken !== "") violations.push(...pageTokenViolations(pageToken));
     return { ok: false, violations: violations as [Violation, ...Violation[]] };
@@ -53,6 +58,7 @@ export function readQuery(fields: QueryFields): Result<SearchQuery> {
   const now = cursor?.value.requestedAt ?? Date.now();
   const value: SearchQuery = {
     filter: parsed.value.filter,
+    visibility,
     now,
     order,
     after: cursor && { ...cursor.value, occurredAt: cursor.value.time },
@@ -60,7 +66,7 @@ export function readQuery(fields: QueryFields): Result<SearchQuery> {
     continueAt({ after: { occurredAt: time, partition, offset }, hint, isPartial }) {
       const position = { time, partition, offset, requestedAt: now, ...(hint && { hint }) };
       return {
-        nextPageToken: encodePageToken(position, pages),
+        nextPageToken: encrypt(encodePageToken(position, pages)),
         ...(isPartial && { searchedTo: fromMicros(time) }),
       };
     },

@@ -1,12 +1,10 @@
-import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { parseEventName } from "#core/event-name.ts";
 import { PREVIEW_BYTES } from "#core/search/preview.ts";
-import { quote } from "#core/violations.ts";
 import { type Violation } from "#core/reason.ts";
 import { type EventKey } from "#core/store/lookup.ts";
-import { type EventSearch } from "#core/store/search.ts";
+import { type EventSearch, type ScanQuery } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
-import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import {
   type GetEventRequest,
   type SearchEventsRequest,
@@ -15,18 +13,20 @@ import {
 import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
-import { failureOf, toConnectError } from "../rpc/errors.ts";
+import { failureOf, toConnectError, valueOf } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { createGetEventJourney, type JourneyOptions } from "../journey/journey.ts";
+import { notStored } from "../journey/not-found.ts";
 import { createWaitForEvent, type WaitForEventOptions } from "../journey/wait-for-event.ts";
 import { exportCapacityReached, exportMessages } from "./export.ts";
 import { type SearchQuery, readQuery } from "./query.ts";
 import { createReadRunner } from "./reads.ts";
 import { readSummaries, summarize, type SummaryKind } from "./summaries.ts";
 import { type Semaphore } from "../semaphore.ts";
-import { fromMicros, toEventMessage, toMicros, viewOf, withPreview } from "../rpc/mappers.ts";
+import { type Viewer, type ViewerOf } from "../tenants/viewer.ts";
+import { fromMicros, shownTo, toEventMessage, toMicros, viewOf, withPreview } from "../rpc/mappers.ts";
 
 /** Dependencies of SearchService. */
 export interface SearchServiceOptions {
@@ -46,6 +46,7 @@ export interface SearchServiceOptions {
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
   readonly telemetry: Telemetry;
+  readonly viewerOf: ViewerOf;
   readonly mapError: ErrorMapper;
   /** The events topic and the consumer group that stores it, for GetEventJourney. */
   readonly log: Pick<JourneyOptions, "admin" | "topic" | "partitions" | "group">;
@@ -58,19 +59,19 @@ const MAX_PAGE_SIZE = 500;
 
 /** Implements weir.v1.SearchService. */
 export function createSearchService(options: SearchServiceOptions): ServiceImpl<typeof SearchService> {
-  const { database, store, exportStore, schema, exportSemaphore } = options;
+  const { database, store, exportStore, schema, exportSemaphore, viewerOf } = options;
   const runRead = createReadRunner(options);
   const summaries = { ...options, runRead };
   return {
     async searchEvents(request, context) {
-      const { query, size, wanted } = readSearch(request);
+      const { query, size, wanted } = readSearch(request, await viewerOf(context));
       const budgetMs = request.allowPartial ? options.budgetMs : undefined;
       using work = abortable(context.signal);
       const { signal } = work;
       const page = runRead(
         { method: "search", signal, advice: timeoutAdvice(store.adviceFor(query), request) },
         async () => {
-          const found = await store.page({ ...query, visibility: ALL_EVENTS, size, budgetMs }, signal);
+          const found = await store.page({ ...query, size, budgetMs }, signal);
           const starts = request.withPreview
             ? await store.payloadStarts(found.events, PREVIEW_BYTES, signal)
             : [];
@@ -78,10 +79,12 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
         },
       );
       // The page has already requested its permit, so its summaries cannot overtake it.
-      const summarized = summarize(summaries, { ...query, visibility: ALL_EVENTS, budgetMs }, wanted, signal);
+      const summarized = summarize(summaries, { ...query, budgetMs }, wanted, signal);
       const { events, next, starts } = await page;
       return {
-        events: events.map((event, index) => withPreview(toEventMessage(event), starts[index])),
+        events: events.map((event, index) =>
+          shownTo(query.visibility, withPreview(toEventMessage(event), starts[index])),
+        ),
         ...(next && query.continueAt(next)),
         ...(await summarized),
       };
@@ -89,14 +92,15 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
 
     async getEvent(request, context) {
       const key = readKey(request);
+      const { visibility } = await viewerOf(context);
       const { signal } = context;
       const found = await runRead({ method: "get", signal }, async () => {
-        const event = await store.get(key, ALL_EVENTS, signal);
-        if (event === undefined) throw notFound(request);
+        const event = await store.get(key, visibility, signal);
+        if (event === undefined) throw notStored(request);
         return event;
       });
       return {
-        event: toEventMessage(viewOf(found.event), wantsJson(context)),
+        event: shownTo(visibility, toEventMessage(viewOf(found.event), wantsJson(context))),
         otherTimes: found.otherTimes.map(fromMicros),
       };
     },
@@ -107,6 +111,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       database,
       store,
       runRead,
+      viewerOf,
     }),
 
     waitForEvent: createWaitForEvent({
@@ -116,22 +121,19 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       database,
       store,
       runRead,
+      viewerOf,
     }),
 
     async *exportEvents(request, context) {
-      const parsed = readQuery(request);
-      if (!parsed.ok) throw toInvalidArgument(parsed.violations);
-      const { value: query } = parsed;
+      const viewer = await viewerOf(context);
+      const query = valueOf(readQuery(request, viewer));
       const { signal } = context;
       try {
         using permit = await exportSemaphore.acquire(signal);
         if (permit === undefined) throw exportCapacityReached();
         const budgetMs = request.allowPartial ? options.budgetMs : undefined;
-        yield* exportMessages(
-          exportStore.export({ ...query, visibility: ALL_EVENTS, budgetMs }, signal),
-          query,
-          wantsJson(context),
-        );
+        const read = (rest: ScanQuery) => exportStore.export({ ...rest, budgetMs }, signal);
+        yield* exportMessages(read, query, viewer, wantsJson(context));
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);
         throw toReadError(cause, schema, timeoutAdvice(store.adviceFor(query), request)) ?? cause;
@@ -164,9 +166,9 @@ interface Search {
 }
 
 /** @throws ConnectError listing every violation in the request. */
-function readSearch(request: SearchEventsRequest): Search {
+function readSearch(request: SearchEventsRequest, viewer: Viewer): Search {
   const { pageSize, pageToken } = request;
-  const query = readQuery(request);
+  const query = readQuery(request, viewer);
   const { wanted, violations } = readSummaries(request.summaries, pageToken === "");
   const sizeViolations: Violation[] = [];
   if (pageSize < 0) {
@@ -195,15 +197,6 @@ function readKey({ name, time }: GetEventRequest): EventKey {
 /** @param violations must not be empty. */
 function toInvalidArgument(violations: readonly Violation[]): ConnectError {
   return toConnectError(failureOf(violations as [Violation, ...Violation[]]));
-}
-
-function notFound({ name, time }: GetEventRequest): ConnectError {
-  const which = time === undefined ? "" : " with this time";
-  return toConnectError({
-    code: Code.NotFound,
-    reason: "EVENT_NOT_FOUND",
-    message: `Event ${quote(name)}${which} was not found. If it was just accepted, it may not be stored yet.`,
-  });
 }
 
 /**

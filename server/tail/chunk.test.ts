@@ -2,6 +2,7 @@ import { expect, test, vi } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { createChunk } from "./chunk.ts";
 
@@ -40,7 +41,9 @@ test("tails share filter results and messages for an event", () => {
   data.mockClear();
   for (let tail = 0; tail < 1_000; tail += 1) {
     // Each tail has its own copy of the same filter.
-    expect([...chunk.matching({ canonical: "same", matches: (event) => matches(event) }, 0)]).toEqual([0, 2]);
+    expect([
+      ...chunk.matching({ canonical: "same", matches: (event) => matches(event) }, 0, ALL_EVENTS),
+    ]).toEqual([0, 2]);
     const [event] = chunk.events;
     expect(event!.toMessage("data")).toBe(event!.toMessage("data"));
     expect(event!.toMessage("summary").message).not.toBe(event!.toMessage("data").message);
@@ -56,7 +59,9 @@ test("the match cache is limited, however many filters there are", () => {
   for (let round = 0; round < 2; round += 1) {
     for (let filter = 0; filter < 1_000; filter += 1) {
       const matches = (): boolean => (evaluations += 1) > 0;
-      expect([...chunk.matching({ canonical: `ext.tenant = "t${filter}"`, matches }, 0)]).toEqual([0]);
+      expect([...chunk.matching({ canonical: `ext.tenant = "t${filter}"`, matches }, 0, ALL_EVENTS)]).toEqual(
+        [0],
+      );
     }
   }
   expect(2_000 - evaluations).toBeGreaterThan(0);
@@ -74,7 +79,7 @@ test("an uncached filter is evaluated only for the events that are consumed", ()
     const matches = (event: { readonly stored: StoredEvent }): boolean =>
       (evaluations += 1) > 0 && odd(event);
     const taken: number[] = [];
-    for (const index of chunk.matching({ canonical: String(filter), matches }, 50)) {
+    for (const index of chunk.matching({ canonical: String(filter), matches }, 50, ALL_EVENTS)) {
       taken.push(index);
       if (taken.length === 3) break;
     }

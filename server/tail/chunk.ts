@@ -3,6 +3,7 @@ import { type Evaluator } from "#core/filter/evaluate.ts";
 import { type ExaminedEvent } from "#core/filter/examine.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type LogChunk } from "#core/store/log.ts";
+import { isVisible, type Visibility } from "#core/tenants/visibility.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { toEventMessage, viewOf, withPreview } from "../rpc/mappers.ts";
 
@@ -38,10 +39,10 @@ export interface Chunk {
   /** Estimated memory use in bytes. */
   readonly bytes: number;
   /**
-   * The indices of the matching events from `first` on, in order. Results for the first few filters are cached, with
-   * `now` fixed at the first call. Other filters are evaluated lazily.
+   * The indices of the visible, matching events from `first` on, in order. The operator's results for the first few
+   * filters are cached, with `now` fixed at the first call. Other filters are evaluated lazily.
    */
-  matching(filter: TailFilter, first: number): Iterable<number>;
+  matching(filter: TailFilter, first: number, visibility: Visibility): Iterable<number>;
 }
 
 /** The estimated size of an empty chunk, which holds offsets for every partition. */
@@ -70,12 +71,16 @@ export function createChunk(start: LogOffsets, { events: read, next }: LogChunk)
       const size = stored.event.data?.bytes.byteLength ?? 0;
       return sum + EVENT_BYTES + DATA_FACTOR * size;
     }, CHUNK_BYTES),
-    matching({ canonical, matches }, first) {
+    matching({ canonical, matches }, first, visibility) {
       const now = Date.now();
-      const isMatch = (index: number): boolean => matches(events[index]!.examined, now);
-      let indices = cache.get(canonical);
+      const isMatch = (index: number): boolean => {
+        const { examined } = events[index]!;
+        return isVisible(examined.stored.event, visibility) && matches(examined, now);
+      };
+      const isShared = visibility.tenant === undefined;
+      let indices = isShared ? cache.get(canonical) : undefined;
       const entryBytes = CACHE_ENTRY_BYTES + 2 * canonical.length;
-      if (indices === undefined && entryBytes + 8 * events.length <= room) {
+      if (isShared && indices === undefined && entryBytes + 8 * events.length <= room) {
         indices = [...events.keys()].filter(isMatch);
         room -= entryBytes + 8 * indices.length;
         cache.set(canonical, indices);

@@ -44,14 +44,23 @@ export function progressUnknown(database = "PostgreSQL"): ConnectError {
   });
 }
 
-/** The error for a cursor that is ahead of the database. */
-export function cursorAhead(partition: number, offset: bigint, end: bigint): ConnectError {
+/** A cursor's offset in a partition, and the earlier one that the database has reached. */
+export interface Ahead {
+  readonly partition: number;
+  readonly offset: bigint;
+  readonly end: bigint;
+}
+
+/** The error for a cursor that is ahead of the database. `where` is left out for a tenant. */
+export function cursorAhead(where: Ahead | undefined): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "DATABASE_UNAVAILABLE",
     message:
-      `The cursor is at offset ${String(offset)} of partition ${String(partition)}, but the database has only reached ${String(end)}. ` +
-      "Either this server's database is lagging or an offset appended to the cursor is wrong. Retry later.",
+      where === undefined
+        ? "The database has not reached the cursor yet. Retry later."
+        : `The cursor is at offset ${String(where.offset)} of partition ${String(where.partition)}, but the database has only reached ${String(where.end)}. ` +
+          "Either this server's database is lagging or an offset appended to the cursor is wrong. Retry later.",
     retryAfterMs: RETRY_AFTER_MS,
   });
 }

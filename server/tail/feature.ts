@@ -24,6 +24,7 @@ export function tailFeature(context: ServerContext): FeatureParts {
     store,
     schema,
     reader,
+    viewerOf: context.viewerOf,
     ...context.persist,
     telemetry,
   });

@@ -1,9 +1,13 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { examine } from "#core/filter/examine.ts";
 import { StoreUnavailableError } from "#core/store/store.ts";
-import { TailEventsRequestSchema } from "#gen/weir/v1/tail_pb.ts";
+import { stored } from "#core/testing/event-sketch.ts";
+import { OnLag, TailEventsRequestSchema } from "#gen/weir/v1/tail_pb.ts";
 
-import { tailMessages } from "./messages.ts";
+import { OPERATOR } from "../tenants/viewer.ts";
+import { createChunk } from "./chunk.ts";
+import { type TailMessage, tailMessages } from "./messages.ts";
 import { readTailRequest } from "./request.ts";
 import { createRing } from "./ring.ts";
 
@@ -22,6 +26,7 @@ test("a tail stays open when the store cannot be read for a moment", async () =>
     {
       filter: undefined,
       matching: { canonical: "", matches: () => true },
+      viewer: OPERATOR,
       start: { at: "cursor", position: from },
       skips: false,
       heartbeatMs: 100,
@@ -38,7 +43,7 @@ test("an idle tail sends a heartbeat exactly when the requested interval has pas
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const request = create(TailEventsRequestSchema, { heartbeatInterval: { seconds: 2n } });
-  const query = readTailRequest(request, { topic: "events", now: Date.now() });
+  const query = readTailRequest(request, { topic: "events", now: Date.now(), viewer: OPERATOR });
   if (!query.ok) throw new Error(query.violations[0].description);
   const from = { offsets: new Map([[0, 1n]]), since: 0 };
   const ring = createRing(1);
@@ -59,4 +64,52 @@ test("an idle tail sends a heartbeat exactly when the requested interval has pas
   expect(received).toEqual([]);
   await vi.advanceTimersByTimeAsync(1);
   expect(received).toMatchObject([{ message: { case: "heartbeat" } }]);
+});
+
+/** A tenant's tail with ON_LAG_SKIP. It is a million records behind, of which the first are its own, of these types. */
+function laggingTenant(types: readonly string[]) {
+  const state = { visibility: { tenant: "acme", publicTypes: new Set(types) } };
+  const viewer = { ...OPERATOR, ...state, currentVisibility: () => Promise.resolve(state.visibility) };
+  const query = readTailRequest(create(TailEventsRequestSchema, { onLag: OnLag.SKIP }), {
+    topic: "t",
+    now: 0,
+    viewer,
+  });
+  if (!query.ok) throw new Error(query.violations[0].description);
+  const from = { offsets: new Map([[0, 0n]]), since: 0 };
+  const ring = createRing(1);
+  ring.begin(new Map([[0, 1_000_000n]]));
+  const events = types.map((type, offset) =>
+    examine({
+      ...stored({ type, extensions: { tenant: "acme" } }),
+      position: { topic: "t", partition: 0, offset: BigInt(offset) },
+    }),
+  );
+  const chunk = createChunk(from.offsets, { events, next: ring.end! });
+  const messages = tailMessages(
+    {
+      reader: { ring, logs: { began: new Map(), since: 0 } },
+      catchUp: { read: () => Promise.resolve({ outcome: "chunk", chunk }) },
+      cursorOf: ({ offsets }) => String(offsets.get(0)),
+      telemetry: { count: () => {}, record: () => {} },
+    },
+    { ...query.value, from, form: "summary" },
+    new AbortController().signal,
+  );
+  return { state, next: async () => ((await messages.next()).value as TailMessage).message };
+}
+
+test("a tenant that has stalled does not get an event whose type has become private", async () => {
+  const { state, next } = laggingTenant(["paid", "refunded", "paid"]);
+  expect(await next()).toMatchObject({ case: "batch", value: { cursor: "1" } });
+  state.visibility = { tenant: "acme", publicTypes: new Set(["paid"]) };
+  expect(await next()).toMatchObject({ case: "batch", value: { cursor: "3" } });
+});
+
+test("a tenant skips ahead only when it is behind by its own events, and is not told how far", async () => {
+  const { next } = laggingTenant(Array.from({ length: 11_000 }, () => "paid"));
+  let [message, batches] = [await next(), 0];
+  for (; message?.case === "batch"; message = await next()) batches += 1;
+  expect(batches).toBeGreaterThan(10_000);
+  expect(message).toMatchObject({ case: "gap", value: { reason: "LAG", missed: 0n } });
 });

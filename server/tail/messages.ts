@@ -4,7 +4,7 @@ import { StoreUnavailableError } from "#core/store/store.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type TailEventsResponseSchema } from "#gen/weir/v1/tail_pb.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { fromMillis } from "../rpc/mappers.ts";
+import { fromMillis, shownTo } from "../rpc/mappers.ts";
 import { type CursorOf } from "./cursors.ts";
 import { distance, furthest, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
@@ -48,7 +48,7 @@ export async function* tailMessages(
 
 function createTail(
   { reader, catchUp, cursorOf, telemetry }: TailMessagesOptions,
-  { from, form, matching, start, skips, heartbeatMs }: TailQuery & { from: TailPosition; form: Form },
+  { from, form, matching, viewer, start, skips, heartbeatMs }: TailQuery & { from: TailPosition; form: Form },
   signal: AbortSignal,
 ): () => Promise<TailMessage> {
   const cacheKey = {};
@@ -59,6 +59,12 @@ function createTail(
   let index = 0;
   // A tail that asked to start in the past only counts as lagging after it has caught up once.
   let maySkip = skips && (start.at === "cursor" || start.at === "latest");
+  let { visibility } = viewer;
+  const isTenant = visibility.tenant !== undefined;
+  // A tenant's lag is counted in its own events, so that a gap says nothing about the others.
+  let sentFromStore = 0n;
+  // A tenant has no positions to append to a cursor, so each of its events is sent with a cursor of its own.
+  let unsent: { readonly event: Event; readonly cursor: string }[] = [];
 
   const cursor = (): string => cursorOf({ offsets, since });
 
@@ -74,7 +80,7 @@ function createTail(
     const taken: TailEvent[] = [];
     const events: Event[] = [];
     let bytes = 0;
-    for (const each of chunk.matching(matching, first)) {
+    for (const each of chunk.matching(matching, first, visibility)) {
       const event = chunk.events[each]!;
       if (!isWhole && event.offset < (offsets.get(event.partition) ?? 0n)) continue;
       const { message, size } = event.toMessage(form);
@@ -92,16 +98,34 @@ function createTail(
     return { events, rest: undefined };
   }
 
-  function batchOf(events: Event[], source: "ring" | "store"): TailMessage {
+  /** The first message for events that were taken from the offsets `before`. */
+  function batchOf(events: Event[], before: LogOffsets, source: "ring" | "store"): TailMessage | undefined {
     telemetry.count("weir.tail.events", { source }, events.length);
-    return { message: { case: "batch", value: { events, cursor: cursor() } } };
+    if (!isTenant) return { message: { case: "batch", value: { events, cursor: cursor() } } };
+    sentFromStore = source === "store" ? sentFromStore + BigInt(events.length) : 0n;
+    let after = before;
+    unsent = events.map((event) => {
+      after = new Map(after).set(event.position!.partition, event.position!.offset + 1n);
+      return { event: shownTo(visibility, event), cursor: cursorOf({ offsets: after, since }) };
+    });
+    return fromUnsent();
+  }
+
+  function fromUnsent(): TailMessage | undefined {
+    for (let next = unsent.shift(); next !== undefined; next = unsent.shift()) {
+      // The type may have become private while the client was stalled.
+      if (visibility.tenant === undefined || visibility.publicTypes.has(next.event.cloudEvent!.type))
+        return { message: { case: "batch", value: { events: [next.event], cursor: next.cursor } } };
+    }
+    return undefined;
   }
 
   function gapTo(target: LogOffsets, reason: "LAG" | "EXPIRED"): TailMessage {
     telemetry.count("weir.tail.gaps", { reason });
-    const [missed, fromCursor] = [distance(offsets, target), cursor()];
+    const [missed, fromCursor] = [isTenant ? 0n : distance(offsets, target), cursor()];
     ({ since } = reader.logs);
     offsets = target;
+    sentFromStore = 0n;
     chunkNumber = undefined;
     return { message: { case: "gap", value: { missed, cursor: cursor(), reason, fromCursor } } };
   }
@@ -131,16 +155,17 @@ function createTail(
         chunkNumber = undefined;
         continue;
       }
+      const before = offsets;
       const { events, rest } = take(chunk, index);
       if (rest === undefined) chunkNumber += 1;
       index = rest ?? 0;
-      if (events.length > 0) return batchOf(events, "ring");
+      if (events.length > 0) return batchOf(events, before, "ring");
     }
   }
 
   /** The next message from the database for a tail that is behind the ring, or undefined if there is none yet. */
   async function fromStore(to: LogOffsets): Promise<TailMessage | undefined> {
-    if (maySkip && distance(offsets, to) > SKIP_RECORDS) return gapTo(to, "LAG");
+    if (maySkip && (isTenant ? sentFromStore : distance(offsets, to)) > SKIP_RECORDS) return gapTo(to, "LAG");
     const found = await catchUp.read(cacheKey, offsets, to, signal);
     switch (found.outcome) {
       case "busy":
@@ -152,8 +177,9 @@ function createTail(
         if (!skips) throw cursorExpired(cursorOf({ offsets: found.oldest, since }), "RETENTION");
         return gapTo(found.oldest, "EXPIRED");
       case "chunk": {
+        const before = offsets;
         const { events } = take(found.chunk, 0);
-        return events.length > 0 ? batchOf(events, "store") : undefined;
+        return events.length > 0 ? batchOf(events, before, "store") : undefined;
       }
     }
   }
@@ -162,7 +188,8 @@ function createTail(
     const due = performance.now() + heartbeatMs;
     for (;;) {
       signal.throwIfAborted();
-      const live = (since === reader.logs.since ? undefined : onLogReset()) ?? fromRing();
+      if (isTenant) visibility = await viewer.currentVisibility();
+      const live = fromUnsent() ?? (since === reader.logs.since ? undefined : onLogReset()) ?? fromRing();
       if (live !== undefined) return live;
       const left = due - performance.now();
       if (left <= 0)

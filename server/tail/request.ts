@@ -1,10 +1,12 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
+import { allowedFieldsOf } from "#core/filter/field.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Violation, type Result } from "#core/reason.ts";
 import { decodeTailCursor, type TailPosition } from "#core/tail/cursor.ts";
 import { OnLag, OnLagSchema, type TailEventsRequest } from "#gen/weir/v1/tail_pb.ts";
 import { readFilter } from "../rpc/filter.ts";
 import { toMicros } from "../rpc/mappers.ts";
+import { type Viewer } from "../tenants/viewer.ts";
 import { type TailFilter } from "./chunk.ts";
 
 /** Where a tail starts. */
@@ -21,11 +23,19 @@ export interface TailQuery {
   readonly filter: Filter | undefined;
   /** The same filter, prepared for evaluation. */
   readonly matching: TailFilter;
+  readonly viewer: Viewer;
   readonly start: TailStart;
   /** Whether the tail skips ahead when it falls behind (ON_LAG_SKIP). */
   readonly skips: boolean;
   readonly heartbeatMs: number;
   readonly withData: boolean;
+}
+
+/** What a request is read against. */
+interface RequestContext {
+  readonly topic: string;
+  readonly now: number;
+  readonly viewer: Viewer;
 }
 
 const MAX_LAST = 1_000;
@@ -35,17 +45,15 @@ const HEARTBEAT_MS = { min: 1_000, max: 60_000 };
 const TIME_AHEAD_MS = 60_000;
 
 /** Validates a request and returns all violations. */
-export function readTailRequest(
-  request: TailEventsRequest,
-  { topic, now }: { readonly topic: string; readonly now: number },
-): Result<TailQuery> {
+export function readTailRequest(request: TailEventsRequest, context: RequestContext): Result<TailQuery> {
   const violations: Violation[] = [];
   const invalid = (field: string, description: string): void => {
     violations.push({ field, reason: "INVALID_REQUEST", description });
   };
-  const parsed = readFilter(request.filter);
+  const { viewer } = context;
+  const parsed = readFilter(request.filter, allowedFieldsOf(viewer.visibility.tenant));
   if (!parsed.ok) violations.push(...parsed.violations);
-  const start = readStart(request.start, topic, now, violations);
+  const start = readStart(request.start, context, violations);
   const { onLag } = request;
   if (OnLagSchema.value[onLag] === undefined)
     invalid("on_lag", `Unknown value ${String(onLag)}. Use ON_LAG_CATCH_UP or ON_LAG_SKIP.`);
@@ -64,6 +72,7 @@ export function readTailRequest(
     value: {
       filter,
       matching: { canonical, matches: createEvaluator(filter) },
+      viewer,
       start,
       skips: onLag === OnLag.SKIP,
       heartbeatMs,
@@ -74,8 +83,7 @@ export function readTailRequest(
 
 function readStart(
   start: TailEventsRequest["start"],
-  topic: string,
-  now: number,
+  { topic, now, viewer }: RequestContext,
   violations: Violation[],
 ): TailStart {
   const invalid = (field: string, description: string): void => {
@@ -83,7 +91,7 @@ function readStart(
   };
   switch (start.case) {
     case "cursor": {
-      const position = decodeTailCursor(start.value, topic);
+      const position = decodeTailCursor(viewer.decrypt(start.value), topic);
       if (position.ok) return { at: "cursor", position: position.value };
       violations.push(...position.violations);
       break;

@@ -9,7 +9,8 @@ import { onAbort } from "../rpc/call.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { wantsJson } from "../search/service.ts";
-import { createCursorOf } from "./cursors.ts";
+import { type ViewerOf } from "../tenants/viewer.ts";
+import { createCursorOf, type CursorOf } from "./cursors.ts";
 import { tailMessages } from "./messages.ts";
 import { type TailReader } from "./reader.ts";
 import { tailCapacityReached } from "./errors.ts";
@@ -24,6 +25,7 @@ export interface TailServiceOptions {
   readonly store: EventLog;
   readonly schema: ReadSource;
   readonly reader: TailReader;
+  readonly viewerOf: ViewerOf;
   /** The consumer group that stores events. */
   readonly group: string;
   /** The events topic. */
@@ -43,12 +45,14 @@ const ADVICE = "Request fewer events, or narrow the filter with a more selective
 export function createTailService(options: TailServiceOptions): ServiceImpl<typeof TailService> {
   const { reader, schema, topic, streams, reads } = options;
   const semaphore = createSemaphore({ concurrency: reads, queue: streams, waitMs: PERMIT_WAIT_MS });
-  const cursorOf = createCursorOf(topic);
+  const plainCursorOf = createCursorOf(topic);
   const catchUp = createCatchUp({ ...options, semaphore });
-  const parts = { ...options, catchUp, cursorOf, semaphore };
   return {
     async *tailEvents(request, context) {
-      const parsed = readTailRequest(request, { topic, now: Date.now() });
+      const viewer = await options.viewerOf(context);
+      const cursorOf: CursorOf = (position) => viewer.encrypt(plainCursorOf(position));
+      const parts = { ...options, catchUp, cursorOf, semaphore };
+      const parsed = readTailRequest(request, { topic, now: Date.now(), viewer });
       if (!parsed.ok) throw toInvalidArgument(parsed.violations);
       const { signal, responseHeader } = context;
       if (reader.tails >= streams) throw tailCapacityReached(streams, "WEIR_TAIL_STREAMS");

@@ -1,12 +1,11 @@
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
 import { type EventLog } from "#core/store/log.ts";
-import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { type CursorOf } from "./cursors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { furthest, hasReached, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
-import { cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from "./errors.ts";
+import { type Ahead, cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from "./errors.ts";
 import { type TailQuery } from "./request.ts";
 import { type CatchUp } from "./catch-up.ts";
 
@@ -58,7 +57,9 @@ export async function findStart(
       if (skips) return start.position;
       throw cursorExpired(cursorOf({ offsets: valid, since }), "ANOTHER_LOG");
     }
-    await untilReached(ring, valid, deadline, signal);
+    const ahead = await untilReached(ring, valid, deadline, signal);
+    if (ahead !== undefined)
+      throw cursorAhead(query.viewer.visibility.tenant === undefined ? ahead : undefined);
     if (ring.numberFor(valid) !== undefined) return { offsets: valid, since };
   }
   const offsets =
@@ -75,21 +76,21 @@ export async function findStart(
 }
 
 /**
- * Waits until the database reaches the cursor, which may come from a server that is further ahead. Fails after the
- * deadline, because a cursor beyond the log's end would silently hide new events.
+ * Waits until the database reaches the cursor, which may come from a server that is further ahead. After the deadline
+ * it returns where the cursor is still ahead: a cursor beyond the log's end would silently hide new events.
  */
 async function untilReached(
   ring: TailReader["ring"],
   offsets: LogOffsets,
   deadline: number,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<Ahead | undefined> {
   for (;;) {
     const end = ring.end ?? new Map<number, bigint>();
     const ahead = [...offsets].find(([partition, offset]) => offset > (end.get(partition) ?? 0n));
-    if (ahead === undefined) return;
+    if (ahead === undefined) return undefined;
     const left = deadline - performance.now();
-    if (left <= 0) throw cursorAhead(...ahead, end.get(ahead[0]) ?? 0n);
+    if (left <= 0) return { partition: ahead[0], offset: ahead[1], end: end.get(ahead[0]) ?? 0n };
     await ring.wait(left, signal);
     signal.throwIfAborted();
   }
@@ -97,7 +98,7 @@ async function untilReached(
 
 async function search(
   { store, topic, semaphore, reads }: TailStartOptions,
-  { filter, start }: TailQuery,
+  { filter, start, viewer: { visibility } }: TailQuery,
   to: LogOffsets,
   now: number,
   signal: AbortSignal,
@@ -108,7 +109,7 @@ async function search(
   if (start.at !== "last") return to;
   return store.offsetsOfNewest(
     topic,
-    { filter, visibility: ALL_EVENTS, now, count: start.count, to, lookBack: LOOK_BACK },
+    { filter, visibility, now, count: start.count, to, lookBack: LOOK_BACK },
     signal,
   );
 }

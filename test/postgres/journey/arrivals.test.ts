@@ -10,6 +10,7 @@ import { createEventStore } from "#postgres/store/index.ts";
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { plansOf } from "../plans.ts";
 import { recordStatements } from "../../support/recorded-statements.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 const suite = useDatabase();
 const NOW = Date.now();
@@ -36,7 +37,14 @@ test("looks up several names at once without reading the other events of their s
   const stored = { stage: "stored", deliveries: [], truncated: false };
   const recorded = recordStatements(db);
   expect(
-    await arrivalsOf(recorded, createEventStore(recorded), "g", awaited, AbortSignal.timeout(60_000)),
+    await arrivalsOf(
+      recorded,
+      createEventStore(recorded),
+      "g",
+      awaited,
+      ALL_EVENTS,
+      AbortSignal.timeout(60_000),
+    ),
   ).toEqual([
     stored,
     undefined,

@@ -12,6 +12,7 @@ import { createEventStore } from "#postgres/store/index.ts";
 
 import { createErrorMapper } from "../../../server/rpc/error-mapper.ts";
 import { createSearchService } from "../../../server/search/service.ts";
+import { OPERATOR } from "../../../server/tenants/viewer.ts";
 import { createSemaphore, type SemaphoreOptions } from "../../../server/semaphore.ts";
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { createTestDatabase, type TestDatabase } from "../../support/database.ts";
@@ -93,6 +94,7 @@ async function serve(
             exportSemaphore: createSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }),
             facetExtensions: options.facetExtensions ?? [],
             telemetry: silentTelemetry,
+            viewerOf: () => Promise.resolve(OPERATOR),
             mapError: createErrorMapper(log, 1),
             log: { admin: noLog, topic: "events", partitions: 1, group: "group" },
             waits: {

@@ -103,7 +103,7 @@ export type Event = Message<"weir.v1.Event"> & {
   dataSize: bigint;
 
   /**
-   * The event's position in Kafka.
+   * The event's position in Kafka. Unset for a tenant.
    *
    * @generated from field: weir.v1.LogPosition position = 7;
    */
@@ -125,7 +125,7 @@ export type Event = Message<"weir.v1.Event"> & {
 
   /**
    * Who sent it: the subject of the token, "outboxes/{id}" for a relayed event, or "weir:system" for Weir's own. Empty
-   * if the event was written directly to Kafka without one.
+   * if the event was written directly to Kafka without one, and for a tenant.
    *
    * @generated from field: string principal = 10;
    */

@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/tail.proto.
  */
 export const file_weir_v1_tail: GenFile = /*@__PURE__*/
-  fileDesc("ChJ3ZWlyL3YxL3RhaWwucHJvdG8SB3dlaXIudjEilgIKEVRhaWxFdmVudHNSZXF1ZXN0Eg4KBmZpbHRlchgBIAEoCRIQCgZjdXJzb3IYAiABKAlIABIVCgtmcm9tX2xhdGVzdBgDIAEoCEgAEi8KCWZyb21fdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABIOCgRsYXN0GAUgASgFSAASHgoGb25fbGFnGAYgASgOMg4ud2Vpci52MS5PbkxhZxI1ChJoZWFydGJlYXRfaW50ZXJ2YWwYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJd2l0aF9kYXRhGAggASgIEhQKDHdpdGhfcHJldmlldxgJIAEoCEIHCgVzdGFydCK5AQoSVGFpbEV2ZW50c1Jlc3BvbnNlEiUKBm9wZW5lZBgBIAEoCzITLndlaXIudjEuVGFpbE9wZW5lZEgAEiMKBWJhdGNoGAIgASgLMhIud2Vpci52MS5UYWlsQmF0Y2hIABIrCgloZWFydGJlYXQYAyABKAsyFi53ZWlyLnYxLlRhaWxIZWFydGJlYXRIABIfCgNnYXAYBCABKAsyEC53ZWlyLnYxLlRhaWxHYXBIAEIJCgdtZXNzYWdlIhwKClRhaWxPcGVuZWQSDgoGY3Vyc29yGAEgASgJIjsKCVRhaWxCYXRjaBIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50Eg4KBmN1cnNvchgCIAEoCSJJCg1UYWlsSGVhcnRiZWF0Eg4KBmN1cnNvchgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJOCgdUYWlsR2FwEg4KBm1pc3NlZBgBIAEoAxIOCgZjdXJzb3IYAiABKAkSDgoGcmVhc29uGAMgASgJEhMKC2Zyb21fY3Vyc29yGAQgASgJKkUKBU9uTGFnEhYKEk9OX0xBR19VTlNQRUNJRklFRBAAEhMKD09OX0xBR19DQVRDSF9VUBABEg8KC09OX0xBR19TS0lQEAIyZwoLVGFpbFNlcnZpY2USWAoKVGFpbEV2ZW50cxIaLndlaXIudjEuVGFpbEV2ZW50c1JlcXVlc3QaGy53ZWlyLnYxLlRhaWxFdmVudHNSZXNwb25zZSIPiucYC2V2ZW50cy5yZWFkMAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChJ3ZWlyL3YxL3RhaWwucHJvdG8SB3dlaXIudjEilgIKEVRhaWxFdmVudHNSZXF1ZXN0Eg4KBmZpbHRlchgBIAEoCRIQCgZjdXJzb3IYAiABKAlIABIVCgtmcm9tX2xhdGVzdBgDIAEoCEgAEi8KCWZyb21fdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABIOCgRsYXN0GAUgASgFSAASHgoGb25fbGFnGAYgASgOMg4ud2Vpci52MS5PbkxhZxI1ChJoZWFydGJlYXRfaW50ZXJ2YWwYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJd2l0aF9kYXRhGAggASgIEhQKDHdpdGhfcHJldmlldxgJIAEoCEIHCgVzdGFydCK5AQoSVGFpbEV2ZW50c1Jlc3BvbnNlEiUKBm9wZW5lZBgBIAEoCzITLndlaXIudjEuVGFpbE9wZW5lZEgAEiMKBWJhdGNoGAIgASgLMhIud2Vpci52MS5UYWlsQmF0Y2hIABIrCgloZWFydGJlYXQYAyABKAsyFi53ZWlyLnYxLlRhaWxIZWFydGJlYXRIABIfCgNnYXAYBCABKAsyEC53ZWlyLnYxLlRhaWxHYXBIAEIJCgdtZXNzYWdlIhwKClRhaWxPcGVuZWQSDgoGY3Vyc29yGAEgASgJIjsKCVRhaWxCYXRjaBIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50Eg4KBmN1cnNvchgCIAEoCSJJCg1UYWlsSGVhcnRiZWF0Eg4KBmN1cnNvchgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJOCgdUYWlsR2FwEg4KBm1pc3NlZBgBIAEoAxIOCgZjdXJzb3IYAiABKAkSDgoGcmVhc29uGAMgASgJEhMKC2Zyb21fY3Vyc29yGAQgASgJKkUKBU9uTGFnEhYKEk9OX0xBR19VTlNQRUNJRklFRBAAEhMKD09OX0xBR19DQVRDSF9VUBABEg8KC09OX0xBR19TS0lQEAIyawoLVGFpbFNlcnZpY2USXAoKVGFpbEV2ZW50cxIaLndlaXIudjEuVGFpbEV2ZW50c1JlcXVlc3QaGy53ZWlyLnYxLlRhaWxFdmVudHNSZXNwb25zZSITiucYC2V2ZW50cy5yZWFkkOcYATABYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * Request for TailEvents.
@@ -249,7 +249,7 @@ export const TailHeartbeatSchema: GenMessage<TailHeartbeat> = /*@__PURE__*/
  */
 export type TailGap = Message<"weir.v1.TailGap"> & {
   /**
-   * The number of skipped records. They were not checked against the filter.
+   * The number of skipped records. They were not checked against the filter. Always 0 for a tenant.
    *
    * @generated from field: int64 missed = 1;
    */
@@ -342,6 +342,9 @@ export const TailService: GenService<{
    *
    * A slow client does not affect other clients. It still receives every event, only later, unless it chose
    * ON_LAG_SKIP. While PostgreSQL is unavailable, the stream sends only heartbeats.
+   *
+   * A tenant receives only its own events of public types, each in a batch of its own, so nothing is appended to its
+   * cursors. Its stream ends with DATABASE_UNAVAILABLE if the public types cannot be read.
    *
    * The stream ends with DEADLINE_EXCEEDED after WEIR_MAX_STREAM_DURATION (one hour by default) or when the access
    * token expires, and with UNAVAILABLE (SHUTTING_DOWN) when the server stops. Reconnect with the last cursor.
