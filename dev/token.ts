@@ -24,6 +24,7 @@ export const ALL_SCOPES = [
   "types.write",
   "tenants.read",
   "tenants.write",
+  "events.erase",
 ] as const;
 
 const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope SCOPES] [--sub NAME] [--ttl DURATION]

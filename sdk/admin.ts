@@ -1,9 +1,10 @@
-import { type JsonValue, type Message, type MessageInitShape } from "@bufbuild/protobuf";
+import { fromJsonString, type JsonValue, type Message, type MessageInitShape } from "@bufbuild/protobuf";
 import { type Client, createClient } from "@connectrpc/connect";
 import { AccountingService } from "./gen/weir/admin/v1/accounting_pb.ts";
 import { AuditService } from "./gen/weir/admin/v1/audit_pb.ts";
 import { ConsumerAdminService, type RestartConsumerRequestSchema } from "./gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "./gen/weir/admin/v1/dead_letter_pb.ts";
+import { type ErasedItem, ErasedItemSchema, ErasureService } from "./gen/weir/admin/v1/erasure_pb.ts";
 import { OutboxAdminService } from "./gen/weir/admin/v1/outbox_pb.ts";
 import { OverviewService } from "./gen/weir/v1/overview_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
@@ -30,6 +31,12 @@ export {
   type ReplayStep,
 } from "./gen/weir/admin/v1/dead_letter_pb.ts";
 export {
+  type ErasedItem,
+  type Erasure,
+  ErasureService,
+  ErasureState,
+} from "./gen/weir/admin/v1/erasure_pb.ts";
+export {
   type Outbox,
   OutboxAdminService,
   type OutboxEntry,
@@ -54,6 +61,8 @@ export interface WeirAdminClient {
    * startRedrive and others.
    */
   readonly deadLetters: Client<typeof DeadLetterAdminService>;
+  /** Erases the content of events: startErasure, getErasure and others. Requires the scope `events.erase`. */
+  readonly erasures: Client<typeof ErasureService>;
   /** Inspects transactional outboxes: listOutboxes, listOutboxEntries, requeueOutboxEntries and others. */
   readonly outboxes: Client<typeof OutboxAdminService>;
   /** A summary of recent traffic: getOverview. Requires the scope `events.read`. */
@@ -80,6 +89,7 @@ export function createWeirAdminClient(options: WeirClientOptions): WeirAdminClie
     audit: createClient(AuditService, transport),
     consumers: createClient(ConsumerAdminService, transport),
     deadLetters: createClient(DeadLetterAdminService, transport),
+    erasures: createClient(ErasureService, transport),
     outboxes: createClient(OutboxAdminService, transport),
     overview: createClient(OverviewService, transport),
   };
@@ -95,6 +105,7 @@ export function toApiJson(message: Message): JsonValue {
     AuditService,
     ConsumerAdminService,
     DeadLetterAdminService,
+    ErasureService,
     OutboxAdminService,
     OverviewService,
   ];
@@ -103,4 +114,14 @@ export function toApiJson(message: Message): JsonValue {
     services.map(({ file }) => file),
     "a message of an admin service",
   );
+}
+
+/** Parses a line of `weir erasures export`, for applyErasedItems. Returns undefined if it is not a complete item. */
+export function parseErasedItem(json: string): ErasedItem | undefined {
+  try {
+    const item = fromJsonString(ErasedItemSchema, json, { ignoreUnknownFields: true });
+    return item.name !== "" && item.time !== undefined && item.eraseTime !== undefined ? item : undefined;
+  } catch {
+    return undefined;
+  }
 }

@@ -9,6 +9,7 @@ import { SETTINGS } from "./context.ts";
 import { deadLettersFeature } from "./dead-letters/feature.ts";
 import { deliveriesFeature } from "./deliveries/feature.ts";
 import { deliveryMonitorFeature } from "./deliveries/monitor.ts";
+import { erasuresFeature } from "./erasures/feature.ts";
 import { eventTypesFeature } from "./event-types/feature.ts";
 import { type Feature } from "./feature.ts";
 import { ingestFeature } from "./ingest/feature.ts";
@@ -36,6 +37,7 @@ const FEATURES: readonly Feature[] = [
   portalFeature,
   deliveryMonitorFeature,
   outboxFeature,
+  erasuresFeature,
 ];
 
 await runProcess({

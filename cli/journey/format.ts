@@ -76,6 +76,8 @@ function describeStation(station: Station["station"]): string {
     }
     case "dismissed":
       return `dead letter dismissed${by(station.value.principal)}`;
+    case "erased":
+      return styleText("yellow", `erased${by(station.value.principal)}`);
     case "skipped":
       return styleText("yellow", `skipped: ${station.value.kind}`);
     case "fannedOut":

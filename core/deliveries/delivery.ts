@@ -17,9 +17,13 @@ export type FailureReason =
   | "RETRIES_EXHAUSTED"
   | "EXPIRED"
   | "EVENT_REMOVED"
+  | "EVENT_ERASED"
   | "CANCELLED"
   | "SUBSCRIPTION_DELETED"
   | "TYPE_NOT_PUBLIC";
+
+/** How a delivery ends when its event is erased. */
+export const EVENT_ERASED = { state: "CANCELLED", failureReason: "EVENT_ERASED" } as const;
 
 /** See AttemptOutcome in proto/weir/v1/delivery.proto. */
 export type AttemptOutcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED" | "THROTTLED" | "GONE";

@@ -1,4 +1,4 @@
-import { and, eq, sql } from "../db/drizzle.ts";
+import { and, eq, isNull, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { deadLetters, foreignRecords } from "../schema/tables/dead-letters.ts";
@@ -34,7 +34,7 @@ export async function countDeadLetters(
     ormRead(db)
       .select({ partition, deadLetters: count, replayed, unresolved })
       .from(deadLetters)
-      .where(and(eq(group, of.group), eq(topic, of.topic)))
+      .where(and(eq(group, of.group), eq(topic, of.topic), isNull(deadLetters.erasedAt)))
       .groupBy(partition)
       .orderBy(partition),
     ormRead(db).select({ count }).from(foreignRecords).where(eq(foreignRecords.topic, of.letterTopic)),

@@ -175,7 +175,7 @@ export function scanStatement(selection: DeadLetterSelection, chunk: number): pg
   const parameters = createParameters();
   const { bind } = parameters;
   const limit = bind(chunk, "int");
-  const deadLetters = `${SELECT_DEAD_LETTERS} where group_id = ${bind(selection.group, "text")}`;
+  const deadLetters = `${SELECT_DEAD_LETTERS} where erased_at is null and group_id = ${bind(selection.group, "text")}`;
   const sources = [
     reason === undefined ? deadLetters : `${deadLetters} and reason = ${bind(reason, "text")}`,
   ];
@@ -215,13 +215,25 @@ export function scanStatement(selection: DeadLetterSelection, chunk: number): pg
   return { text, values: [...parameters.values] };
 }
 
-/** Looks up dead letters of any group by identity. Those that do not exist are omitted. */
+/** Returns the next page of all of a group's dead letters and of the foreign records, oldest first. */
+export function selectAllDeadLetters(
+  db: Database,
+  of: Pick<DeadLetterSelection, "group" | "letterTopic">,
+  after: DeadLetterCursor | undefined,
+): Promise<SelectedDeadLetters> {
+  const all = { reason: undefined, filter: undefined, now: 0, unresolved: false, until: Infinity };
+  return selectDeadLetters(db, { ...of, ...all, order: "oldest", after, limit: 1_000 });
+}
+
+/** Looks up dead letters of any group by identity. Those that do not exist are omitted, and by default the erased ones too. */
 export async function findDeadLetters(
   db: Database,
   names: readonly DeadLetterIdentity[],
+  { withErased = false } = {},
 ): Promise<readonly IndexedDeadLetter[]> {
   const select = `select ${COLUMNS} from`;
-  const deadLetter = `${SELECT_DEAD_LETTERS} join ${NAMED} on group_id = g and topic = t and partition = p and "offset" = o`;
+  const deadLetter = `${SELECT_DEAD_LETTERS} join ${NAMED} on group_id = g and topic = t and partition = p and "offset" = o
+    where ${withErased} or erased_at is null`;
   const foreign = `${SELECT_FOREIGN} join ${NAMED} on g = '' and topic = t and partition = p and "offset" = o`;
   const rows = await read<DeadLetterRow>(db, {
     text: `${select} (${deadLetter} union all ${foreign}) as found`,

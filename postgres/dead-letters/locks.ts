@@ -18,7 +18,7 @@ const LOCK = `
 select planned.n from unnest($1::text[], $2::text[], $3::int[], $4::bigint[], $5::int[], $6::text[])
   with ordinality as planned (g, t, p, o, r, state, n)
 join consumer.dead_letter as d
-  on d.group_id = g and d.topic = t and d.partition = p and d."offset" = o and d.replays = r
+  on d.group_id = g and d.topic = t and d.partition = p and d."offset" = o and d.replays = r and d.erased_at is null
   and (d.resolved_at is null or state <> 'UNRESOLVED')
 order by group_id, topic, partition, "offset" for update of d`;
 

@@ -1,4 +1,4 @@
-import { type DeliveryState } from "#core/deliveries/delivery.ts";
+import { type DeliveryState, EVENT_ERASED } from "#core/deliveries/delivery.ts";
 import { type StoredEvent } from "#core/event.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
@@ -35,7 +35,7 @@ export interface DueBatch {
   readonly ready: readonly DueDelivery[];
   /** The first delivery that waits for its order key. It stays in the way until it is parked. */
   readonly blockedFrom: QueuePosition | undefined;
-  /** Updates that end the due deliveries whose event is gone or hidden from their tenant. They stay in the way until these are applied. */
+  /** Updates that end the due deliveries whose event is gone, erased or hidden from their tenant. They stay in the way until these are applied. */
   readonly orphans: readonly DeliveryUpdate[];
   /** The time until more may be due: 0 if the batch was cut off, undefined if nothing else is scheduled. */
   readonly nextDueMs: number | undefined;
@@ -170,6 +170,7 @@ function toBatch(
     if (row.is_private) orphans.push(endWithoutAttempt(delivery, TYPE_NOT_PUBLIC));
     else if (stored === undefined)
       orphans.push(endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EVENT_REMOVED" }));
+    else if (stored.eraseTime !== undefined) orphans.push(endWithoutAttempt(delivery, EVENT_ERASED));
     else
       ready.push({
         ...delivery,

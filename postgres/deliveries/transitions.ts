@@ -1,5 +1,10 @@
 import { type DeliveryChange } from "#core/deliveries/change.ts";
-import { type Attempt, type DeliveryProgress, type Transition } from "#core/deliveries/delivery.ts";
+import {
+  type Attempt,
+  type DeliveryProgress,
+  type Transition,
+  withoutReceiverText,
+} from "#core/deliveries/delivery.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
@@ -104,8 +109,9 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
   });
   const changed = new Set(rows.map(({ id }) => BigInt(id)));
   const applied = all.filter(({ update }) => changed.has(update.delivery.id));
-  await recordAttempts(tx, queues);
-  await recordFailures(tx, queues, changed);
+  const recorded = await withoutErasedText(tx, queues, changed);
+  await recordAttempts(tx, recorded);
+  await recordFailures(tx, recorded, changed);
   await releaseKeys(
     tx,
     all.flatMap(({ subscription: { key }, update: { delivery } }) =>
@@ -155,15 +161,38 @@ with new as materialized (select id, nextval('delivery.position') as position fr
 update delivery.delivery
 set position = new.position, state = 'PENDING', failure_reason = null, schedule_start = attempt_count, queued_at = now(),
   due_at = now(), finished_at = null
-from new where delivery.id = new.id and subscription = $1 and finished_at is not null and not ${IS_PRIVATE}`;
+from new where delivery.id = new.id and subscription = $1 and finished_at is not null and not is_erased and not ${IS_PRIVATE}`;
 
 /**
- * Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule. It leaves out a tenant's
- * deliveries of private types. Returns how many it queued.
+ * Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule. It leaves out deliveries
+ * of erased events, and a tenant's deliveries of private types. Returns how many it queued.
  */
 export async function requeue({ tx, subscription }: LockedQueue, ids: readonly bigint[]): Promise<number> {
   const { rowCount } = await tx.query({ text: REQUEUE, values: [subscription.key, ids] });
   return rowCount ?? 0;
+}
+
+/** A request can be in flight while its event is erased. Its delivery is finished by then, so the update changes nothing. */
+async function withoutErasedText(
+  tx: Tx,
+  queues: readonly QueueUpdates[],
+  changed: ReadonlySet<bigint>,
+): Promise<readonly QueueUpdates[]> {
+  const late = queues.flatMap(({ updates }) =>
+    updates.flatMap(({ delivery, attempt }) => (attempt && !changed.has(delivery.id) ? delivery.id : [])),
+  );
+  if (late.length === 0) return queues;
+  const text = "select id from delivery.delivery where id = any($1::int8[]) and is_erased";
+  const { rows } = await tx.query<{ id: string }>({ text, values: [late] });
+  const erased = new Set(rows.map(({ id }) => BigInt(id)));
+  return queues.map((queue) => ({
+    ...queue,
+    updates: queue.updates.map((update) =>
+      update.attempt && erased.has(update.delivery.id)
+        ? { ...update, attempt: withoutReceiverText(update.attempt, queue.isPull === true) }
+        : update,
+    ),
+  }));
 }
 
 async function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): Promise<void> {

@@ -89,6 +89,7 @@ const RESOLUTION_COLUMNS = [
   "resolve_note",
   "first_partition",
   "first_offset",
+  "erased_at",
 ];
 
 function onConflict(name: string): string {

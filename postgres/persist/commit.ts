@@ -111,7 +111,10 @@ export async function commitBatches(
     for (const [index, each] of batches.entries())
       results.push({ outcome: "stored", ...(await accountForRest(tx, each, outcomes[index]!, settled)) });
     const inserted = outcomes.flatMap(({ written, adopted = [] }) => [...adopted, ...written]);
-    await fanOut.create(tx, inserted);
+    await fanOut.create(
+      tx,
+      inserted.filter(({ eraseTime }) => eraseTime === undefined),
+    );
     return results;
   };
   const committed = await transaction(db, work, options);
@@ -157,9 +160,13 @@ function firstOffset({ events, deadLetters, skips, nextOffset }: Batch): bigint 
 async function accountForRest(
   tx: Tx,
   { claim, batch }: ClaimedBatch,
-  { written, repeated }: Written,
+  { written, repeated: compared }: Written,
   settled: Settled,
 ): Promise<StoredCounts> {
+  // Nothing is left of an erased event to conflict with.
+  const repeated = compared.map((each) =>
+    each.event.eraseTime === undefined ? each : { ...each, differs: false },
+  );
   await insertDuplicates(tx, repeated, claim.logSince);
   await insertDeadLetters(tx, claim.group, batch.deadLetters, claim.logSince);
   await insertSkips(tx, claim, batch.skips);

@@ -41,7 +41,7 @@ export function withinStep<T extends Pick<EventRef, "dataSize">>(refs: readonly 
 }
 
 /**
- * Loads those events that are still stored, are visible and have no delivery for the subscription, in the order given. In the mode
+ * Loads those events that are stored, not erased, visible, and have no delivery for the subscription, in the order given. In the mode
  * ALL, it also loads those whose delivery was delivered or has failed.
  */
 export async function loadRecoverable<T extends EventRef>(
@@ -70,6 +70,8 @@ export async function loadRecoverable<T extends EventRef>(
   }));
   const events = await store.fetch(tx, found);
   return events.flatMap((stored, index) =>
-    stored === undefined || !isVisible(stored.event, visibility) ? [] : { ...found[index]!, stored },
+    stored === undefined || stored.eraseTime !== undefined || !isVisible(stored.event, visibility)
+      ? []
+      : { ...found[index]!, stored },
   );
 }

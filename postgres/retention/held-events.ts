@@ -88,12 +88,13 @@ export async function listHeld(
   return rows.map(toEvent);
 }
 
-/** Deletes the held copies of these events. Their deliveries can then no longer be sent. */
-export async function deleteHeld(tx: Tx, events: readonly StoredEvent[]): Promise<void> {
+/** Deletes the held copies of these events, including those in progress. Their deliveries can then no longer be sent. */
+export async function deleteHeld(tx: Tx, keys: readonly FullKey[]): Promise<void> {
+  await tx.query({ text: `select pg_advisory_xact_lock(${LOCK})` });
   await tx.query({
     text: `delete from delivery.held_event as held using ${KEYS}
       where (held.event_hash, held.occurred_at) = (wanted.event_hash, wanted.occurred_at)`,
-    values: keyValues(events.map(keyOf)),
+    values: keyValues(keys),
   });
 }
 

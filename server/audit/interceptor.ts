@@ -8,6 +8,7 @@ import {
   toJson,
 } from "@bufbuild/protobuf";
 import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
+import { MethodOptions_IdempotencyLevel } from "@bufbuild/protobuf/wkt";
 import {
   Code,
   ConnectError,
@@ -54,6 +55,7 @@ const AUDITED: readonly string[] = [
   "subscriptions.write",
   "types.write",
   "tenants.write",
+  "events.erase",
 ] satisfies Scope[];
 const MAX_REQUEST_CHARACTERS = 64 * 1024;
 const SHOWN_CHARACTERS = 4 * 1024;
@@ -95,6 +97,8 @@ export function entryName(id: bigint): string {
 }
 
 function isAudited(method: DescMethod): boolean {
+  // Reading erasures needs the same scope as starting one.
+  if (method.idempotency === MethodOptions_IdempotencyLevel.NO_SIDE_EFFECTS) return false;
   return hasOption(method, scopeOption) && AUDITED.includes(getOption(method, scopeOption));
 }
 

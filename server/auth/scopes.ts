@@ -14,6 +14,7 @@ export const SCOPES = [
   "types.write",
   "tenants.read",
   "tenants.write",
+  "events.erase",
 ] as const;
 
 /** One of SCOPES. */

@@ -68,15 +68,16 @@ export function createRecordMethods(
   function repair(
     text: string,
     context: HandlerContext,
-    change: (locked: LockedQueue, id: bigint) => Promise<void>,
+    change: (locked: LockedQueue, delivery: DeliveryView) => Promise<void>,
   ): Promise<Delivery> {
     const { signal } = context;
     const name = readChildName(context, "deliveries", text);
     return withPermit(signal, async () => {
-      const { subscription: key } = await find(name, signal);
+      const delivery = await find(name, signal);
+      const { subscription: key } = delivery;
       await withQueue(database, key, async (locked) => {
         if (locked.subscription.deletedAt !== null) throw subscriptionNotFound(name.subscription);
-        await change(locked, name.id);
+        await change(locked, delivery);
       });
       wakeQueues(database, [key]);
       return show(name, context);
@@ -116,7 +117,7 @@ export function createRecordMethods(
     retryDelivery: async ({ name }, context) => ({ delivery: await repair(name, context, retry) }),
 
     async cancelDelivery({ name }, context) {
-      const delivery = await repair(name, context, cancelDelivery);
+      const delivery = await repair(name, context, (locked, { id }) => cancelDelivery(locked, id));
       const finished = (["DELIVERED", "FAILED", "COALESCED"] as const).find(
         (state) => DeliveryState[state] === delivery.state,
       );
@@ -127,7 +128,8 @@ export function createRecordMethods(
   };
 }
 
-async function retry(locked: LockedQueue, id: bigint): Promise<void> {
+async function retry(locked: LockedQueue, { id, isErased }: DeliveryView): Promise<void> {
+  if (isErased) throw failedPrecondition("EVENT_ERASED", "The event was erased, so it cannot be sent again.");
   if (await retryDelivery(locked, id)) return;
   throw failedPrecondition(
     "TYPE_NOT_PUBLIC",

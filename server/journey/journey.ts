@@ -1,5 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
+import { toErased } from "#core/erasures/erased.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { formatEventName, parseEventName } from "#core/event-name.ts";
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
@@ -22,6 +23,7 @@ import { abortErrorOf } from "../http/deadlines.ts";
 import { createSemaphore } from "../semaphore.ts";
 import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts";
 import { deliveryStations } from "./delivery-stations.ts";
+import { erasedStation, findErasure } from "./erasure.ts";
 import {
   collectFacts,
   type Facts,
@@ -92,7 +94,7 @@ export function createGetEventJourney(options: JourneyOptions) {
       const inKafka = await readFromKafka(lookup, store, target.position);
       rejectOtherEvent(target, store.facts, eventOf(inKafka));
       const response = await buildResponse(
-        { ...options, showsText },
+        { ...options, showsText, signal },
         target,
         { ...store, recorded },
         inKafka,
@@ -235,7 +237,12 @@ function rejectOtherEvent(
 
 /** Builds the response. Returns undefined if nothing is known about the event. */
 async function buildResponse(
-  { topic, showsText }: { readonly topic: string; readonly showsText: boolean },
+  {
+    database,
+    topic,
+    showsText,
+    signal,
+  }: JourneyOptions & { readonly showsText: boolean; readonly signal: AbortSignal },
   target: JourneyTarget,
   { facts, passed, skips, delivered, recorded }: StoreLookup & { readonly recorded: OutboxSearch },
   inKafka: RecordLookup | undefined,
@@ -261,6 +268,8 @@ async function buildResponse(
   const stations = [...recordedStations(entries), ...stationsOf({ facts: own, accepted, skips: ownSkips })];
   const deliveries = delivered?.time === eventTime ? delivered?.facts : undefined;
   if (deliveries !== undefined) stations.push(...deliveryStations(deliveries, showsText));
+  const erased = await findErasure(database, own, logged, signal);
+  if (erased !== undefined) stations.push(erasedStation(erased));
   // A recorded replay proves that its record exists. A position from the caller must be confirmed by Kafka.
   const waiting = open.filter(
     (candidate) =>
@@ -284,7 +293,10 @@ async function buildResponse(
     eventTime,
     recorded.entries.flatMap((entry) => entry.eventTime ?? []),
   );
-  const event = eventMessage(own, logged);
+  const event = eventMessage(
+    own,
+    logged && erased ? toErased(logged, Number(erased.erasedAt / 1_000n)) : logged,
+  );
   return {
     stations,
     ...(event && { event }),

@@ -5,6 +5,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { atMost, furthest, hasReached } from "./offsets.ts";
 import { createChunk, type Chunk } from "./chunk.ts";
+import { type TailReader } from "./reader.ts";
 
 /** Dependencies of {@link createCatchUp}. */
 export interface CatchUpOptions {
@@ -12,6 +13,7 @@ export interface CatchUpOptions {
   /** The consumer group that stores the topic. */
   readonly group: string;
   readonly topic: string;
+  readonly reader: Pick<TailReader, "erasureVersion">;
   /** Limits concurrent reads. */
   readonly semaphore: Semaphore;
   readonly telemetry: Pick<Telemetry, "count">;
@@ -52,7 +54,10 @@ const FLOOR_MS = 5_000;
 export function createCatchUp(options: CatchUpOptions): CatchUp {
   const { store, group, topic, semaphore, telemetry } = options;
   /** Least recently used first. */
-  const cache = new Map<object, { readonly chunk: Chunk; readonly usedAt: number }>();
+  const cache = new Map<
+    object,
+    { readonly chunk: Chunk; readonly usedAt: number; readonly version: string }
+  >();
 
   /** Evicts the least recently used chunk if necessary and allowed. Returns whether there is room for another. */
   function makeRoom(): boolean {
@@ -75,10 +80,12 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       return floor.known;
     },
     async read(tail, from, to, signal) {
+      const version = options.reader.erasureVersion;
+      for (const [key, entry] of cache) if (entry.version !== version) cache.delete(key);
       const known = cache.get(tail)?.chunk;
       cache.delete(tail);
       if (known !== undefined && hasReached(from, known.start) && !hasReached(from, known.end)) {
-        cache.set(tail, { chunk: known, usedAt: performance.now() });
+        cache.set(tail, { chunk: known, usedAt: performance.now(), version });
         return { outcome: "chunk", chunk: known };
       }
       using permit = await semaphore.acquire(signal);
@@ -96,7 +103,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       const { offsets: first } = await store.logFloor(topic, signal);
       if (!hasReached(from, first)) return { outcome: "expired", oldest: furthest(from, first) };
       const chunk = createChunk(from, read);
-      if (canCache && chunk.events.length > 0) cache.set(tail, { chunk, usedAt: performance.now() });
+      if (canCache && chunk.events.length > 0) cache.set(tail, { chunk, usedAt: performance.now(), version });
       return { outcome: "chunk", chunk };
     },
   };

@@ -1,4 +1,5 @@
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
+import { erasureVersion } from "#postgres/erasures/erasures.ts";
 import { type ServerContext, shareReadPool } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createTailReader } from "./reader.ts";
@@ -13,6 +14,7 @@ export function tailFeature(context: ServerContext): FeatureParts {
     store: context.storeOn(context.progressDatabase),
     progress: context.progress,
     topic,
+    readErasureVersion: () => erasureVersion(context.progressDatabase),
     ringBytes: config.tail.ringBytes,
     telemetry,
     log: context.log.scope("tail"),

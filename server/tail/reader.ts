@@ -1,3 +1,4 @@
+import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type EventLog, type LogProgress } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
@@ -15,6 +16,10 @@ export interface TailReader {
   readonly logs: Pick<LogProgress, "began" | "since">;
   /** The number of open tails. */
   readonly tails: number;
+  /** Changes when an erasure has outdated the events that were read before. */
+  readonly erasureVersion: string;
+  /** Empties the ring if something has been erased. While there are tails, this also happens by itself. Never rejects. */
+  checkErasures(): Promise<void>;
   /**
    * Keeps the reader running until the result is disposed. With no followers, it reads nothing and empties the ring.
    */
@@ -26,6 +31,8 @@ export interface TailReaderOptions {
   readonly store: EventLog;
   readonly progress: Pick<Progress, "follow">;
   readonly topic: string;
+  /** Returns a value that changes with every erasure, from the same database as the store reads. */
+  readonly readErasureVersion: () => Promise<string>;
   /** The ring's capacity in bytes. */
   readonly ringBytes: number;
   readonly telemetry: Pick<Telemetry, "count">;
@@ -45,6 +52,20 @@ export function createTailReader(options: TailReaderOptions): TailReader {
   let reading: Disposable | undefined;
   let logs: TailReader["logs"] = { began: new Map(), since: 0 };
   let isFailing = false;
+  let erasureVersion = "";
+  let checking: Promise<void> | undefined;
+  let checkTimer: NodeJS.Timeout | undefined;
+
+  async function checkErasures(): Promise<void> {
+    // While the database is unavailable, nothing is erased either.
+    const version = await options.readErasureVersion().catch(() => erasureVersion);
+    if (version === erasureVersion) return;
+    erasureVersion = version;
+    // A new map, so that a read under way is discarded too.
+    if (ring.end !== undefined) ring.begin(new Map(ring.end));
+  }
+
+  const checkOnce = (): Promise<void> => (checking ??= checkErasures().finally(() => (checking = undefined)));
 
   function onProgress({ passed, began, since }: LogProgress): void {
     // If the topic was recreated, the old offsets are meaningless.
@@ -88,6 +109,10 @@ export function createTailReader(options: TailReaderOptions): TailReader {
     get logs() {
       return logs;
     },
+    get erasureVersion() {
+      return erasureVersion;
+    },
+    checkErasures: checkOnce,
     get tails() {
       return tails;
     },
@@ -95,6 +120,7 @@ export function createTailReader(options: TailReaderOptions): TailReader {
       let isFollowing = true;
       tails += 1;
       following ??= progress.follow(onProgress);
+      checkTimer ??= setInterval(() => void checkOnce(), MAX_STALE_MS).unref();
       return {
         [Symbol.dispose]() {
           if (!isFollowing) return;
@@ -103,6 +129,8 @@ export function createTailReader(options: TailReaderOptions): TailReader {
           if (tails > 0) return;
           following?.[Symbol.dispose]();
           following = undefined;
+          clearInterval(checkTimer);
+          checkTimer = undefined;
           target = new Map();
           ring.clear();
         },

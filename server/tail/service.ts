@@ -64,6 +64,7 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
       responseHeader.set("x-accel-buffering", "no");
       try {
         const from = await findStart(parts, parsed.value, signal);
+        await reader.checkErasures();
         yield { message: { case: "opened", value: { cursor: cursorOf(from) } } };
         const withoutData = request.withPreview ? "preview" : "summary";
         const form = !parsed.value.withData ? withoutData : wantsJson(context) ? "json" : "data";

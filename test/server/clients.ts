@@ -12,6 +12,7 @@ import { AccountingService } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
 import { ConsumerAdminService } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { ErasureService } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
@@ -44,6 +45,7 @@ export interface Clients {
   readonly audit: Client<typeof AuditService>;
   readonly accounting: Client<typeof AccountingService>;
   readonly consumers: Client<typeof ConsumerAdminService>;
+  readonly erasures: Client<typeof ErasureService>;
 }
 
 /** Creates clients that use one protocol. `headers` are sent with every call. */
@@ -72,6 +74,7 @@ export function createClients(
     audit: createClient(AuditService, transport),
     accounting: createClient(AccountingService, transport),
     consumers: createClient(ConsumerAdminService, transport),
+    erasures: createClient(ErasureService, transport),
   };
 }
 

@@ -55,7 +55,7 @@ export interface Weir extends AsyncDisposable {
 
 /** All scopes. */
 export const ALL_SCOPES =
-  "events.write events.read admin.read admin.write subscriptions.read subscriptions.write deliveries.pull types.write tenants.read tenants.write";
+  "events.write events.read admin.read admin.write subscriptions.read subscriptions.write deliveries.pull types.write tenants.read tenants.write events.erase";
 
 const ROOT = join(import.meta.dirname, "../..");
 const START_TIMEOUT_MS = 60_000;

@@ -102,7 +102,10 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
     const [found, foreign] = splitOwnAndForeign(records, { ...owner, partitions });
     const names = new Map(found.map((each) => [formatDeadLetterName(each), each]));
     const rows = new Map(
-      (await findDeadLetters(db, [...names.values()])).map((row) => [formatDeadLetterName(row), row]),
+      (await findDeadLetters(db, [...names.values()], { withErased: true })).map((row) => [
+        formatDeadLetterName(row),
+        row,
+      ]),
     );
     // Any producer can write under a dead letter's name, so trust the row that a worker wrote.
     const [own, forged] = [true, false].map((wanted) =>

@@ -1,3 +1,4 @@
+import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
 import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
 import { earlier, FRONT, type QueuePosition } from "#postgres/deliveries/position.ts";
 
@@ -41,8 +42,8 @@ interface Batch {
 
 const FIRST_BATCH = 8;
 const MAX_BATCH = 500;
-/** A delivery that was read this long ago may have been cancelled since, so it is read again. */
-const MAX_AGE_MS = 500;
+/** A delivery that was read this long ago may have been cancelled or erased since, so it is read again. */
+const MAX_AGE_MS = MAX_STALE_MS;
 /** Reading pauses at this many deliveries without a recorded outcome, so that one webhook cannot fill the worker. */
 const MAX_HELD = 2_500;
 

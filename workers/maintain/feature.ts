@@ -3,11 +3,12 @@ import { longestRetention, topicTable } from "#kafka/admin/topics.ts";
 import { type WorkerContext } from "../context.ts";
 import { depthTask } from "../dead-letters/depth.ts";
 import { createReconcile } from "../dead-letters/reconcile.ts";
+import { createErasureTask } from "../erasures/task.ts";
 import { type Role } from "../role.ts";
 import { createMaintain } from "./role.ts";
 import { rowRetentionTasks } from "./row-retention.ts";
 
-/** The maintain role: the event store's upkeep, retention, and reconciliation of the dead-letter index. */
+/** The maintain role: the event store's upkeep, retention, erasures, and reconciliation of the dead-letter index. */
 export function maintainFeature(context: WorkerContext): Role {
   const { config, telemetry, db, admin, maintenance: store } = context;
   const { retention: age, retentionDrop: drop } = config.maintenance;
@@ -37,6 +38,7 @@ export function maintainFeature(context: WorkerContext): Role {
         auditLog: config.maintenance.auditLogRetention,
       }),
     ],
+    erasures: createErasureTask(context),
     reconcile: createReconcile({
       db,
       admin,

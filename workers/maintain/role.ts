@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Task } from "#core/store/maintenance.ts";
 
 import { type Reconcile } from "../dead-letters/reconcile.ts";
+import { type PeriodicTask } from "../periodic.ts";
 import { type Role } from "../role.ts";
 import { type RetentionOptions, retentionTask } from "./retention.ts";
 
@@ -12,6 +13,8 @@ export interface MaintainOptions extends RetentionOptions {
   readonly reconcile?: Reconcile;
   /** More tasks, which run after the built-in ones. */
   readonly tasks?: readonly Task[];
+  /** Runs erasures, beside the tasks. */
+  readonly erasures?: Pick<PeriodicTask, "run">;
   /** The clock; the system clock by default. */
   readonly now?: () => Date;
   /** The pause between two rounds, in milliseconds; a minute by default. */
@@ -81,7 +84,7 @@ export function createMaintain(options: MaintainOptions): Role {
     // Every failure is retried.
     failed: false,
     async run(signal) {
-      await Promise.all([store.upkeep.run(signal), runRounds(signal)]);
+      await Promise.all([store.upkeep.run(signal), runRounds(signal), options.erasures?.run(signal)]);
     },
   };
 }

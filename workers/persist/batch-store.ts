@@ -15,6 +15,7 @@ import { type Claim } from "#postgres/persist/claims.ts";
 import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
+import { createListCheck } from "#postgres/erasures/list.ts";
 import { type ProgressHints } from "#postgres/log/progress-hints.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -99,6 +100,7 @@ export function createBatchStore({
   log,
 }: BatchStoreOptions): BatchStore {
   const writer = createBatchWriter(db, store);
+  const applyErasures = createListCheck(db);
   const pending = new Map<string, PendingDeadLetters>();
 
   function pendingDeadLetters(claim: Claim): PendingDeadLetters["letters"] {
@@ -165,7 +167,7 @@ export function createBatchStore({
         throw error;
       // Dead-letter the events that the store rejects. The rest usually fits in one transaction.
       const errors = await store.findRejected(
-        part.items.map(({ event }) => event),
+        await applyErasures(part.items.map(({ event }) => event)),
         signal,
       );
       await storeByBisection(claim, await deadLetterRejected(claim, part, errors, signal), signal);
@@ -218,7 +220,7 @@ export function createBatchStore({
         telemetry.record("weir.persist.batch.duration", { outcome }, (performance.now() - began) / 1000);
       };
       try {
-        const events = items.map(({ event }) => event);
+        const events = await applyErasures(items.map(({ event }) => event));
         const result = await writer.persist(claim, { ...rest, events });
         ended(result.outcome);
         if (result.outcome === "stored") hints.passed(claim.partition, part.nextOffset);

@@ -40,6 +40,7 @@ export const deadLetters = consumer.table(
     principal: text(),
     valueSize: integer("value_size"),
     preview: bytea(),
+    erasedAt: timestampMicros("erased_at"),
   },
   (table) => [primaryKey({ columns: [table.group, table.topic, table.partition, table.offset] })],
 );

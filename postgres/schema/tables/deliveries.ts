@@ -88,6 +88,7 @@ export const deliveries = schema.table("delivery", {
   dueAt: timestampMicros("due_at").default(sql`now()`),
   leasedAt: timestampMicros("leased_at"),
   finishedAt: timestampMicros("finished_at"),
+  isErased: boolean("is_erased").notNull().default(false),
 });
 
 export const attempts = schema.table(

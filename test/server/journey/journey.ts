@@ -31,6 +31,8 @@ export function lineOf({ position, station }: Station): string {
     }
     case "dismissed":
       return `dismissed ${where} by ${station.value.principal}`;
+    case "erased":
+      return `erased by ${station.value.principal}`;
     case "skipped":
       return `skipped ${where} ${station.value.kind}`;
     case "fannedOut":

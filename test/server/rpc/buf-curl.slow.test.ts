@@ -8,6 +8,7 @@ import { type Receiver, startReceiver } from "../../deliveries/receiver.ts";
 import { createTenantClients } from "../../support/tenants.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { publish, sql } from "../dead-letters/poison.ts";
+import { CANCELLED_ERASURE, ERASURE_METHODS } from "./erasure-methods.ts";
 import { OUTBOX_METHODS, poisonedOutbox } from "./outbox-methods.ts";
 import { TENANT_METHODS } from "./tenant-methods.ts";
 import { DELIVERY_METHODS, deliverySetup, type MethodCase } from "./delivery-methods.ts";
@@ -61,6 +62,7 @@ beforeAll(async () => {
     () => curl(["--reflect"], "weir.admin.v1.DeadLetterAdminService/GetDeadLetter", { name: deadLetter }),
     { timeout: 20_000, interval: 200 },
   );
+  await sql(weir, CANCELLED_ERASURE);
   await sql(
     weir,
     `insert into admin.redrive (id, group_id, state, filter, max_per_second, dry_run, started_by, snapshot_time, ended_at)
@@ -100,6 +102,7 @@ function consumer(): string {
 /** Every unary method, with a request and the expected response. */
 const METHODS: Readonly<Record<string, MethodCase>> = {
   ...DELIVERY_METHODS,
+  ...ERASURE_METHODS,
   ...OUTBOX_METHODS,
   ...TENANT_METHODS,
   "grpc.health.v1.Health/Check": [{ service: "weir.v1.IngestService" }, { status: "SERVING" }],

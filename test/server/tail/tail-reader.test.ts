@@ -25,6 +25,7 @@ test("logs repeated read failures once, and logs the recovery", async () => {
       },
     },
     topic: "events",
+    readErasureVersion: async () => "",
     ringBytes: 1_000,
     telemetry: { count: () => {} },
     log: { ...silentLogger, warn: keep, info: keep },

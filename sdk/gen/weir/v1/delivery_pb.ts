@@ -46,7 +46,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
 
   /**
    * Why it failed or was cancelled: REJECTED (a 4xx status), RETRIES_EXHAUSTED, EXPIRED (unfinished for 30 days),
-   * EVENT_REMOVED, CANCELLED, SUBSCRIPTION_DELETED or TYPE_NOT_PUBLIC (a tenant may no longer see the event).
+   * EVENT_REMOVED, EVENT_ERASED, CANCELLED, SUBSCRIPTION_DELETED or TYPE_NOT_PUBLIC (a tenant may no longer see the event).
    *
    * @generated from field: string failure_reason = 4;
    */
@@ -1130,7 +1130,7 @@ export const DeliveryState = {
   FAILED: 4,
 
   /**
-   * Cancelled by CancelDelivery, or because the subscription was deleted.
+   * Cancelled by CancelDelivery, or because the subscription was deleted or the event erased.
    *
    * @generated from enum value: DELIVERY_STATE_CANCELLED = 5;
    */

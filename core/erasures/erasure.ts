@@ -1,0 +1,95 @@
+import { type DeadLetterIdentity, formatDeadLetterName, parseDeadLetterName } from "../dead-letters/name.ts";
+import { formatEventName, parseEventName } from "../event-name.ts";
+import { occurredAt } from "../event-time.ts";
+import { type EventSummary, type StoredEvent } from "../event.ts";
+import { createEvaluator } from "../filter/evaluate.ts";
+import { examine } from "../filter/examine.ts";
+import { type Filter } from "../filter/tree.ts";
+import { type LogOffsets } from "../tail/cursor.ts";
+
+/**
+ * How long a process may go on without noticing an erasure: with a delivery that it has read ahead, a tail's cached events,
+ * or an outdated view of the list. An erasure waits twice as long before it completes.
+ */
+export const MAX_STALE_MS = 500;
+
+/** See ErasureCounts in proto/weir/admin/v1/erasure.proto. An absent count is 0. */
+export type ErasureCounts = Partial<
+  Readonly<
+    Record<
+      | "events"
+      | "deadLetters"
+      | "cancelledDeliveries"
+      | "outboxEntries"
+      | "unexaminedDeadLetters"
+      | "skippedRecords"
+      | "detachedPartitions"
+      | "unstoredRecords",
+      number
+    >
+  >
+>;
+
+/** Identifies an event or a dead letter to erase. */
+export interface Item {
+  readonly name: string;
+  /** The event's `occurredAt`, or the timestamp of the dead letter's record, in microseconds since 1970. */
+  readonly time: bigint;
+  /** It is an event without a time, so a resend has the same name and another `time`. */
+  readonly isTimeless: boolean;
+}
+
+/** An entry in the list of what was erased. */
+export interface ErasedItem extends Item {
+  /** In microseconds since 1970. */
+  readonly erasedAt: bigint;
+  readonly erasedBy: string;
+}
+
+/** What an erasure is asked to find. */
+export interface ErasureQuery {
+  readonly filter: Filter;
+  /** When it was requested, in milliseconds since 1970. */
+  readonly now: number;
+  readonly topic: string;
+  /** The end offsets of the topic just after that. */
+  readonly ends: LogOffsets;
+}
+
+/** The item for an event. */
+export function eventItem(stored: StoredEvent | EventSummary): Item {
+  const { source, id, time } = stored.event;
+  return { name: formatEventName(source, id), time: occurredAt(stored), isTimeless: time === undefined };
+}
+
+/** The item for a dead letter. */
+export function deadLetterItem(letter: DeadLetterIdentity & { readonly recordTime: bigint }): Item {
+  return { name: formatDeadLetterName(letter), time: letter.recordTime, isTimeless: false };
+}
+
+/** The canonical form of an item's name; undefined if it names neither an event nor a dead letter. */
+export function canonicalName(name: string): string | undefined {
+  const [event, letter] = [parseEventName(name), parseDeadLetterName(name)];
+  if (!event.ok) return letter.ok ? formatDeadLetterName(letter.value) : undefined;
+  const { source, id } = event.value;
+  return `${source}${id}`.includes("\0") ? undefined : formatEventName(source, id);
+}
+
+/**
+ * Whether a record was accepted before the erasure was requested. The time decides for a replayed dead letter, and for the
+ * events of an earlier topic.
+ */
+export function isCovered(
+  { now, topic, ends }: ErasureQuery,
+  { position, acceptTime }: Pick<StoredEvent, "position" | "acceptTime">,
+): boolean {
+  return (
+    acceptTime < now || (position.topic === topic && position.offset < (ends.get(position.partition) ?? 0n))
+  );
+}
+
+/** Whether an erasure has to erase this event. */
+export function isMatch(query: ErasureQuery, stored: StoredEvent): boolean {
+  if (stored.eraseTime !== undefined || !isCovered(query, stored)) return false;
+  return createEvaluator(query.filter)(examine(stored), query.now);
+}

@@ -1,0 +1,149 @@
+import { type ErasedItem, MAX_STALE_MS } from "#core/erasures/erasure.ts";
+
+import { and, desc, eq, getTableColumns, lt, type PgUpdateSetSource, type SQL, sql } from "../db/drizzle.ts";
+import { announceJob } from "../db/jobs.ts";
+import { createLeases } from "../db/lease.ts";
+import { orm, ormRead } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
+import { transaction, type Tx } from "../db/tx.ts";
+import { erasures } from "../schema/tables/erasures.ts";
+import { addItems } from "./list.ts";
+
+export type ErasureRow = typeof erasures.$inferSelect;
+
+/** An erasure of which this worker may take one step. */
+export interface ClaimedErasure extends ErasureRow {
+  /** Every process has had time to notice its last progress. */
+  readonly isSettled: boolean;
+  /** How long ago its last progress was. */
+  readonly idleMs: number;
+}
+
+/** What a step changes in its erasure. */
+export type Changes = PgUpdateSetSource<typeof erasures>;
+
+/** A step that takes longer may be repeated by another worker, which is harmless. */
+const LEASE_MS = 10_000;
+/** Later erasures wait until these have ended. */
+const MAX_OPEN = 100;
+
+const IS_RUNNING = sql`${erasures.state} = 'RUNNING'`;
+/** A cancelled erasure still erases what it has listed. */
+const IS_OPEN = sql`(${IS_RUNNING} or ${erasures.erasedItem} < ${erasures.lastItem})`;
+const leases = createLeases(erasures);
+
+/** The changes that end an erasure. */
+export function ended(state: "COMPLETED" | "CANCELLED"): Changes {
+  return { state, filter: null, cursor: null, waitingFor: null, error: null, endedAt: sql`now()` };
+}
+
+/** The change that makes servers drop the events that they have cached. */
+export const JUST_ERASED: Changes = { erasedAt: sql`clock_timestamp()` };
+
+/** The value of `endOffsets` for a topic's partitions. */
+export function toEndOffsets(
+  ranges: ReadonlyMap<number, { readonly end: bigint }>,
+): ErasureRow["endOffsets"] {
+  return Object.fromEntries(Array.from(ranges, ([partition, { end }]) => [partition, String(end)]));
+}
+
+/** Starts an erasure, of these items if it has no filter. */
+export function startErasure(
+  db: Database,
+  erasure: typeof erasures.$inferInsert,
+  items: readonly ErasedItem[],
+): Promise<ErasureRow> {
+  return transaction(db, async (tx) => {
+    const [row] = await orm(tx).insert(erasures).values(erasure).returning();
+    if (items.length > 0) {
+      const lastItem = await addItems(tx, row!.id, items);
+      await orm(tx).update(erasures).set({ lastItem }).where(eq(erasures.id, row!.id));
+    }
+    await announceJob(tx);
+    return row!;
+  });
+}
+
+/** Cancels an erasure, unless it has ended. A step that is under way lists nothing more. */
+export async function cancelErasure(db: Database, id: bigint): Promise<void> {
+  await orm(db.pool)
+    .update(erasures)
+    .set({ ...ended("CANCELLED"), owner: null, leaseUntil: null })
+    .where(and(eq(erasures.id, id), IS_RUNNING));
+}
+
+/** Returns one erasure. */
+export async function getErasure(
+  db: Database,
+  id: bigint,
+  signal?: AbortSignal,
+): Promise<ErasureRow | undefined> {
+  const [row] = await ormRead(db, signal).select().from(erasures).where(eq(erasures.id, id));
+  return row;
+}
+
+/** Lists erasures, newest first, starting below the id `before`. */
+export function listErasures(
+  db: Database,
+  { before, limit }: { readonly before: bigint | undefined; readonly limit: number },
+  signal?: AbortSignal,
+): Promise<readonly ErasureRow[]> {
+  const isOlder: SQL | undefined = before === undefined ? undefined : lt(erasures.id, before);
+  return ormRead(db, signal).select().from(erasures).where(isOlder).orderBy(desc(erasures.id)).limit(limit);
+}
+
+/** A value that changes whenever something has been erased; "" if nothing ever was. */
+export async function erasureVersion(db: Database): Promise<string> {
+  const text = "select coalesce(max(erased_at)::text, '') as version from admin.erasure";
+  const [row] = await read<{ version: string }>(db, { name: "erasures.version", text });
+  return row!.version;
+}
+
+/** The ids of the oldest erasures that have work left. */
+export async function listOpen(db: Database): Promise<readonly bigint[]> {
+  const { id } = erasures;
+  const rows = await orm(db.pool).select({ id }).from(erasures).where(IS_OPEN).orderBy(id).limit(MAX_OPEN);
+  return rows.map((row) => row.id);
+}
+
+/** Claims an erasure for one step. Returns undefined if it has no work left, or another worker is taking a step. */
+export async function claimErasure(
+  db: Database,
+  id: bigint,
+  owner: string,
+): Promise<ClaimedErasure | undefined> {
+  const idleMs = sql<number>`date_part('epoch', clock_timestamp() - ${erasures.updatedAt}) * 1000`;
+  const [row] = await leases
+    .claim(db.pool, { owner, leaseMs: LEASE_MS, limit: 1, where: and(eq(erasures.id, id), IS_OPEN) })
+    .returning({ ...getTableColumns(erasures), idleMs });
+  return row && { ...row, isSettled: Math.abs(row.idleMs) > 2 * MAX_STALE_MS };
+}
+
+/**
+ * Commits a step's progress together with what `work` writes, and gives up the claim. Does neither if the erasure was
+ * cancelled or claimed again meanwhile.
+ */
+export function saveProgress(
+  db: Database,
+  claimed: ClaimedErasure,
+  work: (tx: Tx) => Promise<Changes>,
+): Promise<void> {
+  return transaction(db, async (tx) => {
+    if (!(await leases.lock(tx, claimed))) return;
+    const changes = { waitingFor: null, error: null, ...(await work(tx)), updatedAt: sql`clock_timestamp()` };
+    await release(tx, claimed, changes);
+  });
+}
+
+/** Gives up the claim after a step that made no progress, and notes why. */
+export function saveDelay(db: Database, claimed: ClaimedErasure, why: Changes): Promise<void> {
+  return release(db.pool, claimed, { waitingFor: null, error: null, ...why });
+}
+
+async function release(target: Pick<Tx, "query">, claimed: ClaimedErasure, changes: Changes): Promise<void> {
+  await orm(target)
+    .update(erasures)
+    .set({ ...changes, owner: null, leaseUntil: null })
+    .where(leases.held(claimed));
+}

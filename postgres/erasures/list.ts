@@ -1,0 +1,136 @@
+import { hash } from "node:crypto";
+
+import { toErased } from "#core/erasures/erased.ts";
+import { type ErasedItem, eventItem, type Item, MAX_STALE_MS } from "#core/erasures/erasure.ts";
+import { occurredAt } from "#core/event-time.ts";
+import { type StoredEvent } from "#core/event.ts";
+
+import { encodeArray } from "../db/binary-format.ts";
+import { microsSql } from "../db/columns.ts";
+import { and, eq, gt, sql } from "../db/drizzle.ts";
+import { orm, ormRead } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
+import { type Tx } from "../db/tx.ts";
+import { erasedItems } from "../schema/tables/erasures.ts";
+
+/** An entry of the list, with its place in it. */
+export type ListedItem = typeof erasedItems.$inferSelect;
+
+// LIMIT keeps it a lookup by index, whatever the planner estimates.
+const FIND = `
+select nth::int, ${microsSql("erased_at")} as erased_at, erased_by
+from unnest($1::text[], $2::timestamptz[], $3::int2[]) with ordinality as wanted (hash, time, is_timeless, nth)
+cross join lateral (
+  select erased_at, erased_by from admin.erased_item as item
+  where name_hash = hash::uuid and (item.time = wanted.time or item.is_timeless and wanted.is_timeless = 1)
+  order by erased_at limit 1
+) as found`;
+
+const IS_FIRST = sql<boolean>`not exists (
+  select from admin.erased_item as earlier
+  where earlier.name_hash = erased_item.name_hash and earlier.time = erased_item.time and earlier.id < erased_item.id)`;
+
+function hashOf(name: string): string {
+  return hash("sha256", name, "hex").slice(0, 32);
+}
+
+/** Adds one or more items to the list for an erasure to erase, and returns the id of the last. */
+export async function addItems(tx: Tx, erasure: bigint, items: readonly ErasedItem[]): Promise<bigint> {
+  const rows = await orm(tx)
+    .insert(erasedItems)
+    .values(items.map((item) => ({ ...item, erasure, nameHash: hashOf(item.name) })))
+    .returning({ id: erasedItems.id });
+  return rows.at(-1)!.id;
+}
+
+/** Returns an erasure's first items after an id. */
+export function itemsOf(
+  db: Database,
+  erasure: bigint,
+  after: bigint,
+  limit: number,
+): Promise<readonly ListedItem[]> {
+  return orm(db.pool)
+    .select()
+    .from(erasedItems)
+    .where(and(eq(erasedItems.erasure, erasure), gt(erasedItems.id, after)))
+    .orderBy(erasedItems.id)
+    .limit(limit);
+}
+
+/** Reads `limit` entries after an id, and returns those that repeat no earlier one. `next` is where more may follow. */
+export async function listItems(
+  db: Database,
+  { after, limit }: { readonly after: bigint; readonly limit: number },
+  signal?: AbortSignal,
+): Promise<{ readonly items: readonly ErasedItem[]; readonly next: bigint | undefined }> {
+  const rows = await ormRead(db, signal)
+    .select({ item: erasedItems, isFirst: IS_FIRST })
+    .from(erasedItems)
+    .where(gt(erasedItems.id, after))
+    .orderBy(erasedItems.id)
+    .limit(limit);
+  return {
+    items: rows.flatMap(({ item, isFirst }) => (isFirst ? item : [])),
+    next: rows[limit - 1]?.item.id,
+  };
+}
+
+/** Returns when and by whom each item was first erased, in order; undefined for those that are not on the list. */
+export async function findItems(
+  db: Database,
+  items: readonly Item[],
+  signal?: AbortSignal,
+): Promise<readonly (ErasedItem | undefined)[]> {
+  if (items.length === 0) return [];
+  const [hashes, times] = [items.map(({ name }) => hashOf(name)), items.map(({ time }) => time)];
+  const flags = items.map(({ isTimeless }) => Number(isTimeless));
+  const values = [encodeArray("text", hashes), encodeArray("timestamptz", times), encodeArray("int2", flags)];
+  const rows = await read<{ nth: number; erased_at: string; erased_by: string }>(
+    db,
+    { name: "erasures.find", text: FIND, values },
+    signal,
+  );
+  const found = new Map(rows.map((row) => [row.nth - 1, row]));
+  return items.map((item, index) => {
+    const row = found.get(index);
+    return row && { ...item, erasedAt: BigInt(row.erased_at), erasedBy: row.erased_by };
+  });
+}
+
+/** Returns the events, with those on the list in their erased form. */
+export type ApplyList = (events: readonly StoredEvent[]) => Promise<readonly StoredEvent[]>;
+
+/**
+ * Creates the check for events that come from Kafka. It may miss what was listed in the last {@link MAX_STALE_MS}. Events
+ * that are later than everything on the list, as nearly all are, cost no look-up.
+ */
+export function createListCheck(db: Database): ApplyList {
+  let cached: { readonly at: number; readonly latest: Promise<bigint | undefined> } | undefined;
+
+  function latestTime(): Promise<bigint | undefined> {
+    const at = performance.now();
+    if (cached !== undefined && at - cached.at <= MAX_STALE_MS) return cached.latest;
+    const text = `select ${microsSql("max(time)")} as time from admin.erased_item`;
+    const latest = read<{ time: string | null }>(db, { name: "erasures.latest", text }).then(([row]) =>
+      row!.time === null ? undefined : BigInt(row!.time),
+    );
+    latest.catch(() => (cached = undefined));
+    cached = { at, latest };
+    return latest;
+  }
+
+  return async (events) => {
+    const latest = events.length === 0 ? undefined : await latestTime();
+    if (latest === undefined) return events;
+    const candidates = events.filter((each) => each.event.time === undefined || occurredAt(each) <= latest);
+    if (candidates.length === 0) return events;
+    const found = await findItems(db, candidates.map(eventItem));
+    const listed = new Map(candidates.map((each, index) => [each, found[index]]));
+    return events.map((each) => {
+      const item = listed.get(each);
+      return item === undefined ? each : toErased(each, Number(item.erasedAt / 1_000n));
+    });
+  };
+}

@@ -1,0 +1,107 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
+import { canonicalName, type ErasedItem } from "#core/erasures/erasure.ts";
+import { formatOutboxName } from "#core/outbox/name.ts";
+import { type Result } from "#core/reason.ts";
+import { reject, type ViolationCollector } from "#core/violations.ts";
+import {
+  type ErasedItem as ItemMessage,
+  type ErasedItemSchema,
+  type ErasureSchema,
+  ErasureState,
+} from "#gen/weir/admin/v1/erasure_pb.ts";
+import { type ErasureRow } from "#postgres/erasures/erasures.ts";
+import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
+
+type ErasureMessage = MessageInitShape<typeof ErasureSchema>;
+
+/** What is known of an erasure before it starts. */
+export type Planned = Pick<
+  ErasureRow,
+  "reason" | "counts" | "startedBy" | "startedAt" | "eventsExpireAt" | "deadLettersExpireAt"
+>;
+
+const MAX_ITEMS = 1_000;
+const MAX_TEXT_LENGTH = 1_024;
+
+/** The resource name of an erasure. */
+export function formatErasureName(id: bigint): string {
+  return `erasures/${id}`;
+}
+
+/** Returns the id in an erasure's name, or INVALID_NAME. */
+export function parseErasureName(name: string): Result<bigint> {
+  const id = /^erasures\/([1-9]\d{0,17})$/.exec(name)?.[1];
+  if (id !== undefined) return { ok: true, value: BigInt(id) };
+  return reject(
+    "name",
+    "INVALID_NAME",
+    "An erasure's name must be erasures/{id}, as returned by ListErasures.",
+  );
+}
+
+/** The result of a dry run. */
+export function toDryRunMessage(planned: Planned): ErasureMessage {
+  return { ...toPlannedFields(planned), dryRun: true, state: ErasureState.COMPLETED };
+}
+
+/** Converts an erasure to its message, which never has the filter. */
+export function toErasureMessage(row: ErasureRow): ErasureMessage {
+  const isUnclaimed = row.state === "RUNNING" && row.epoch === 0n;
+  return {
+    ...toPlannedFields(row),
+    name: formatErasureName(row.id),
+    state: ErasureState[row.state],
+    waitingFor: isUnclaimed ? "No worker with the maintain role has started it yet." : (row.waitingFor ?? ""),
+    error: row.error ?? "",
+    unreachedOutboxes: row.unreachedOutboxes.map(formatOutboxName),
+    updateTime: fromMicros(row.updatedAt),
+    endTime: fromOptionalMicros(row.endedAt),
+  };
+}
+
+function toPlannedFields(planned: Planned) {
+  const { reason, counts, startedBy, eventsExpireAt: events, deadLettersExpireAt: deadLetters } = planned;
+  const isLater = events !== null && (deadLetters === null || deadLetters > events);
+  return {
+    reason,
+    counts: Object.fromEntries(Object.entries(counts).map(([name, count]) => [name, BigInt(count)])),
+    kafkaExpireTime: fromOptionalMicros(isLater && (counts.deadLetters ?? 0) > 0 ? deadLetters : events),
+    startedBy,
+    startTime: fromMicros(planned.startedAt),
+  };
+}
+
+/** Converts an entry of the list to its message. */
+export function toItemMessage(item: ErasedItem): MessageInitShape<typeof ErasedItemSchema> {
+  const { name, time, isTimeless, erasedAt, erasedBy } = item;
+  return { name, time: fromMicros(time), timeless: isTimeless, eraseTime: fromMicros(erasedAt), erasedBy };
+}
+
+/** Adds a violation unless PostgreSQL can keep the text. */
+export function checkText(field: string, text: string, violations: ViolationCollector): void {
+  if (text.length > MAX_TEXT_LENGTH || text.includes("\0"))
+    violations.add(
+      field,
+      "INVALID_REQUEST",
+      `${field} must have at most ${MAX_TEXT_LENGTH} characters, and no NUL.`,
+    );
+}
+
+/** Returns the valid items of a request, and adds a violation for each other. */
+export function readItems(messages: readonly ItemMessage[], violations: ViolationCollector): ErasedItem[] {
+  if (messages.length === 0 || messages.length > MAX_ITEMS) {
+    violations.add("items", "INVALID_REQUEST", `Send from 1 to ${MAX_ITEMS} items at a time.`);
+    return [];
+  }
+  return messages.flatMap((message, index) => {
+    const { timeless: isTimeless, erasedBy } = message;
+    const name = canonicalName(message.name);
+    const [time, erasedAt] = [message.time, message.eraseTime].map((each) => each && toMicros(each));
+    checkText(`items[${index}].erased_by`, erasedBy, violations);
+    if (name !== undefined && time !== undefined && erasedAt !== undefined)
+      return { name, time, isTimeless, erasedAt, erasedBy };
+    const description = "An item needs the name of an event or a dead letter, a time and an erase_time.";
+    violations.add(`items[${index}]`, "INVALID_REQUEST", description);
+    return [];
+  });
+}

@@ -1,0 +1,101 @@
+import { type ErasureCounts, type ErasureQuery, eventItem } from "#core/erasures/erasure.ts";
+import { type Continuation } from "#core/store/search.ts";
+import { type EventReader } from "#core/store/store.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { type Topic } from "#kafka/admin/topics.ts";
+import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
+import { judgeDeadLetters } from "#kafka/erasures/dead-letters.ts";
+import { type Admin } from "#kafka/ports.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
+import { type DeadLetterCursor, selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
+import { toReadError } from "../rpc/read-errors.ts";
+
+/** What counting for an erasure needs. */
+export interface PlanOptions {
+  readonly database: Database;
+  readonly store: EventReader;
+  readonly admin: Admin;
+  /** The consumer group that stores events, and its topic. */
+  readonly group: string;
+  readonly topic: string;
+  /** The dead-letter topic. */
+  readonly letters: Topic;
+  /** How long a dry run reads dead letters. */
+  readonly scanMs: number;
+}
+
+/** An erasure of more events needs a confirmation. */
+export const MAX_UNCONFIRMED = 10_000;
+
+const PAGE_SIZE = 1_000;
+const EXAMPLES = 10;
+
+/**
+ * Counts the stored events that match, and names the first. Above {@link MAX_UNCONFIRMED} matches, it may count some that
+ * are erased already.
+ */
+export async function countEvents(
+  { store }: PlanOptions,
+  { filter, now }: ErasureQuery,
+  signal: AbortSignal,
+): Promise<{ readonly events: number; readonly examples: string[] }> {
+  const query = { filter, now, visibility: ALL_EVENTS, order: "time" } as const;
+  const examples: string[] = [];
+  let [events, erased] = [0, 0];
+  let next: Continuation | undefined;
+  try {
+    do {
+      const page = await store.page(
+        { ...query, after: next?.after, hint: next?.hint, size: PAGE_SIZE },
+        signal,
+      );
+      const whole = page.events.filter(({ eraseTime }) => eraseTime === undefined);
+      examples.push(...whole.slice(0, EXAMPLES - examples.length).map((each) => eventItem(each).name));
+      events += whole.length;
+      erased += page.events.length - whole.length;
+      ({ next } = page);
+    } while (next !== undefined && events + erased <= MAX_UNCONFIRMED);
+    if (next === undefined) return { events, examples };
+    const all = await store.count({ ...query, limit: Number.MAX_SAFE_INTEGER }, signal);
+    return { events: all.value - erased, examples };
+  } catch (error) {
+    throw (
+      toReadError(
+        error,
+        undefined,
+        `${store.adviceFor(query)} You can erase one range of time after another.`,
+      ) ?? error
+    );
+  }
+}
+
+/** Counts the dead letters that match. Those that it has no time for count as unexamined. */
+export async function countMatchingDeadLetters(
+  { database, admin, group, topic, letters, scanMs }: PlanOptions,
+  query: ErasureQuery,
+  signal: AbortSignal,
+): Promise<ErasureCounts> {
+  const until = performance.now() + scanMs;
+  const reader = createDeadLetterBulkReader(admin, letters);
+  const of = { group, topic, letterTopic: letters.name };
+  let [deadLetters, undecided, judged] = [0, 0, 0];
+  let after: DeadLetterCursor | undefined;
+  do {
+    signal.throwIfAborted();
+    const page = await judgeDeadLetters(
+      reader,
+      query,
+      await selectAllDeadLetters(database, of, after),
+      until,
+    );
+    deadLetters += page.matches.length;
+    undecided += page.undecided;
+    judged += page.count;
+    after = page.next;
+  } while (after !== undefined && performance.now() < until);
+  if (after === undefined) return { deadLetters, unexaminedDeadLetters: undecided };
+  const { partitions, foreign } = await countDeadLetters(database, of);
+  const total = Number(partitions.reduce((sum, each) => sum + each.deadLetters, foreign));
+  return { deadLetters, unexaminedDeadLetters: undecided + Math.max(0, total - judged) };
+}

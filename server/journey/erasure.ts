@@ -1,0 +1,39 @@
+import { deadLetterItem, type ErasedItem, eventItem } from "#core/erasures/erasure.ts";
+import { type StoredEvent } from "#core/event.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { findItems } from "#postgres/erasures/list.ts";
+import { fromMicros } from "../rpc/mappers.ts";
+import { toReadError } from "../rpc/read-errors.ts";
+import { type Facts } from "./facts.ts";
+import { type Station } from "./stations.ts";
+
+/**
+ * Returns when and by whom an event or one of its dead letters was erased, if it was.
+ *
+ * @param logged the event as it was read from Kafka, which still has its content.
+ */
+export async function findErasure(
+  db: Database,
+  { stored, deadLetters }: Facts,
+  logged: StoredEvent | undefined,
+  signal: AbortSignal,
+): Promise<ErasedItem | undefined> {
+  const [row] = stored.values();
+  if (row !== undefined && row.event.eraseTime === undefined) return undefined;
+  const event = row?.event ?? logged;
+  const items = [
+    ...(event === undefined ? [] : [eventItem(event)]),
+    ...Array.from(deadLetters.values(), ({ deadLetter, recordTime }) =>
+      deadLetterItem({ ...deadLetter, recordTime }),
+    ),
+  ];
+  const found = await findItems(db, items, signal).catch((error: unknown) => {
+    throw toReadError(error) ?? error;
+  });
+  return found.find((item) => item !== undefined);
+}
+
+/** The station of an erasure. */
+export function erasedStation({ erasedAt, erasedBy }: ErasedItem): Station {
+  return { time: fromMicros(erasedAt), station: { case: "erased", value: { principal: erasedBy } } };
+}

@@ -1,0 +1,76 @@
+import { parseDeadLetterName } from "#core/dead-letters/name.ts";
+import { type ErasureCounts } from "#core/erasures/erasure.ts";
+import { parseEventName } from "#core/event-name.ts";
+import { type ErasedKey } from "#core/store/writer.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { eraseDeadLetters } from "#postgres/erasures/dead-letters.ts";
+import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
+import { type ClaimedErasure, JUST_ERASED, saveProgress } from "#postgres/erasures/erasures.ts";
+import { itemsOf, type ListedItem } from "#postgres/erasures/list.ts";
+import { OutboxError } from "#postgres/outbox/database.ts";
+import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
+import { deleteHeld } from "#postgres/retention/held-events.ts";
+
+import { type ErasureOptions, STEP_ITEMS } from "./options.ts";
+
+/** Erases the next items that an erasure has listed, wherever Weir keeps something of them. It is safe to repeat. */
+export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasure): Promise<void> {
+  const { db, store } = options;
+  const items = await itemsOf(db, erasure.id, erasure.erasedItem, STEP_ITEMS);
+  // The store wants each key once.
+  const keys = [...new Map(items.map((item) => [`${item.time} ${item.name}`, item])).values()].flatMap(toKey);
+  const letters = items.flatMap(({ name, time }) => {
+    const parsed = parseDeadLetterName(name);
+    return parsed.ok ? { ...parsed.value, recordTime: time } : [];
+  });
+  // The store comes first, so that no recovery can create a delivery after its event's deliveries were cancelled.
+  if (keys.length > 0) {
+    await transaction(db, (tx) => store.erase(tx, keys));
+    await transaction(db, (tx) => deleteHeld(tx, keys));
+  }
+  const cancelledDeliveries = await eraseDeliveries(db, keys);
+  const { outboxEntries, unreachedOutboxes } = await eraseFromOutboxes(options, erasure, keys);
+  await saveProgress(db, erasure, async (tx) => {
+    const deadLetters = await eraseDeadLetters(tx, letters, keys);
+    const counts = addCounts(erasure.counts, { cancelledDeliveries, outboxEntries, deadLetters });
+    return { ...JUST_ERASED, erasedItem: items.at(-1)?.id ?? erasure.lastItem, counts, unreachedOutboxes };
+  });
+}
+
+/** Returns the sum of two sets of counts. */
+export function addCounts(counts: ErasureCounts, more: ErasureCounts): ErasureCounts {
+  const before: Readonly<Record<string, number>> = counts;
+  const sums = Object.entries(more).map(([name, count]) => [name, (before[name] ?? 0) + count] as const);
+  return { ...counts, ...Object.fromEntries(sums) };
+}
+
+function toKey({ name, time, erasedAt }: ListedItem): ErasedKey[] {
+  const parsed = parseEventName(name);
+  if (!parsed.ok) return [];
+  const { source, id } = parsed.value;
+  return [{ occurredAt: time, source, eventId: id, eraseTime: Number(erasedAt / 1_000n) }];
+}
+
+/** An outbox that fails is reported and not tried again, so that it cannot hold up the rest. */
+async function eraseFromOutboxes(
+  { outboxes, log }: ErasureOptions,
+  erasure: ClaimedErasure,
+  keys: readonly ErasedKey[],
+) {
+  const unreached = new Set([
+    ...erasure.unreachedOutboxes,
+    ...erasure.outboxes.filter((id) => !outboxes.has(id)),
+  ]);
+  let outboxEntries = 0;
+  for (const [id, outbox] of outboxes) {
+    if (unreached.has(id) || keys.length === 0) continue;
+    try {
+      outboxEntries += await deletePublishedEntries(outbox, keys);
+    } catch (error) {
+      if (!(error instanceof OutboxError)) throw error;
+      log.warn("An erasure could not delete the published entries of an outbox", { outbox: id, error });
+      unreached.add(id);
+    }
+  }
+  return { outboxEntries, unreachedOutboxes: [...unreached] };
+}

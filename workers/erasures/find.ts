@@ -1,0 +1,98 @@
+import {
+  type ErasureCounts,
+  type ErasureQuery,
+  eventItem,
+  isCovered,
+  isMatch,
+  type Item,
+} from "#core/erasures/erasure.ts";
+import { occurredAt } from "#core/event-time.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
+import { judgeDeadLetters } from "#kafka/erasures/dead-letters.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
+import { listHeld } from "#postgres/retention/held-events.ts";
+
+import { type ErasureOptions, STEP_ITEMS } from "./options.ts";
+
+/** The sort key of the last thing that a search read; null before its first step. */
+type Cursor = readonly string[] | null;
+
+/** What one step of a search found. */
+export interface Found {
+  readonly items: readonly Item[];
+  readonly counts: ErasureCounts;
+  /** Undefined after the last step. */
+  readonly next: Cursor | undefined;
+}
+
+/** Takes one step of a search. It changes nothing. */
+export type Find = (options: ErasureOptions, query: ErasureQuery, cursor: Cursor) => Promise<Found>;
+
+const STEP_MS = 2_000;
+/** They are read with their payloads. */
+const STEP_HELD = 50;
+
+/** Searches the event store. */
+export const findEvents: Find = async ({ store }, query, cursor) => {
+  const [time = "", partition, offset = "", hint] = cursor ?? [];
+  const { events, next } = await store.page({
+    filter: query.filter,
+    now: query.now,
+    visibility: ALL_EVENTS,
+    order: "time",
+    after:
+      cursor === null
+        ? undefined
+        : { occurredAt: BigInt(time), partition: Number(partition), offset: BigInt(offset) },
+    hint: Number(hint) || undefined,
+    budgetMs: STEP_MS,
+    size: STEP_ITEMS,
+  });
+  const items = events
+    .filter((each) => each.eraseTime === undefined && isCovered(query, each))
+    .map(eventItem);
+  return {
+    items,
+    counts: { events: items.length },
+    next:
+      next && [next.after.occurredAt, next.after.partition, next.after.offset, next.hint ?? 0].map(String),
+  };
+};
+
+/** Searches the expired events that are held for a delivery. */
+export const findHeldEvents: Find = async ({ db }, query, cursor) => {
+  const [time = "", source = "", eventId = ""] = cursor ?? [];
+  const after = cursor === null ? undefined : { occurredAt: BigInt(time), source, eventId };
+  const held = await transaction(db, (tx) => listHeld(tx, after, STEP_HELD));
+  const items = held.filter((each) => isMatch(query, each)).map(eventItem);
+  const last = held[STEP_HELD - 1];
+  return {
+    items,
+    counts: { events: items.length },
+    next: last && [String(occurredAt(last)), last.event.source, last.event.id],
+  };
+};
+
+/** Searches the dead letters, reading each from Kafka. */
+export const findDeadLetters: Find = async ({ db, admin, group, letters }, query, cursor) => {
+  const until = performance.now() + STEP_MS;
+  const [time = "", topic = "", partition, offset = ""] = cursor ?? [];
+  const after =
+    cursor === null
+      ? undefined
+      : { time: BigInt(time), topic, partition: Number(partition), offset: BigInt(offset) };
+  const page = await selectAllDeadLetters(db, { group, letterTopic: letters.name }, after);
+  const { matches, undecided, next } = await judgeDeadLetters(
+    createDeadLetterBulkReader(admin, letters),
+    query,
+    page,
+    until,
+  );
+  return {
+    items: matches.flat(),
+    counts: { unexaminedDeadLetters: undecided },
+    next: next && [next.time, next.topic, next.partition, next.offset].map(String),
+  };
+};

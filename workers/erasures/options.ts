@@ -1,0 +1,18 @@
+import { type Topic } from "#kafka/admin/topics.ts";
+import { type OutboxDatabase } from "#postgres/outbox/database.ts";
+
+import { type WorkerContext } from "../context.ts";
+
+/** What the steps of an erasure need. */
+export interface ErasureOptions extends Pick<WorkerContext, "db" | "store" | "admin" | "log"> {
+  /** The consumer group that stores events, and its topic. */
+  readonly group: string;
+  readonly topic: string;
+  /** The dead-letter topic. */
+  readonly letters: Topic;
+  /** The outboxes that this worker knows, by id. */
+  readonly outboxes: ReadonlyMap<string, OutboxDatabase>;
+}
+
+/** The most events that one step finds or erases. Each may rewrite a summary of thousands of events. */
+export const STEP_ITEMS = 200;

@@ -1,0 +1,123 @@
+import { type ErasureQuery } from "#core/erasures/erasure.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
+import { type LogOffsets } from "#core/tail/cursor.ts";
+import {
+  type Changes,
+  type ClaimedErasure,
+  ended,
+  saveDelay,
+  saveProgress,
+  toEndOffsets,
+} from "#postgres/erasures/erasures.ts";
+import { addItems } from "#postgres/erasures/list.ts";
+import { countNotStored, findOldWorker } from "#postgres/erasures/storing.ts";
+import { weirCommand } from "#runtime/installation.ts";
+
+import { addCounts, eraseListed } from "./erase.ts";
+import { type Find, findDeadLetters, findEvents, findHeldEvents } from "./find.ts";
+import { type ErasureOptions } from "./options.ts";
+
+// An erasure goes through these phases:
+//
+//   STORING ──▶ EVENTS ──▶ HELD ──▶ DEAD_LETTERS ──▶ ENDING
+//      ▲                                 │
+//      └──── unless it is the last pass ─┘
+//
+// A step of a search adds its matches to the list, in the transaction that saves its cursor. Whatever is listed is erased
+// before the next step. So any worker can go on after a crash. An erasure that applies an exported list searches nothing.
+
+/** If storing takes longer than this, what is stored already is erased meanwhile. */
+const PATIENCE_MS = 5_000;
+
+/** Takes one step of an erasure, and gives up its claim. Returns false if it has to wait. */
+export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
+  const { db } = options;
+  const oldWorker = await findOldWorker(db);
+  if (oldWorker !== undefined) {
+    const waitingFor = `The worker ${oldWorker} runs Weir 0.2, which could bring erased content back. Upgrade it.`;
+    return wait(options, erasure, { waitingFor });
+  }
+  if (erasure.erasedItem < erasure.lastItem) {
+    await eraseListed(options, erasure);
+    return true;
+  }
+  switch (erasure.phase) {
+    case "STORING":
+      return awaitStoring(options, erasure);
+    case "EVENTS":
+      return search(options, erasure, findEvents, "HELD");
+    case "HELD":
+      return search(options, erasure, findHeldEvents, "DEAD_LETTERS");
+    case "DEAD_LETTERS":
+      return search(options, erasure, findDeadLetters, erasure.isLastPass ? "ENDING" : "STORING");
+    case "ENDING":
+      return erasure.isSettled ? advance(options, erasure, ended("COMPLETED")) : wait(options, erasure);
+  }
+}
+
+async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
+  const { db, admin, topic } = options;
+  // The end offsets must cover every record that a worker may store without having seen the list.
+  if (erasure.endOffsets === null && !erasure.isSettled) return wait(options, erasure);
+  const ranges = await admin.logRanges(topic);
+  if (erasure.endOffsets === null) return advance(options, erasure, { endOffsets: toEndOffsets(ranges) });
+  const counts = { ...erasure.counts, ...(await countNotStored(db, options, ranges, endsOf(erasure))) };
+  const isLastPass = counts.unstoredRecords === 0;
+  // The count is absent until the first pass has begun.
+  const isOverdue = erasure.counts.unexaminedDeadLetters === undefined && erasure.idleMs > PATIENCE_MS;
+  if (!isLastPass && (erasure.filter === null || !isOverdue)) {
+    const waitingFor =
+      "Records that were accepted before the erasure are not stored yet. " +
+      `If their number does not fall, see ${weirCommand("status")}.`;
+    return wait(options, erasure, { counts, waitingFor });
+  }
+  const { detached } = await options.store.usage();
+  return advance(options, erasure, {
+    phase: erasure.filter === null ? "ENDING" : "EVENTS",
+    isLastPass,
+    counts: { ...counts, unexaminedDeadLetters: 0, detachedPartitions: detached.count },
+    // What was listed before may have been stored, or have got deliveries, since it was erased.
+    erasedItem: 0n,
+  });
+}
+
+async function search(
+  options: ErasureOptions,
+  erasure: ClaimedErasure,
+  find: Find,
+  nextPhase: ClaimedErasure["phase"],
+): Promise<boolean> {
+  const { items, counts, next } = await find(options, queryOf(options, erasure), erasure.cursor);
+  const by = { erasedAt: BigInt(Date.now()) * 1_000n, erasedBy: erasure.startedBy };
+  const listed = items.map((item) => ({ ...item, ...by }));
+  await saveProgress(options.db, erasure, async (tx) => ({
+    phase: next === undefined ? nextPhase : erasure.phase,
+    cursor: next ?? null,
+    counts: addCounts(erasure.counts, counts),
+    lastItem: listed.length === 0 ? erasure.lastItem : await addItems(tx, erasure.id, listed),
+  }));
+  return true;
+}
+
+async function advance({ db }: ErasureOptions, erasure: ClaimedErasure, changes: Changes): Promise<true> {
+  await saveProgress(db, erasure, async () => changes);
+  return true;
+}
+
+async function wait({ db }: ErasureOptions, erasure: ClaimedErasure, why: Changes = {}): Promise<false> {
+  await saveDelay(db, erasure, why);
+  return false;
+}
+
+function queryOf({ topic }: ErasureOptions, erasure: ClaimedErasure): ErasureQuery {
+  const parsed = parseStoredFilter(erasure.filter ?? "");
+  if (!parsed.ok || parsed.value === undefined)
+    throw new Error("This worker cannot parse the erasure's filter. Upgrade it.");
+  return { filter: parsed.value, now: Number(erasure.startedAt / 1_000n), topic, ends: endsOf(erasure) };
+}
+
+function endsOf({ endOffsets }: ClaimedErasure): LogOffsets {
+  return new Map(
+    Object.entries(endOffsets ?? {}).map(([partition, end]) => [Number(partition), BigInt(end)]),
+  );
+}

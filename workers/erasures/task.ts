@@ -1,0 +1,53 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { topicTable } from "#kafka/admin/topics.ts";
+import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
+import { claimErasure, listOpen, saveDelay } from "#postgres/erasures/erasures.ts";
+import { openOutboxDatabase } from "#postgres/outbox/database.ts";
+
+import { type WorkerContext } from "../context.ts";
+import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
+import { type ErasureOptions } from "./options.ts";
+import { takeStep } from "./steps.ts";
+
+/** A new erasure is announced, so this paces only retries and covers lost notifications. */
+const POLL_MS = 5_000;
+/** How often an erasure that waits looks again. */
+const WAIT_MS = 400;
+
+/** The task that runs erasures, one step of each in turn. Any number of workers can run it. */
+export function createErasureTask(context: WorkerContext): PeriodicTask {
+  const { config, db, workerId, resources } = context;
+  const { url, connectTimeoutMs, statementTimeoutMs: timeoutMs } = config.database;
+  const [events, letters] = topicTable(config.topics);
+  const log = context.log.scope("erasures");
+  const pool = { applicationName: "weir erasure", poolSize: 1, connectTimeoutMs, timeoutMs, log };
+  const outboxes = new Map(
+    config.outbox.outboxes.map((each) => [each.id, resources.use(openOutboxDatabase({ ...each, ...pool }))]),
+  );
+  const group = config.workers.persistGroup;
+  const options: ErasureOptions = { ...context, log, group, topic: events.name, letters, outboxes };
+
+  async function stepAll(signal: AbortSignal): Promise<boolean> {
+    const open = await listOpen(db);
+    let hasProgress = false;
+    const failures: Error[] = [];
+    for (const id of open) {
+      const erasure = signal.aborted ? undefined : await claimErasure(db, id, workerId);
+      if (erasure === undefined) continue;
+      try {
+        hasProgress = (await takeStep(options, erasure)) || hasProgress;
+      } catch (cause) {
+        const error = cause instanceof Error ? cause : new Error(String(cause));
+        failures.push(error);
+        await saveDelay(db, erasure, { error: error.message });
+      }
+    }
+    if (hasProgress || open.length === 0) return hasProgress;
+    if (failures[0] !== undefined) throw failures[0];
+    await sleep(WAIT_MS, undefined, { signal });
+    return true;
+  }
+
+  return createPeriodicTask("Running erasures", POLL_MS, log, stepAll, { url, channel: JOBS_CHANNEL });
+}
