@@ -35,6 +35,8 @@ export const COMMANDS: readonly CommandEntry[] = [
     () => import("./dead-letters/dead-letters.ts"),
   ],
   ["outbox", "Install, inspect and repair transactional outboxes", () => import("./outbox/outbox.ts")],
+  ["erase", "Permanently erase the content of matching events", () => import("./erasures/erase.ts")],
+  ["erasures", "Follow erasures, and export or apply their list", () => import("./erasures/erasures.ts")],
   ...PLATFORM_COMMANDS,
   [
     "completion",

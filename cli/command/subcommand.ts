@@ -71,7 +71,8 @@ export function createHandle<Client>(
           return (await run({ client, url, options, format, print }, ...(args as never))) ?? 0;
         } catch (error) {
           if (!isNotDone(weirErrorOf(error))) throw error;
-          reportFailure(error, `weir ${command.parent!.name()} ${command.name()} at ${url}`);
+          const group = command.parent?.parent ? `${command.parent.name()} ` : "";
+          reportFailure(error, `weir ${group}${command.name()} at ${url}`);
           return 1;
         }
       });

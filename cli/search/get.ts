@@ -56,6 +56,8 @@ async function get(options: Options, nameOrSource: string, id?: string): Promise
       process.stderr.write(
         "The event has its text in data_base64, which keeps every byte. To read it, add: | jq -r .data_base64 | base64 -d\n",
       );
+    if (isJson && event!.eraseTime !== undefined)
+      process.stderr.write(`The event's content was erased at ${formatTimestamp(event!.eraseTime)}.\n`);
     for (const time of otherTimes)
       process.stderr.write(
         `Another event has the same name. To see it, add --time ${formatTimestamp(time)}\n`,
@@ -78,6 +80,7 @@ export function describeEvent(event: Event): string {
     ...Object.entries({ name, id, source, type, subject, time, datacontenttype, dataschema }),
     ...Object.entries(extensions),
     ["received", `${receiveTime}${sender}`],
+    ["erased", event.eraseTime && formatTimestamp(event.eraseTime)],
   ]);
   const { data } = event.cloudEvent!;
   if (data.case === undefined) return attributes;

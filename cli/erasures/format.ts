@@ -1,0 +1,60 @@
+import { type Erasure, ErasureState } from "../../sdk/admin.ts";
+import { fields, nameOf, table, time } from "../command/layout.ts";
+import { formatCount, plural } from "../output/progress.ts";
+
+const count = (value: bigint | undefined): string => formatCount(Number(value ?? 0n));
+const ifAny = (value: bigint | undefined, text = ""): string | false =>
+  Boolean(value) && `${count(value)}${text}`;
+
+/** Describes an erasure or a dry run, with what it leaves behind. */
+export function describeErasure(erasure: Erasure): string {
+  const { counts, dryRun, kafkaExpireTime, unreachedOutboxes } = erasure;
+  return fields([
+    ["name", erasure.name],
+    ["state", !dryRun && nameOf(ErasureState, erasure.state)],
+    ["waiting", erasure.waitingFor],
+    ["error", erasure.error],
+    ["reason", erasure.reason],
+    ["started", !dryRun && `${time(erasure.startTime)} by ${erasure.startedBy}`],
+    ["ended", time(erasure.endTime)],
+    ["events", count(counts?.events)],
+    ["dead letters", count(counts?.deadLetters)],
+    ["deliveries", ifAny(counts?.cancelledDeliveries, " cancelled")],
+    ["outbox entries", ifAny(counts?.outboxEntries)],
+    ["not stored yet", ifAny(counts?.unstoredRecords, " in Kafka, among which more events may match")],
+    ["not examined", notExamined(erasure)],
+    ["not reached", unreachedOutboxes.join(", ")],
+    [
+      "Kafka's copy",
+      kafkaExpireTime === undefined
+        ? "never expires, because the topic has no retention limit"
+        : `expires ${time(kafkaExpireTime)}, and is deleted with its log segment`,
+    ],
+  ]);
+}
+
+function notExamined({ counts }: Erasure): string {
+  const parts = [
+    [counts?.unexaminedDeadLetters, "dead letter"],
+    [counts?.skippedRecords, "skipped record"],
+    [counts?.detachedPartitions, "detached partition"],
+  ] as const;
+  return parts.flatMap(([number, noun]) => (number ? plural(number, noun) : [])).join(", ");
+}
+
+/** Lists erasures as a table. */
+export function describeErasures(erasures: readonly Erasure[]): string {
+  return table(
+    ["NAME ", "STATE ", "STARTED ", "BY ", "EVENTS", "DEAD LETTERS", "REASON "],
+    erasures.map(({ name, state, waitingFor, startTime, startedBy, counts, reason }) => [
+      name,
+      waitingFor === "" ? nameOf(ErasureState, state) : "waiting",
+      time(startTime),
+      startedBy,
+      count(counts?.events),
+      count(counts?.deadLetters),
+      reason,
+    ]),
+    "No erasures.",
+  );
+}

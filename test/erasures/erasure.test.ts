@@ -1,0 +1,377 @@
+import { randomUUID } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { Code } from "@connectrpc/connect";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+
+import { formatEventName } from "#core/event-name.ts";
+import { type Erasure, ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
+import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { Summary } from "#gen/weir/v1/search_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { createEventStore } from "#postgres/store/index.ts";
+import { groupRows } from "#postgres/store/search/row-groups/build.ts";
+
+import { type Child } from "../../dev/process/child.ts";
+import { runInProcess } from "../cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
+import { findPgDump, run } from "../deploy/programs.ts";
+import { type Application, createApplication, record } from "../outbox/application.ts";
+import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
+import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
+import { publish } from "../server/dead-letters/poison.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { consumerName, erase, rewind, textOf, until, untilCompleted } from "./fixture.ts";
+
+const pgDump = findPgDump();
+const MARKER = `marker${randomUUID().replaceAll("-", "")}`;
+const TIME = new Date().toISOString();
+const JSON_TYPE = { datacontenttype: "application/json" };
+/** An event with the marker in its payload, its subject and its extensions. */
+const PERSONAL = {
+  ...JSON_TYPE,
+  time: TIME,
+  subject: MARKER,
+  note: MARKER,
+  tags: MARKER,
+  tenant: "acme",
+  data: JSON.stringify({ email: MARKER }),
+};
+
+let fixture: DeliveryFixture;
+let clients: Clients;
+let worker: Child;
+let db: Database;
+let shop: Application;
+let receiver: Receiver;
+
+beforeAll(async () => {
+  shop = await createApplication();
+  receiver = await startReceiver();
+  // The server knows an outbox that the worker does not.
+  const outboxes = `shop=${shop.relayUrl}`;
+  fixture = await startDeliveryFixture({
+    workers: false,
+    env: { WEIR_OUTBOXES: `${outboxes},other=${shop.otherUrl}` },
+  });
+  ({ clients } = fixture);
+  worker = await fixture.weir.startWorker({ WEIR_OUTBOXES: outboxes });
+  db = openDatabase(fixture.weir.databaseUrl);
+});
+afterAll(async () => {
+  for (const each of [db, fixture, receiver, shop]) await each[Symbol.asyncDispose]();
+});
+
+const getEvent = async (source: string, id: string) =>
+  (await clients.search.getEvent({ name: formatEventName(source, id) })).event!;
+const weir = async (...args: readonly string[]) =>
+  runInProcess([...args, "--url", fixture.weir.baseUrl, "--token", await fixture.weir.token()]);
+
+describe("a marker that is erased", () => {
+  let webhook: TestSubscription;
+  let pull: TestSubscription;
+  let plan: Erasure;
+  let erasure: Erasure;
+  let tailCursor: string;
+  let deadLetters: readonly string[];
+  const liveTail = new AbortController();
+
+  async function publishDeadLetters(): Promise<void> {
+    const headers = (id: string) =>
+      Object.entries({
+        specversion: "1.0",
+        id,
+        source: "/poison",
+        type: "rejected",
+        time: TIME,
+        subject: MARKER,
+      }).map(([name, value]) => [`ce_${name}`, value] as const);
+    await db.pool.query(`create function reject() returns trigger language plpgsql as $$ begin
+      raise exception 'no %', new.subject using errcode = '22023'; end $$;
+      create trigger rejects before insert on events.event for each row
+        when (new.type = 'rejected' and new.subject is not null) execute function reject()`);
+    await publish(fixture.weir, [
+      { headers: headers("valid"), value: Buffer.from(PERSONAL.data) },
+      { value: Buffer.from(`{"specversion":"1.0","id":"invalid","data":${PERSONAL.data}`) },
+      { value: Buffer.from("unreadable") },
+    ]);
+    const list = async () => (await clients.deadLetters.listDeadLetters({})).deadLetters;
+    await until(async () => (await list()).length === 3);
+    deadLetters = (await list()).flatMap((each) => (textOf(each).includes(MARKER) ? each.name : []));
+  }
+
+  async function spreadAndErase(): Promise<void> {
+    // This tail keeps the events in the server's memory.
+    const tail = clients.tail.tailEvents({ withData: true }, liveTail)[Symbol.asyncIterator]();
+    const next = async () =>
+      ((await tail.next()).value as { message: { value: { cursor: string } } }).message.value;
+    tailCursor = (await next()).cursor;
+
+    const mayRespond = Promise.withResolvers<void>();
+    receiver.respond = async ({ eventId, body }, response) => {
+      if (eventId === "in-flight") await mayRespond.promise;
+      response.writeHead(eventId === "failed" ? 400 : 200).end(body);
+    };
+    webhook = await fixture.webhook({ url: receiver.url, timeout: { seconds: 60n } }, { ordered: true });
+    pull = await fixture.pull({ coalesce: true });
+    await webhook.publish(
+      ...["delivered", "failed", "in-flight", "waiting"].map((id) => ({ ...PERSONAL, id })),
+    );
+    await webhook.publish({ id: "kept", subject: "bob", ...JSON_TYPE, data: '{"email":"bob"}' });
+    await pull.publish({ ...PERSONAL, id: "nacked" });
+    const { deliveries } = await clients.deliveries.pullDeliveries({ subscription: pull.name });
+    const nack = { ackIds: [deliveries[0]!.ackId], error: MARKER, delay: { seconds: 3_600n } };
+    await clients.deliveries.nackDeliveries({ subscription: pull.name, ...nack });
+    await record(shop.app, { id: "recorded", subject: MARKER });
+    await publishDeadLetters();
+    await until(() => receiver.eventIds().includes("in-flight"));
+    await until(() => shop.count("published"));
+    await until(() => getEvent("/shop", "recorded"));
+    await until(() => groupRows(db, { extensions: ["note"], minOffsets: 1 }));
+    while (!textOf(await next()).includes("nacked"));
+    expect(textOf(await webhook.delivery("failed"))).toContain(MARKER);
+
+    plan = (await clients.erasures.startErasure({ filter: MARKER })).erasure!;
+    expect(textOf(await getEvent(webhook.source, "delivered"))).toContain(MARKER);
+    erasure = await erase(clients, MARKER);
+    mayRespond.resolve();
+    await until(async () => (await webhook.delivery("in-flight")).attempts.length);
+    await webhook.publish({ ...PERSONAL, id: "delivered" });
+    await rewind(clients);
+  }
+
+  beforeAll(spreadAndErase);
+  afterAll(() => liveTail.abort());
+
+  test("the dry run and the result count the same, and say what is left", () => {
+    const counts = { events: 6n, deadLetters: 2n, unexaminedDeadLetters: 1n, unstoredRecords: 0n };
+    expect(plan).toMatchObject({ name: "", dryRun: true, counts });
+    expect(erasure).toMatchObject({
+      counts: { ...counts, cancelledDeliveries: 4n, outboxEntries: 1n },
+      reason: "request 7",
+      startedBy: "alice",
+      unreachedOutboxes: ["outboxes/other"],
+    });
+    expect(timestampMs(erasure.kafkaExpireTime!)).toBeGreaterThan(timestampMs(erasure.endTime!));
+  });
+
+  test("is in no response", async () => {
+    const { search, deliveries, subscriptions, deadLetters: letters, erasures } = clients;
+    const { events } = await search.searchEvents({});
+    const summaries = [Summary.FACETS, Summary.HISTOGRAM, Summary.TOTAL];
+    const tailed = [];
+    for await (const { message } of clients.tail.tailEvents({
+      start: { case: "cursor", value: tailCursor },
+      withData: true,
+    })) {
+      if (message.case === "batch") tailed.push(...message.value.events);
+      if (tailed.length >= events.length) break;
+    }
+    const responses: unknown[] = [
+      tailed,
+      await search.searchEvents({ summaries, withPreview: true }),
+      await Array.fromAsync(search.exportEvents({})),
+      await deliveries.listDeliveries({ parent: "subscriptions/-" }),
+      await deliveries.pullDeliveries({ subscription: pull.name }),
+      await subscriptions.listSubscriptions({}),
+      await subscriptions.getSubscription({ name: pull.name }),
+      await letters.listDeadLetters({}),
+      await erasures.listErasures({}),
+      await erasures.listErasedItems({}),
+      await clients.audit.listAuditEntries({}),
+      await search.getEventJourney({ name: formatEventName("/poison", "valid") }),
+    ];
+    for (const { name } of events) {
+      const journey = await search.getEventJourney({ name });
+      responses.push(await search.getEvent({ name }), journey);
+      for (const { position } of journey.stations)
+        responses.push(await search.getEventJourney({ name, position }));
+    }
+    for (const { name } of (await deliveries.listDeliveries({ parent: "subscriptions/-" })).deliveries)
+      responses.push(await deliveries.getDelivery({ name }));
+    expect(responses.map(textOf).filter((text) => text.includes(MARKER))).toEqual([]);
+    expect((await search.searchEvents({ filter: MARKER })).events).toEqual([]);
+    expect(textOf(await getEvent(webhook.source, "kept"))).toContain("bob");
+  });
+
+  test.skipIf(pgDump === undefined)(
+    "is in no dump of the database or the outbox, and in no log of the server",
+    async () => {
+      for (const url of [fixture.weir.databaseUrl, shop.superuserUrl]) {
+        const dump = await run(pgDump!, ["--data-only", url]);
+        const lines = dump.split("\n");
+        expect(
+          lines.filter((line) => line.includes(MARKER) || line.includes(Buffer.from(MARKER).toString("hex"))),
+        ).toEqual([]);
+        expect(dump).toContain(
+          url === shop.superuserUrl ? "weir.published" : Buffer.from('"bob"').toString("hex"),
+        );
+      }
+      expect(readFileSync(fixture.weir.server.logFile, "utf8")).not.toContain(MARKER);
+    },
+  );
+
+  test("its events are still accounted for, and a resend is a duplicate", async () => {
+    const name = formatEventName(webhook.source, "delivered");
+    const { event, stations } = await clients.search.getEventJourney({ name });
+    expect(Object.keys(event!.cloudEvent!.attributes).toSorted()).toEqual(["tenant", "time"]);
+    const find = (kind: string) => stations.find(({ station }) => station.case === kind);
+    expect(find("erased")).toMatchObject({
+      time: event!.eraseTime,
+      station: { value: { principal: "alice" } },
+    });
+    expect(find("duplicate")).toMatchObject({ station: { value: { differs: false } } });
+    const partitions = await Array.fromAsync(clients.accounting.auditLog({}));
+    expect(partitions.map(({ unaccounted }) => unaccounted)).toEqual([0n, 0n, 0n]);
+  });
+
+  test("its unfinished and failed deliveries are cancelled, and none is sent again", async () => {
+    const cancelled = { state: DeliveryState.CANCELLED, failureReason: "EVENT_ERASED" };
+    for (const id of ["failed", "in-flight", "waiting"])
+      expect(await webhook.delivery(id)).toMatchObject(cancelled);
+    expect(await pull.delivery("nacked")).toMatchObject(cancelled);
+    const { name, state } = await webhook.delivery("delivered");
+    expect(state).toBe(DeliveryState.DELIVERED);
+    expect(await rejectionOf(clients.deliveries.retryDelivery({ name }))).toMatchObject({
+      reason: "EVENT_ERASED",
+    });
+    await webhook.until("kept", "DELIVERED");
+    const replayAll = { subscription: webhook.name, mode: RecoveryMode.ALL, since: timestampFromMs(0) };
+    expect((await clients.deliveries.startRecovery(replayAll)).recovery!.counts).toMatchObject({
+      retried: 1n,
+      created: 0n,
+    });
+    expect(receiver.eventIds().toSorted()).toEqual(["delivered", "failed", "in-flight", "kept"]);
+    const { rows } = await db.pool.query(
+      "select event_id from delivery.delivery where num_nonnulls(order_key, coalesce_key) > 0",
+    );
+    expect(rows).toEqual([{ event_id: "kept" }]);
+  });
+
+  test("its dead letters can be neither read nor replayed", async () => {
+    expect(deadLetters).toHaveLength(2);
+    for (const name of deadLetters) {
+      expect(await rejectionOf(clients.deadLetters.getDeadLetter({ name }))).toMatchObject({
+        code: Code.NotFound,
+      });
+      const replay = clients.deadLetters.replayDeadLetters({ names: [name], dryRun: false });
+      expect(await rejectionOf(replay)).toMatchObject({ reason: "REPLAY_SET_UNSATISFIABLE" });
+    }
+    expect(await clients.deadLetters.getDeadLetterDepth({})).toMatchObject({ total: 1n, unresolved: 1n });
+  });
+});
+
+test("the list is honoured when events are stored anew, and can be exported and applied again", async () => {
+  const pull = await fixture.pull();
+  const folder = mkdtempSync(join(tmpdir(), "weir-erasure-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const send = (id: string) => pull.publish({ id, time: TIME, subject: "carol" });
+  const forget = (id: string) => db.pool.query("delete from events.event where id = $1", [id]);
+  await send("lost");
+  await send("restored");
+
+  const planned = await weir("erase", "subject = carol");
+  expect(planned).toMatchObject({ code: 0, stdout: expect.stringMatching(/^events +2$/m) as string });
+  expect((await getEvent(pull.source, "lost")).eraseTime).toBeUndefined();
+  const done = await weir("erase", "subject = carol", "--yes");
+  expect(done).toMatchObject({ code: 0, stdout: expect.stringMatching(/^state +completed$/m) as string });
+  const { eraseTime } = await getEvent(pull.source, "lost");
+
+  await forget("lost");
+  await db.pool.query("delete from delivery.delivery where event_id = 'lost'");
+  await send("lost");
+  expect(await getEvent(pull.source, "lost")).toMatchObject({ eraseTime });
+  expect(await pull.deliveries()).toHaveLength(1);
+
+  const exported = (await weir("erasures", "export")).stdout;
+  const file = join(folder, "erased.jsonl");
+  writeFileSync(file, exported);
+  await db.pool.query("delete from admin.erased_item");
+  await forget("restored");
+  await send("restored");
+  expect((await weir("erasures", "apply", file)).code).toBe(0);
+  expect(textOf(await getEvent(pull.source, "restored"))).toContain("carol");
+  writeFileSync(file, exported + exported);
+  expect((await weir("erasures", "apply", file, "--yes")).code).toBe(0);
+  expect(await getEvent(pull.source, "restored")).toMatchObject({ eraseTime });
+  expect((await weir("erasures", "export")).stdout).toBe(exported);
+
+  writeFileSync(file, `${exported}{"name":"events/a:b"}\n`);
+  expect(await weir("erasures", "apply", file, "--yes")).toMatchObject({ code: 2 });
+});
+
+test("it waits for storing and for old workers, survives a crash, and spares later events", async () => {
+  const send = (id: string) =>
+    clients.ingest.createEvent({ event: toMessage(sketch({ source: "/late", id, subject: "dave" })) });
+  const start = async (filter: string) =>
+    (await clients.erasures.startErasure({ filter, dryRun: false })).erasure!.name;
+  const get = async (name: string) => (await clients.erasures.getErasure({ name })).erasure!;
+  await send("stored");
+  await expect.poll(() => getEvent("/late", "stored")).toBeDefined();
+  const consumer = { name: await consumerName(clients), wait: { seconds: 25n } };
+  await clients.consumers.pauseConsumer(consumer);
+  await send("accepted");
+
+  await db.pool.query(
+    "insert into delivery.worker (name, alive_until) values ('old', now() + interval '1 h')",
+  );
+  const [name, cancelled] = [await start("subject = dave"), await start("source = /late")];
+  await send("later");
+  await expect.poll(async () => (await get(name)).waitingFor).toContain("The worker old runs Weir 0.2");
+  await clients.erasures.cancelErasure({ name: cancelled });
+  await db.pool.query("update admin.erasure set updated_at = now() - interval '1 min'");
+  await db.pool.query("delete from delivery.worker where name = 'old'");
+
+  await expect
+    .poll(() => get(name))
+    .toMatchObject({
+      state: ErasureState.RUNNING,
+      waitingFor: expect.stringContaining("not stored yet") as string,
+      counts: { events: 1n, unstoredRecords: 1n },
+    });
+  expect((await getEvent("/late", "stored")).eraseTime).toBeDefined();
+  worker.kill();
+  await worker.exited;
+  worker = await fixture.weir.startWorker();
+  await clients.consumers.resumeConsumer(consumer);
+
+  expect(await untilCompleted(clients, name)).toMatchObject({ counts: { events: 2n, unstoredRecords: 0n } });
+  expect((await getEvent("/late", "accepted")).eraseTime).toBeDefined();
+  await expect.poll(async () => textOf(await getEvent("/late", "later"))).toContain("dave");
+  expect(await get(cancelled)).toMatchObject({ state: ErasureState.CANCELLED, counts: { events: 0n } });
+  expect(await rejectionOf(clients.erasures.cancelErasure({ name }))).toMatchObject({
+    reason: "ERASURE_ENDED",
+  });
+  expect((await db.pool.query("select from admin.erasure where filter is not null")).rows).toEqual([]);
+});
+
+test("it needs its scope and a filter, and a confirmed count above 10,000 events", async () => {
+  const reasonOf = async (request: Parameters<Clients["erasures"]["startErasure"]>[0], by = clients) =>
+    (await rejectionOf(by.erasures.startErasure({ ...request, dryRun: false }))).reason;
+  const admin = createClients(
+    fixture.weir.baseUrl,
+    await fixture.weir.token({ scope: "admin.write events.read" }),
+  );
+  expect(await reasonOf({ filter: "id = 1" }, admin)).toBe("SCOPE_MISSING");
+  expect(await reasonOf({ filter: " " })).toBe("INVALID_FILTER");
+  expect(await reasonOf({ filter: "id = 1", expectedCount: 1n })).toBe("ERASURE_COUNT_MISMATCH");
+  expect(await rejectionOf(clients.erasures.getErasure({ name: "erasures/999" }))).toMatchObject({
+    reason: "ERASURE_NOT_FOUND",
+  });
+
+  const events = Array.from({ length: 10_001 }, (_, offset) =>
+    sketchEvent({ topic: "old", offset: BigInt(offset), source: "/many" }),
+  );
+  await transaction(db, await createEventStore(db).write([{ events, logSince: "-infinity" }]));
+  const filter = "source = /many";
+  expect(await reasonOf({ filter })).toBe("ERASURE_COUNT_MISMATCH");
+  expect(await reasonOf({ filter, expectedCount: 10_000n })).toBe("ERASURE_COUNT_MISMATCH");
+  const { erasure } = await clients.erasures.startErasure({ filter, expectedCount: 10_001n, dryRun: false });
+  const progress = async () =>
+    (await clients.erasures.getErasure({ name: erasure!.name })).erasure!.counts!.events;
+  await expect.poll(progress).toBeGreaterThan(400n);
+});
