@@ -2,6 +2,7 @@ import { createClient } from "@connectrpc/connect";
 
 import { ConsumerAdminService } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { ErasureService } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
@@ -13,6 +14,7 @@ export const api = {
   consumers: createClient(ConsumerAdminService, transport),
   deadLetters: createClient(DeadLetterAdminService, transport),
   deliveries: createClient(DeliveryService, transport),
+  erasures: createClient(ErasureService, transport),
   outboxes: createClient(OutboxAdminService, transport),
   subscriptions: createClient(SubscriptionService, transport),
   tenants: createClient(TenantService, transport),

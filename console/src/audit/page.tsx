@@ -18,6 +18,7 @@ import { Time } from "../ui/time.tsx";
 const PAGES = new Map([
   ["consumers", "/consumers"],
   ["deadLetters", "/dead-letters"],
+  ["erasures", "/erasures"],
   ["outboxes", "/outboxes"],
   ["redrives", "/dead-letters"],
   ["subscriptions", "/subscriptions"],

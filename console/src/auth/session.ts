@@ -3,7 +3,10 @@ import { DEFAULT_SCOPE_CLAIMS, readScopes, type ScopeClaims } from "#core/scope-
 import { createStore, useStore } from "../lib/store.ts";
 
 /** A permission that a token can carry. */
-export type Scope = `${"events" | "admin" | "subscriptions" | "tenants"}.${"read" | "write"}` | "types.write";
+export type Scope =
+  | `${"events" | "admin" | "subscriptions" | "tenants"}.${"read" | "write"}`
+  | "types.write"
+  | "events.erase";
 
 /** The signed-in user. The claims are not verified here: they only decide what the console offers. */
 export interface Session {

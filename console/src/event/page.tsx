@@ -71,7 +71,7 @@ export default function EventPage() {
       actions={actions}
     >
       <OtherTimes name={name} times={stored.data?.otherTimes ?? []} />
-      {event && <TypeWarnings event={event} />}
+      {event && !event.eraseTime && <TypeWarnings event={event} />}
       <div className="event-layout">
         <div className="stack">
           {isMissing ? (

@@ -8,8 +8,10 @@ import { childrenOf, parseJson } from "../lib/json.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { CodeBlock } from "../ui/details.tsx";
+import { Notice } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
+import { Time } from "../ui/time.tsx";
 import { JsonTree } from "./json-tree.tsx";
 
 /** Larger payloads start collapsed. */
@@ -22,7 +24,8 @@ const VIEWS = [
 ] as const;
 
 /** An event's payload: JSON as a tree, other text as it is, and binary data as a hex dump. */
-export function Payload({ event: { cloudEvent, dataSize, dataTypeUrl } }: { readonly event: Event }) {
+export function Payload({ event }: { readonly event: Event }) {
+  const { cloudEvent, dataSize, dataTypeUrl, eraseTime } = event;
   const [view, setView] = useUrlState("payload", "tree");
   const bytes = useMemo(() => dataOf(cloudEvent), [cloudEvent]);
   const text = cloudEvent?.data.case === "textData" ? cloudEvent.data.value : undefined;
@@ -33,7 +36,13 @@ export function Payload({ event: { cloudEvent, dataSize, dataTypeUrl } }: { read
   if (bytes === undefined) {
     return (
       <Panel title="Payload">
-        <p className="muted">This event has no payload.</p>
+        {eraseTime === undefined ? (
+          <p className="muted">This event has no payload.</p>
+        ) : (
+          <Notice tone="warning">
+            The payload, subject and extensions were erased at <Time value={eraseTime} />.
+          </Notice>
+        )}
       </Panel>
     );
   }

@@ -1,4 +1,4 @@
-import { Ban, Check, Clock, Copy, type LucideIcon, RotateCw, Split, X } from "lucide-react";
+import { Ban, Check, Clock, Copy, Eraser, type LucideIcon, RotateCw, Split, X } from "lucide-react";
 import { type ReactNode } from "react";
 import { Link } from "wouter";
 
@@ -65,6 +65,13 @@ export function stepOf({ station, position }: Station): Step {
         tone: "neutral",
         title: station.value.principal ? `Dismissed by ${station.value.principal}` : "Dismissed",
         notes: ["The dead letter was resolved without a replay."],
+      };
+    case "erased":
+      return {
+        icon: Eraser,
+        tone: "warning",
+        title: station.value.principal ? `Erased by ${station.value.principal}` : "Erased",
+        notes: [],
       };
     case "skipped": {
       const { kind, fromOffset, toOffset } = station.value;

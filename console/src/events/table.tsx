@@ -184,6 +184,7 @@ const Cells = memo(function Cells({
             {column === "severity" && <SeverityLabel severity={row.event.severity} />}
             {column === "receive_time" && <Time value={row.event.receiveTime} precise />}
             {column !== "severity" && column !== "receive_time" && text}
+            {column === "payload" && row.event.eraseTime && <span className="muted">Erased</span>}
             {column === "payload" &&
               text === "" &&
               row.event.dataSize > 0n &&

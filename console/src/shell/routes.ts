@@ -1,5 +1,6 @@
 import {
   Building2,
+  Eraser,
   Gauge,
   History,
   Inbox,
@@ -77,6 +78,12 @@ export const ROUTES: readonly PageRoute[] = [
     page: lazy(() => import("../outboxes/page.tsx")),
     scope: "admin.read",
     link: { label: "Outboxes", icon: Inbox, group: "Operate" },
+  },
+  {
+    path: "/erasures",
+    page: lazy(() => import("../erasures/page.tsx")),
+    scope: "events.erase",
+    link: { label: "Erasures", icon: Eraser, group: "Operate" },
   },
   {
     path: "/audit",

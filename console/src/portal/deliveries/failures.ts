@@ -5,6 +5,7 @@ const EXPLANATIONS = new Map([
   ["REJECTED", "The request was rejected, so we did not retry it."],
   ["RETRIES_EXHAUSTED", "Every attempt failed, so we stopped retrying."],
   ["EXPIRED", "It could not be delivered in time, so we stopped retrying."],
+  ["EVENT_ERASED", "The event was erased."],
   ["EVENT_REMOVED", "The event is no longer stored."],
   ["SUBSCRIPTION_DELETED", "The endpoint was deleted."],
 ]);
