@@ -176,6 +176,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { has: "weir.unwatch_table", prints: /unwatch_table/ },
   ],
+  "docs/erasure.md": [
+    {
+      has: "weir erase ",
+      before: `weir publish --source /people --type signed-up --id p1 --data '{"customer": {"email": "a@example.com"}}'
+        ${stored("source = /people")}`,
+      prints: /events +1\n[^]*state +completed[^]*events +1\n/,
+    },
+    { has: "erasures export", after: "cat erased.jsonl", prints: /events\/%2Fpeople:p1/ },
+    { has: "erasures apply", prints: /state +running/ },
+  ],
   "docs/dead-letters.md": [
     { has: "dead-letters list", prints: /invoice-42[^]*invoice-42/ },
     {
