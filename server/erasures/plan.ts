@@ -1,6 +1,7 @@
 import { type ErasureCounts, type ErasureQuery, eventItem } from "#core/erasures/erasure.ts";
 import { type Continuation } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
+import { type FullKey } from "#core/store/writer.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Topic } from "#kafka/admin/topics.ts";
 import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
@@ -9,6 +10,7 @@ import { type Admin } from "#kafka/ports.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 import { type DeadLetterCursor, selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
+import { matchHeldEvents } from "#postgres/erasures/held-events.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 
 /** What counting for an erasure needs. */
@@ -30,16 +32,39 @@ export const MAX_UNCONFIRMED = 10_000;
 
 const PAGE_SIZE = 1_000;
 const EXAMPLES = 10;
+/** A limit of pages, not of time, so that a dry run and its confirmation count the same. */
+const MAX_HELD_PAGES = 200;
 
-/**
- * Counts the stored events that match, and names the first. Above {@link MAX_UNCONFIRMED} matches, it may count some that
- * are erased already.
- */
+/** How many events match, and the names of the first. */
+interface Counted {
+  readonly events: number;
+  readonly examples: string[];
+}
+
+/** Counts the matches among the stored events and the first held ones. */
 export async function countEvents(
+  options: PlanOptions,
+  query: ErasureQuery,
+  signal: AbortSignal,
+): Promise<Counted> {
+  const stored = await countStored(options, query, signal);
+  const held: string[] = [];
+  let after: FullKey | undefined;
+  for (let pages = 0; pages < MAX_HELD_PAGES; pages += 1) {
+    signal.throwIfAborted();
+    const { items, next } = await matchHeldEvents(options.database, query, after);
+    held.push(...items.map(({ name }) => name));
+    if ((after = next) === undefined) break;
+  }
+  return { events: stored.events + held.length, examples: [...stored.examples, ...held].slice(0, EXAMPLES) };
+}
+
+/** Above {@link MAX_UNCONFIRMED} matches, it may count some that are erased already. */
+async function countStored(
   { store }: PlanOptions,
   { filter, now }: ErasureQuery,
   signal: AbortSignal,
-): Promise<{ readonly events: number; readonly examples: string[] }> {
+): Promise<Counted> {
   const query = { filter, now, visibility: ALL_EVENTS, order: "time" } as const;
   const examples: string[] = [];
   let [events, erased] = [0, 0];

@@ -12,6 +12,7 @@ import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Summary } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { holdEvents } from "#postgres/retention/held-events.ts";
 import { createEventStore } from "#postgres/store/index.ts";
 import { groupRows } from "#postgres/store/search/row-groups/build.ts";
 
@@ -126,6 +127,10 @@ describe("a marker that is erased", () => {
     const { deliveries } = await clients.deliveries.pullDeliveries({ subscription: pull.name });
     const nack = { ackIds: [deliveries[0]!.ackId], error: MARKER, delay: { seconds: 3_600n } };
     await clients.deliveries.nackDeliveries({ subscription: pull.name, ...nack });
+    await pull.publish({ ...PERSONAL, id: "held" });
+    const key = { occurredAt: BigInt(Date.parse(TIME)) * 1_000n, source: pull.source, eventId: "held" };
+    await transaction(db, (tx) => holdEvents(tx, createEventStore(db), [key]));
+    await db.pool.query("delete from events.event where id = 'held'");
     await record(shop.app, { id: "recorded", subject: MARKER });
     await publishDeadLetters();
     await until(() => receiver.eventIds().includes("in-flight"));
@@ -148,10 +153,10 @@ describe("a marker that is erased", () => {
   afterAll(() => liveTail.abort());
 
   test("the dry run and the result count the same, and say what is left", () => {
-    const counts = { events: 6n, deadLetters: 2n, unexaminedDeadLetters: 1n, unstoredRecords: 0n };
+    const counts = { events: 7n, deadLetters: 2n, unexaminedDeadLetters: 1n, unstoredRecords: 0n };
     expect(plan).toMatchObject({ name: "", dryRun: true, counts });
     expect(erasure).toMatchObject({
-      counts: { ...counts, cancelledDeliveries: 4n, outboxEntries: 1n },
+      counts: { ...counts, cancelledDeliveries: 5n, outboxEntries: 1n },
       reason: "request 7",
       startedBy: "alice",
       unreachedOutboxes: ["outboxes/other"],

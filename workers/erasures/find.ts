@@ -3,16 +3,13 @@ import {
   type ErasureQuery,
   eventItem,
   isCovered,
-  isMatch,
   type Item,
 } from "#core/erasures/erasure.ts";
-import { occurredAt } from "#core/event-time.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
 import { judgeDeadLetters } from "#kafka/erasures/dead-letters.ts";
-import { transaction } from "#postgres/db/tx.ts";
 import { selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
-import { listHeld } from "#postgres/retention/held-events.ts";
+import { matchHeldEvents } from "#postgres/erasures/held-events.ts";
 
 import { type ErasureOptions, STEP_ITEMS } from "./options.ts";
 
@@ -31,8 +28,6 @@ export interface Found {
 export type Find = (options: ErasureOptions, query: ErasureQuery, cursor: Cursor) => Promise<Found>;
 
 const STEP_MS = 2_000;
-/** They are read with their payloads. */
-const STEP_HELD = 50;
 
 /** Searches the event store. */
 export const findEvents: Find = async ({ store }, query, cursor) => {
@@ -65,13 +60,11 @@ export const findEvents: Find = async ({ store }, query, cursor) => {
 export const findHeldEvents: Find = async ({ db }, query, cursor) => {
   const [time = "", source = "", eventId = ""] = cursor ?? [];
   const after = cursor === null ? undefined : { occurredAt: BigInt(time), source, eventId };
-  const held = await transaction(db, (tx) => listHeld(tx, after, STEP_HELD));
-  const items = held.filter((each) => isMatch(query, each)).map(eventItem);
-  const last = held[STEP_HELD - 1];
+  const { items, next } = await matchHeldEvents(db, query, after);
   return {
     items,
     counts: { events: items.length },
-    next: last && [String(occurredAt(last)), last.event.source, last.event.id],
+    next: next && [String(next.occurredAt), next.source, next.eventId],
   };
 };
 
