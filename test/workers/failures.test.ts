@@ -118,8 +118,12 @@ test.each(OTHER)(
     await bench.publish(...neighbours, ...eventRecords(bench, 3, 1));
     await using worker = bench.work();
     await expect.poll(() => bench.committed(1), soon).toBe(3n);
+    // The other partition is retried too if it shares a transaction that fails as in an outage.
     const tried = (): RecordingLogger["lines"] =>
-      worker.log.lines.filter(([, message]) => message.endsWith("; retrying"));
+      worker.log.lines.filter(
+        ([, message, fields]) =>
+          message.endsWith("; retrying") && (fields as { partition?: number }).partition === 0,
+      );
     await expect.poll(() => tried().length, soon).toBeGreaterThanOrEqual(3);
     await expect
       .poll(() => worker.persist.progress, soon)

@@ -231,7 +231,12 @@ export function createBatchStore({
         if (error instanceof FencedError) throw error;
         ended("failed");
         if (store.rejectionOf(error) !== undefined || attempt === MAX_ATTEMPTS) throw error;
-        log.warn("Could not store a batch; retrying", { attempt, records, error });
+        log.warn("Could not store a batch; retrying", {
+          partition: claim.partition,
+          attempt,
+          records,
+          error,
+        });
         await sleep(RETRY_DELAY_MS, undefined, signal && { signal });
       }
     }
