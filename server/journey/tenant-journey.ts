@@ -31,6 +31,9 @@ export async function tenantJourney(
       { time: fromMillis(event.acceptTime), station: { case: "accepted", value: {} } },
       { time: fromMicros(storedAt), station: { case: "stored", value: {} } },
       ...deliveryStations(deliveries, true),
+      ...(event.eraseTime === undefined
+        ? []
+        : [{ time: fromMillis(event.eraseTime), station: { case: "erased", value: {} } } as const]),
     ],
     otherTimes: others
       .slice(0, MAX_ROWS)

@@ -26,6 +26,7 @@ import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
 import { publish } from "../server/dead-letters/poison.ts";
 import { sketch, toMessage } from "../server/events.ts";
+import { createTenantClients } from "../support/tenants.ts";
 import { consumerName, erase, rewind, textOf, until, untilCompleted } from "./fixture.ts";
 
 const pgDump = findPgDump();
@@ -232,6 +233,16 @@ describe("a marker that is erased", () => {
     expect(find("duplicate")).toMatchObject({ station: { value: { differs: false } } });
     const partitions = await Array.fromAsync(clients.accounting.auditLog({}));
     expect(partitions.map(({ unaccounted }) => unaccounted)).toEqual([0n, 0n, 0n]);
+  });
+
+  test("its tenant learns when it was erased, but not by whom", async () => {
+    const eventType = { name: "eventTypes/com.example.tested", public: true };
+    await clients.eventTypes.updateEventType({ eventType });
+    const acme = await createTenantClients(fixture.weir, "acme");
+    const journey = () => acme.search.getEventJourney({ name: formatEventName(webhook.source, "delivered") });
+    await expect.poll(async () => (await journey()).stations.at(-1)?.station.case).toBe("erased");
+    expect(textOf(await journey())).not.toContain("alice");
+    expect(await rejectionOf(acme.erasures.listErasures({}))).toMatchObject({ code: Code.PermissionDenied });
   });
 
   test("its unfinished and failed deliveries are cancelled, and none is sent again", async () => {
