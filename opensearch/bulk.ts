@@ -1,8 +1,6 @@
-import { StoreUnavailableError } from "#core/store/store.ts";
-
 import { type Cluster } from "./cluster.ts";
 import { type Document, encodeDocument } from "./document.ts";
-import { type Failure, toError } from "./errors.ts";
+import { ClusterUnavailableError, type Failure, toError } from "./errors.ts";
 import { type Address, type Version } from "./get.ts";
 
 /** A document to write. */
@@ -63,7 +61,7 @@ function isWritten({ status, error, _shards: copies }: Item): boolean {
   if (copies === undefined) throw toError(status, error);
   // `wait_for_active_shards` is checked only before the write, and a replica can fail during it.
   if (copies.successful < Math.min(2, copies.total))
-    throw new StoreUnavailableError(
+    throw new ClusterUnavailableError(
       "OpenSearch wrote an event to only one node, because a replica is unavailable.",
     );
   return true;

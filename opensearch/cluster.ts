@@ -1,10 +1,10 @@
 import type * as Library from "@opensearch-project/opensearch";
 
-import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
+import { StoreTimeoutError } from "#core/store/store.ts";
 import { isUntrustedCertificate } from "#runtime/certificates.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
-import { type Failure, toError } from "./errors.ts";
+import { ClusterUnavailableError, type Failure, toError } from "./errors.ts";
 
 /** A request to the REST API. */
 export interface Request {
@@ -53,7 +53,7 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
       return new StoreTimeoutError("OpenSearch did not respond in time.");
     if (!(error instanceof Error)) return error;
     const remedy = isUntrustedCertificate(error.message) ? " Set WEIR_OPENSEARCH_CA_FILE." : "";
-    return new StoreUnavailableError(`Cannot connect to OpenSearch: ${error.message}.${remedy}`);
+    return new ClusterUnavailableError(`Cannot connect to OpenSearch: ${error.message}.${remedy}`);
   }
 
   const running = new Set<() => void>();

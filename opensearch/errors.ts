@@ -22,8 +22,13 @@ export class OpenSearchError extends Error {
   }
 }
 
+/** The cluster cannot serve a request at the moment. The message says why. */
+export class ClusterUnavailableError extends StoreUnavailableError {
+  override readonly service = "OpenSearch";
+}
+
 /** An index that Weir created is not in the cluster. */
-export class MissingIndexError extends StoreUnavailableError {
+export class MissingIndexError extends ClusterUnavailableError {
   constructor(index: string) {
     super(
       `OpenSearch has no index ${index}. Restore it from a snapshot, or run \`${weirCommand("migrate")}\` to create it again, empty.`,
@@ -43,9 +48,9 @@ export function toError(status: number, failure: Failure = {}): Error {
   const { type = `HTTP status ${status}`, reason = "", index } = failure.root_cause?.[0] ?? failure;
   if (type === "index_not_found_exception") return new MissingIndexError(index ?? "for these events");
   if (status === 401)
-    return new StoreUnavailableError("OpenSearch refused the login. Check the WEIR_OPENSEARCH_ settings.");
+    return new ClusterUnavailableError("OpenSearch refused the login. Check the WEIR_OPENSEARCH_ settings.");
   const detail = reason === "" ? type : `${type}: ${reason.slice(0, MAX_REASON_LENGTH)}`;
   return status === 400 && !STATE_FAILURES.has(type)
     ? new OpenSearchError(type, `OpenSearch rejected a request (${detail}).`)
-    : new StoreUnavailableError(`OpenSearch cannot serve the request (${detail}).`);
+    : new ClusterUnavailableError(`OpenSearch cannot serve the request (${detail}).`);
 }

@@ -1,12 +1,13 @@
 import { floorMicros } from "#core/encoding/timestamp.ts";
-import { type IndexRow } from "#postgres/opensearch/indices.ts";
+import { type TimeSpan } from "#core/store/periods.ts";
+import { type IndexRange } from "#postgres/opensearch/indices.ts";
 
 /** The length of a day in microseconds. */
 export const DAY_MICROS = 86_400_000_000n;
 const DAY_MS = 86_400_000;
 
 /** The days that indices can hold: the years 0 to 9999. */
-export const ALL_DAYS: Omit<IndexRow, "name"> = { firstDay: -719_528, endDay: 2_932_897 };
+export const ALL_DAYS: Omit<IndexRange, "name"> = { firstDay: -719_528, endDay: 2_932_897 };
 
 /** How new indices divide time. */
 export interface Layout {
@@ -22,8 +23,13 @@ export function dayOf(time: bigint): number {
   return Number(floorMicros(time, DAY_MICROS) / DAY_MICROS);
 }
 
+/** The times that an index holds, in milliseconds since 1970. */
+export function spanOf({ firstDay, endDay }: IndexRange): TimeSpan {
+  return { from: firstDay * DAY_MS, before: endDay * DAY_MS };
+}
+
 /** The index that holds a day, if there is one. */
-export function indexOfDay(indices: readonly IndexRow[], day: number): IndexRow | undefined {
+export function indexOfDay<T extends IndexRange>(indices: readonly T[], day: number): T | undefined {
   return indices.find(({ firstDay, endDay }) => firstDay <= day && day < endDay);
 }
 
@@ -33,10 +39,10 @@ export function indexOfDay(indices: readonly IndexRow[], day: number): IndexRow 
  */
 export function planIndex(
   layout: Layout,
-  existing: readonly IndexRow[],
+  existing: readonly IndexRange[],
   day: number,
   today: number,
-): IndexRow {
+): IndexRange {
   const distance = Math.max(day - today, today - layout.retentionDays - day);
   let length = layout.indexDays;
   while (length * 4 <= distance) length *= 2;
@@ -53,7 +59,7 @@ export function planIndex(
 }
 
 /** The index with a name that {@link planIndex} chose; undefined for any other name. */
-export function parseIndexName(prefix: string, name: string): IndexRow | undefined {
+export function parseIndexName(prefix: string, name: string): IndexRange | undefined {
   const [, owner, first, last] = /^(.+)-events-(\d{4}\.\d\d\.\d\d)-(\d{4}\.\d\d\.\d\d)$/.exec(name) ?? [];
   return owner === prefix ? { name, firstDay: parseDay(first!), endDay: parseDay(last!) + 1 } : undefined;
 }

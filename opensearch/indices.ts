@@ -1,7 +1,13 @@
 import { randomBytes } from "node:crypto";
 
 import { type Database } from "#postgres/db/pool.ts";
-import { addIndex, type IndexRow, listIndices } from "#postgres/opensearch/indices.ts";
+import {
+  addIndex,
+  forgetIndex,
+  type IndexRow,
+  listIndices,
+  listRemovals,
+} from "#postgres/opensearch/indices.ts";
 
 import { type Cluster } from "./cluster.ts";
 import { dayOf, indexOfDay, type Layout, parseIndexName, planIndex } from "./index-ranges.ts";
@@ -18,24 +24,47 @@ export async function ensureIndices(
   days: ReadonlySet<number>,
 ): Promise<readonly IndexRow[]> {
   let indices = await listIndices(db.pool);
-  if ([...days].every((day) => indexOfDay(indices, day) !== undefined)) return indices;
-  await recordExistingIndices(cluster, db);
-  indices = await listIndices(db.pool);
   for (const day of days) {
     while (indexOfDay(indices, day) === undefined) {
-      const planned = planIndex(layout, indices, day, dayOf(BigInt(Date.now()) * 1_000n));
-      await createAliasedIndex(cluster, planned.name);
-      await addIndex(db.pool, planned);
+      await finishRemovals(cluster, db);
+      // After PostgreSQL was restored from a backup, the cluster has indices that it does not list.
+      const unlisted = [...(await readAliases(cluster)).keys()]
+        .map((alias) => parseIndexName(layout.prefix, alias)!)
+        .filter(
+          ({ firstDay, endDay }) => !indices.some((each) => each.firstDay < endDay && firstDay < each.endDay),
+        );
+      const existing = indexOfDay(unlisted, day);
+      const today = dayOf(BigInt(Date.now()) * 1_000n);
+      const index = existing ?? planIndex(layout, [...indices, ...unlisted], day, today);
+      if (existing === undefined) await createAliasedIndex(cluster, index.name);
+      await addIndex(db.pool, index);
       indices = await listIndices(db.pool);
     }
   }
   return indices;
 }
 
-/** Records the indices that PostgreSQL does not list, such as after it was restored from a backup. */
+/** Lists in PostgreSQL the cluster's indices that are missing there. */
 export async function recordExistingIndices(cluster: Cluster, db: Database): Promise<void> {
   for (const alias of (await readAliases(cluster)).keys())
     await addIndex(db.pool, parseIndexName(cluster.config.indexPrefix, alias)!);
+}
+
+/** Deletes or detaches the indices that retention has removed from the list. Anyone may finish what another began. */
+export async function finishRemovals(cluster: Cluster, db: Database): Promise<void> {
+  for (const { id, name, index, drop } of await listRemovals(db.pool)) {
+    const actions = [{ remove: { index, alias: name } }];
+    await cluster
+      .request(
+        drop
+          ? { method: "DELETE", path: `/${index}` }
+          : { method: "POST", path: "/_aliases", body: { actions } },
+      )
+      .catch(async (error: unknown) => {
+        if ((await readAliases(cluster)).get(name) === index) throw error;
+      });
+    await forgetIndex(db.pool, id);
+  }
 }
 
 /** Maps each of Weir's aliases in the cluster to its index. */
@@ -57,18 +86,16 @@ export async function readAliases(cluster: Cluster): Promise<ReadonlyMap<string,
 
 /** Creates an empty index behind an alias, unless the alias exists. */
 export async function createAliasedIndex(cluster: Cluster, alias: string): Promise<void> {
-  // An alias can have only one write index, so of several concurrent attempts exactly one succeeds.
-  const body = { ...indexDefinition(cluster.config), aliases: { [alias]: { is_write_index: true } } };
   try {
-    await createIndex(cluster, alias, body);
+    await cluster.request({
+      method: "PUT",
+      // The suffix tells it from a detached index for the same days.
+      path: `/${alias}-${randomBytes(4).toString("hex")}`,
+      query: { wait_for_active_shards: 1 },
+      // An alias can have only one write index, so of several concurrent attempts exactly one succeeds.
+      body: { ...indexDefinition(cluster.config), aliases: { [alias]: { is_write_index: true } } },
+    });
   } catch (error) {
     if (!(await readAliases(cluster)).has(alias)) throw error;
   }
-}
-
-/** Creates an index whose name is the alias and a random suffix, and returns that name. */
-export async function createIndex(cluster: Cluster, alias: string, body: object): Promise<string> {
-  const index = `${alias}-${randomBytes(4).toString("hex")}`;
-  await cluster.request({ method: "PUT", path: `/${index}`, query: { wait_for_active_shards: 1 }, body });
-  return index;
 }

@@ -1,52 +1,59 @@
-import { StoreUnavailableError } from "#core/store/store.ts";
 import { type KeyRange, type ListedKey } from "#core/store/writer.ts";
-import { type Tx } from "#postgres/db/tx.ts";
-import { listIndices } from "#postgres/opensearch/indices.ts";
 
-import { type Cluster } from "./cluster.ts";
-import { keyOf, type Source, toRecord } from "./document.ts";
-import { DAY_MICROS } from "./index-ranges.ts";
-import { refreshCommitted } from "./refresh.ts";
+import { between, toLong } from "./filter/query.ts";
+import { MAX_HITS } from "./search/hits.ts";
+import { openView, type Reader, search } from "./search/view.ts";
 
-interface Response {
-  readonly timed_out: boolean;
-  readonly _shards: { readonly total: number; readonly successful: number };
-  readonly hits: { readonly hits: readonly { readonly _source: Source }[] };
+interface Hit {
+  readonly fields: Readonly<
+    Record<"time" | "stored_at" | "source" | "id", [string]> & { data_size: [number] }
+  >;
 }
+
+/** With a format, a long is returned as text, with all its digits. */
+const FIELDS = [
+  { field: "time", format: "0" },
+  { field: "stored_at", format: "0" },
+  "source",
+  "id",
+  "data_size",
+];
 
 /** Implements `EventWriter.listKeys`. */
 export async function listKeys(
-  cluster: Cluster,
-  tx: Tx,
+  reader: Reader,
   { after, before }: KeyRange,
   limit: number,
 ): Promise<readonly ListedKey[]> {
+  const bounds = { from: after.occurredAt, ...(before !== undefined && { before }) };
+  const view = await openView(reader, bounds);
   const keys: ListedKey[] = [];
-  for (const { name, firstDay, endDay } of await listIndices(tx)) {
-    if (BigInt(endDay) * DAY_MICROS <= after.occurredAt) continue;
-    if (keys.length === limit || (before !== undefined && BigInt(firstDay) * DAY_MICROS >= before)) break;
-    await refreshCommitted(cluster, tx, [name]);
-    const {
-      hits,
-      timed_out: isLate,
-      _shards: shards,
-    } = await cluster.request<Response>({
-      method: "POST",
-      path: `/${name}/_search`,
-      query: { allow_partial_search_results: false },
-      body: {
-        size: limit - keys.length,
-        query: { range: { time: { gte: String(after.occurredAt), lt: before?.toString() } } },
-        sort: ["time", "source", "id"],
-        search_after: [String(after.occurredAt), after.source, after.eventId],
-        _source: ["attributes"],
-        track_total_hits: false,
-      },
-    });
-    if (isLate || shards.successful < shards.total)
-      throw new StoreUnavailableError("A shard did not respond.");
-    for (const { event, storedAt } of hits.hits.map((hit) => toRecord(hit._source)))
-      keys.push({ ...keyOf(event), storedAt, dataSize: event.dataSize });
+  for (const index of view.indices) {
+    for (let isFull = true; isFull && keys.length < limit;) {
+      const [size, last] = [Math.min(limit - keys.length, MAX_HITS), keys.at(-1) ?? after];
+      const result = await search<Hit>(
+        { ...view, indices: [index] },
+        {
+          query: between("time", { ...bounds, from: last.occurredAt }),
+          size,
+          sort: ["time", "source", "id"],
+          search_after: [toLong(last.occurredAt), last.source, last.eventId],
+          stored_fields: "_none_",
+          docvalue_fields: FIELDS,
+        },
+      );
+      const hits = result.hits?.hits ?? [];
+      isFull = hits.length === size;
+      for (const { fields } of hits) {
+        keys.push({
+          occurredAt: BigInt(fields.time[0]),
+          source: fields.source[0],
+          eventId: fields.id[0],
+          storedAt: BigInt(fields.stored_at[0]),
+          dataSize: fields.data_size[0],
+        });
+      }
+    }
   }
   return keys;
 }

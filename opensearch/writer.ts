@@ -1,5 +1,6 @@
+import { type Age } from "#core/store/age.ts";
 import { type EventWriter } from "#core/store/writer.ts";
-import { type Database } from "#postgres/db/pool.ts";
+import { type Database, statementTimeoutOf } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { type Cluster } from "./cluster.ts";
@@ -13,19 +14,16 @@ import { writeEvents } from "./write/write.ts";
 /** Without a retention, indices have their usual length for this many days back. */
 const DEFAULT_RETENTION_DAYS = 480;
 
-/** How new indices divide time, for a retention in days. */
-export function layoutOf({ config }: Cluster, retentionDays: number = DEFAULT_RETENTION_DAYS): Layout {
+function layoutOf({ config }: Cluster, retention: Age | undefined): Layout {
+  const retentionDays =
+    retention === undefined ? DEFAULT_RETENTION_DAYS : 31 * retention.months + retention.days;
   const indexDays = config.indexDays ?? Math.min(30, Math.max(1, Math.floor(retentionDays / 16)));
   return { prefix: config.indexPrefix, indexDays, retentionDays };
 }
 
 /** Writes events to a cluster. `db` must be the primary database. */
-export function createOpenSearchWriter(
-  cluster: Cluster,
-  db: Database,
-  retentionDays?: number,
-): EventWriter<Tx> {
-  const layout = layoutOf(cluster, retentionDays);
+export function createOpenSearchWriter(cluster: Cluster, db: Database, retention?: Age): EventWriter<Tx> {
+  const layout = layoutOf(cluster, retention);
   return {
     write: (batches) => writeEvents(cluster, db, layout, batches),
     rejectionOf: (error) => (error instanceof RejectedEventError ? error.message : undefined),
@@ -38,6 +36,7 @@ export function createOpenSearchWriter(
       ),
     erase: (tx, keys) => eraseEvents(cluster, tx, keys),
     fetch: (tx, keys) => fetchEvents(cluster, tx, keys),
-    listKeys: (tx, range, limit) => listKeys(cluster, tx, range, limit),
+    listKeys: (tx, range, limit) =>
+      listKeys({ cluster, db: tx, timeoutMs: statementTimeoutOf(db) }, range, limit),
   };
 }

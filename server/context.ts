@@ -3,10 +3,13 @@ import { type TenantLimits } from "#core/tenants/limits.ts";
 import { loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { type Topic, topicTable } from "#kafka/admin/topics.ts";
+import { openCluster } from "#opensearch/cluster.ts";
+import { createOpenSearchStore } from "#opensearch/index.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
 import { createPublicTypes, type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
+import { sessionSettingsOf } from "#postgres/opensearch/installation.ts";
 // oxlint-disable-next-line no-restricted-imports -- the one place where the server chooses its event store
 import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
 import { type Tx } from "#postgres/db/tx.ts";
@@ -31,6 +34,7 @@ export const SETTINGS = [
   "jwt",
   "limits",
   "database",
+  "opensearch",
   "search",
   "facets",
   "tail",
@@ -102,7 +106,9 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   const readDatabase = openPool(process, "read", { ...reading, probes: adminDatabase.probes });
   const progressDatabase = openPool(process, "progress", { ...reading, probes: readDatabase.probes });
 
-  const storeOn: ServerContext["storeOn"] = createEventStore;
+  const cluster = config.opensearch.cluster && resources.use(await openCluster(config.opensearch.cluster));
+  const storeOn: ServerContext["storeOn"] = (database) =>
+    cluster === undefined ? createEventStore(database) : createOpenSearchStore(cluster, database);
   const schema = createSchemaWatch(readDatabase, config.search.databaseUrl !== undefined);
   const persist = { group: config.workers.persistGroup, topic: eventsTopic.name };
   const publicTypes = createPublicTypes(adminDatabase);
@@ -158,8 +164,9 @@ export function openPool(
   const { config, log, resources, telemetry } = process;
   const plan = serverPools(config)[name];
   const probes = plan.hasOwnProbes ? undefined : options.probes;
+  const settings = { ...options.settings, ...sessionSettingsOf(config.opensearch.cluster) };
   const database = resources.use(
-    createDatabase({ ...plan, ...options, probes, logger: log.scope("postgres") }),
+    createDatabase({ ...plan, ...options, settings, probes, logger: log.scope("postgres") }),
   );
   resources.use(observePool(telemetry, name, database));
   return database;

@@ -1,3 +1,4 @@
+import { createStoreWatch } from "#postgres/opensearch/store-watch.ts";
 import { type Service } from "#runtime/service.ts";
 import { createAuthorize } from "./auth/auth.ts";
 import { createJwtAuthenticate } from "./auth/jwt.ts";
@@ -130,6 +131,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
   );
 
   return [
+    createStoreWatch(context.adminDatabase, config.opensearch.cluster),
     topics,
     health.readiness,
     context.progress,

@@ -6,9 +6,12 @@ import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { topicTable } from "#kafka/admin/topics.ts";
+import { openCluster } from "#opensearch/cluster.ts";
+import { createOpenSearchMaintenance, createOpenSearchStore } from "#opensearch/index.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { observePool, workerPools } from "#postgres/db/pools.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { sessionSettingsOf } from "#postgres/opensearch/installation.ts";
 // oxlint-disable-next-line no-restricted-imports -- the one place where a worker chooses its event store
 import { createEventStore, createStoreMaintenance } from "#postgres/store/index.ts";
 import { type ProcessContext } from "#runtime/process.ts";
@@ -17,6 +20,7 @@ import { type ProcessContext } from "#runtime/process.ts";
 export const SETTINGS = [
   "process",
   "database",
+  "opensearch",
   "facets",
   "kafka",
   "topics",
@@ -52,6 +56,7 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
   const db = resources.use(
     createDatabase({
       ...workerPools(config).write,
+      settings: sessionSettingsOf(config.opensearch.cluster),
       logger: log.scope("postgres"),
       tracer,
     }),
@@ -71,15 +76,30 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
         telemetry,
       }),
     ));
+  const workerId = `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`;
+  return { ...context, workerId, db, ...(await openStore(context, db)), kafka, admin, producer };
+}
+
+async function openStore(
+  { config, log, telemetry, resources }: WorkerProcess,
+  db: Database,
+): Promise<Pick<WorkerContext, "store" | "maintenance">> {
+  const { retention } = config.maintenance;
+  if (config.opensearch.cluster !== undefined) {
+    const cluster = resources.use(await openCluster(config.opensearch.cluster));
+    return {
+      store: createOpenSearchStore(cluster, db, { retention }),
+      maintenance: createOpenSearchMaintenance({ cluster, db, telemetry, log }),
+    };
+  }
   const maintenance = createStoreMaintenance({
     db,
     telemetry,
     log,
     facetExtensions: config.facets.extensions,
     timeBehindMs: config.limits.timeBehindMs,
-    retention: config.maintenance.retention,
+    retention,
     maxPartitions: config.maintenance.maxTablePartitions,
   });
-  const workerId = `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`;
-  return { ...context, workerId, db, store: createEventStore(db), maintenance, kafka, admin, producer };
+  return { store: createEventStore(db), maintenance };
 }

@@ -1,5 +1,6 @@
 import { topicTable } from "#kafka/admin/topics.ts";
 import { probe } from "#postgres/db/pool.ts";
+import { createStoreWatch } from "#postgres/opensearch/store-watch.ts";
 import { runProcess } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";
 
@@ -36,7 +37,7 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
   const roles = config.workers.roles.map((name) => FEATURES[name](context));
   const schema = createSchemaGate(db, log.scope("schema"));
   // The roles stop concurrently, so one that is finishing a long statement does not delay the release of partitions.
-  const services = [schema, roles];
+  const services = [schema, createStoreWatch(db, config.opensearch.cluster), roles];
   if (config.workers.port === undefined) return services;
   const page = createStatusPage({
     host: config.process.host,

@@ -1,6 +1,7 @@
 import { type Age } from "#core/store/age.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
 import { isRefusal } from "#kafka/errors.ts";
 import { type Admin } from "#kafka/ports.ts";
 import {
@@ -12,15 +13,22 @@ import {
   type TopicSettings,
   TopicsMissingError,
 } from "#kafka/admin/topics.ts";
+import { openCluster } from "#opensearch/cluster.ts";
+import { setUpOpenSearch } from "#opensearch/setup.ts";
 import { certificateRemedy, classify } from "#postgres/db/errors.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
+import { describeMismatch, readStoreChoice } from "#postgres/opensearch/installation.ts";
+import { migrate, openMigrationPool } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
+import { OperatorError } from "#runtime/service.ts";
+import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 /** Options for {@link prepare}. */
 export interface PrepareOptions {
   readonly databaseUrl: string;
   /** How long events are kept. Default: forever. */
   readonly retention?: Age | undefined;
+  /** The cluster that keeps the events. Default: PostgreSQL keeps them. */
+  readonly opensearch?: OpenSearchConfig | undefined;
   readonly admin: Admin;
   readonly topics: TopicSettings;
   /** How long to wait for a service that is still starting, in milliseconds. */
@@ -39,6 +47,7 @@ const RETRY_MS = 500;
 export async function prepare({
   databaseUrl,
   retention,
+  opensearch,
   admin,
   topics,
   waitMs,
@@ -57,6 +66,14 @@ export async function prepare({
         const applied = await migrate({ url: databaseUrl, logger: log, retention });
         log.info("Database is up to date", { applied: applied.length });
       },
+    ).then(
+      (error) =>
+        error ??
+        withRetries(
+          opensearch === undefined ? "PostgreSQL" : "OpenSearch",
+          { waitMs, log, isTransient: isOutage },
+          () => prepareStore(databaseUrl, opensearch, log),
+        ),
     ),
     withRetries(
       "Kafka",
@@ -76,6 +93,30 @@ export async function prepare({
     ),
   ]);
   return errors.filter((error) => error !== undefined);
+}
+
+/** Sets OpenSearch up if it is configured, and otherwise checks that the installation does not use it. */
+async function prepareStore(
+  url: string,
+  opensearch: OpenSearchConfig | undefined,
+  log: Logger,
+): Promise<void> {
+  await using db = openMigrationPool(url, log);
+  if (opensearch === undefined) {
+    const mismatch = describeMismatch(await readStoreChoice(db.pool), undefined);
+    if (mismatch !== undefined) throw new OperatorError(mismatch);
+    return;
+  }
+  await using cluster = await openCluster(opensearch);
+  await setUpOpenSearch(cluster, db, log);
+}
+
+function isOutage(error: unknown): boolean {
+  return (
+    error instanceof StoreUnavailableError ||
+    error instanceof StoreTimeoutError ||
+    classify(error) === "unavailable"
+  );
 }
 
 interface RetryOptions {

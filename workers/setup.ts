@@ -10,7 +10,7 @@ const WAIT_MS = 60_000;
 /** Prepares the database and the topics. Returns one line per error. */
 async function setup(): Promise<readonly string[]> {
   try {
-    const config = loadConfig(["process", "database", "kafka", "topics", "maintenance"]);
+    const config = loadConfig(["process", "database", "opensearch", "kafka", "topics", "maintenance"]);
     const { logLevel: level, logFormat: format } = config.process;
     const log = await createLogger({ name: "setup", level, format });
     const client = await loadKafkaClient(config.kafka.client);
@@ -18,6 +18,7 @@ async function setup(): Promise<readonly string[]> {
     return await prepare({
       databaseUrl: config.database.url,
       retention: config.maintenance.retention,
+      opensearch: config.opensearch.cluster,
       admin,
       topics: config.topics,
       waitMs: WAIT_MS,

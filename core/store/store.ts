@@ -30,4 +30,6 @@ export class StoreTimeoutError extends Error {}
 /** The store cannot be read at the moment. A retry may succeed. */
 export class StoreUnavailableError extends Error {
   override readonly name = "StoreUnavailableError";
+  /** What is unavailable, if it is not the database. */
+  readonly service: string | undefined;
 }

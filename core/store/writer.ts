@@ -22,7 +22,7 @@ export interface EventWriter<Tx> {
     signal: AbortSignal,
   ): Promise<ReadonlyMap<StoredEvent, string>>;
   /** Returns these events with their payloads, in order. Undefined means that one is gone, never that a read failed. */
-  fetch(tx: Tx, keys: readonly FullKey[]): Promise<readonly (StoredEvent | undefined)[]>;
+  fetch(tx: Queryable<Tx>, keys: readonly FullKey[]): Promise<readonly (StoredEvent | undefined)[]>;
   /** Lists up to `limit` events after a key and before a time, in the order of time, source and id. */
   listKeys(tx: Tx, range: KeyRange, limit: number): Promise<readonly ListedKey[]>;
   /**
@@ -33,12 +33,18 @@ export interface EventWriter<Tx> {
   erase(tx: Tx, keys: readonly ErasedKey[]): Promise<void>;
 }
 
+/** A transaction, or anything else that runs statements in the same way. */
+type Queryable<Tx> = Pick<Tx, Extract<keyof Tx, "query">>;
+
 /** Events from one partition, in offset order. */
 export interface EventBatch {
   readonly events: readonly StoredEvent[];
   /** When reading of their log began, as the checkpoint has it. */
   readonly logSince: string;
-  /** Every offset that the batch accounts for, with or without an event. Default: those of the events. */
+  /**
+   * Every offset that the batch accounts for, with or without an event. With it, a store that has lost a committed event
+   * stores it again as a redelivery.
+   */
   readonly range?: Omit<LogPosition, "offset"> & OffsetRange;
 }
 

@@ -8,10 +8,10 @@ import {
   type NewestQuery,
   type SinceQuery,
 } from "#core/store/log.ts";
-import { StoreUnavailableError } from "#core/store/store.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 
 import { toStoredEvent } from "../document.ts";
+import { ClusterUnavailableError } from "../errors.ts";
 import { ALL, and, between, type Query } from "../filter/query.ts";
 import { firstBytes, type Hit, listHits, loadSources, MAX_HITS, type Order } from "../search/hits.ts";
 import { scan, SCAN_SIZE, startTimeout } from "../search/scan.ts";
@@ -52,7 +52,7 @@ export async function readLog(
     if (hits.length > 0) {
       const sources = await loadSources(log, taken, "payload");
       if (sources.includes(undefined))
-        throw new StoreUnavailableError("An event disappeared from OpenSearch while it was read.");
+        throw new ClusterUnavailableError("An event disappeared from OpenSearch while it was read.");
       return { events: interleave(sources.map((source) => examine(toStoredEvent(source!)))), next };
     }
     for (const [partition, offset] of await firstOffsets(log, next, unread(), ALL))

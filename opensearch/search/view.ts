@@ -1,10 +1,10 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
-import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
+import { StoreTimeoutError } from "#core/store/store.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { type IndexRow, listIndices } from "#postgres/opensearch/indices.ts";
 
 import { type Cluster } from "../cluster.ts";
-import { type Failure, toError } from "../errors.ts";
+import { ClusterUnavailableError, type Failure, toError } from "../errors.ts";
 import { DAY_MICROS, dayOf, indexOfDay } from "../index-ranges.ts";
 import { refreshCommitted } from "../refresh.ts";
 
@@ -100,7 +100,7 @@ export async function searchEach<Hit = never, Aggregations = never>(
     if (isLate) throw new StoreTimeoutError("The search exceeded OpenSearch's own timeout.");
     // A shard that is missing does not count as failed.
     if (shards.successful < shards.total)
-      throw new StoreUnavailableError("A shard of OpenSearch did not respond.");
+      throw new ClusterUnavailableError("A shard of OpenSearch did not respond.");
   }
   return responses;
 }

@@ -1,5 +1,4 @@
 import { toErased } from "#core/erasures/erased.ts";
-import { StoreUnavailableError } from "#core/store/store.ts";
 import { type ErasedKey } from "#core/store/writer.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { listIndices } from "#postgres/opensearch/indices.ts";
@@ -7,6 +6,7 @@ import { listIndices } from "#postgres/opensearch/indices.ts";
 import { type Write, writeDocuments } from "../bulk.ts";
 import { type Cluster } from "../cluster.ts";
 import { documentId, toDocument } from "../document.ts";
+import { ClusterUnavailableError } from "../errors.ts";
 import { getByKeys } from "../fetch.ts";
 import { dayOf, indexOfDay } from "../index-ranges.ts";
 import { refresh } from "../refresh.ts";
@@ -32,7 +32,7 @@ export async function eraseEvents(cluster: Cluster, tx: Tx, keys: readonly Erase
       ];
     });
     if ((await writeDocuments(cluster, writes)).includes(false))
-      throw new StoreUnavailableError("An event changed while it was being erased.");
+      throw new ClusterUnavailableError("An event changed while it was being erased.");
     for (const { index } of writes) changed.add(index);
   }
   await refresh(cluster, [...changed]);

@@ -1,17 +1,18 @@
 import { isDeepStrictEqual } from "node:util";
 
+import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { StoreUnavailableError } from "#core/store/store.ts";
 import { type Duplicate, type EventBatch, type Written } from "#core/store/writer.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { areCommitted, commitOffsets } from "#postgres/opensearch/committed-offsets.ts";
-import { databaseTime } from "#postgres/opensearch/indices.ts";
+import { databaseTime, type IndexRow, listIndices } from "#postgres/opensearch/indices.ts";
 import { lockTimelessKeys } from "#postgres/persist/timeless-keys.ts";
 
 import { type Write, writeDocuments } from "../bulk.ts";
 import { type Cluster } from "../cluster.ts";
 import { type Document, documentId, keyOf, logOf, toDocument } from "../document.ts";
+import { ClusterUnavailableError } from "../errors.ts";
 import { getDocuments } from "../get.ts";
 import { dayOf, indexOfDay, type Layout } from "../index-ranges.ts";
 import { ensureIndices } from "../indices.ts";
@@ -35,42 +36,64 @@ export async function writeEvents(
   layout: Layout,
   batches: readonly EventBatch[],
 ): Promise<(tx: Tx) => Promise<readonly Written[]>> {
-  const offered = await toWrites(cluster, db, layout, batches);
+  const { offered, ended } = await toWrites(cluster, db, layout, batches);
   const firsts = new Map<string, Write>();
   for (const write of offered.flat()) if (!firsts.has(write.id)) firsts.set(write.id, write);
-  const outcomes = outcomesOf(offered, await claimKeys(cluster, db, [...firsts.values()]));
-  const ranges = batches.flatMap(({ events, logSince, range }) =>
-    (range === undefined ? events.map(rangeOf) : [range]).map((each) => ({ ...each, log: logOf(logSince) })),
-  );
+  const holders = await claimKeys(cluster, db, [...firsts.values()]);
+  // A new document from a committed offset replaces one that the cluster has lost. Its deliveries exist already.
+  const read = offered.filter((_, index) => batches[index]!.range !== undefined).flat();
+  for (const { id, document } of await filterCommitted(db, read)) {
+    const holder = holders.get(id)!;
+    if (isSameRecord(holder, document)) holders.set(id, { ...holder, isCommitted: true });
+  }
+  const outcomes = outcomesOf(offered, holders);
+  const ranges = batches
+    .flatMap(({ events, logSince, range }) =>
+      (range === undefined ? events.map(rangeOf) : [range]).map((each) => ({
+        ...each,
+        log: logOf(logSince),
+      })),
+    )
+    .filter(({ from, to }) => from < to);
   return async (tx) => {
-    await commitOffsets(
-      tx,
-      ranges.filter(({ from, to }) => from < to),
-    );
+    // From here on retention waits for the transaction, which has locked a checkpoint.
+    const listed = ended.length === 0 ? [] : await listIndices(tx);
+    if (!ended.every(({ id }) => listed.some((each) => each.id === id)))
+      throw new Error("Retention removed an index while events were being written to it.");
+    await commitOffsets(tx, ranges);
     return outcomes;
   };
+}
+
+async function filterCommitted(db: Database, writes: readonly Write[]): Promise<readonly Write[]> {
+  const positions = writes.map(({ document: { stored, log } }) => ({ ...stored.position, log }));
+  const isCommitted = await areCommitted(db.pool, positions);
+  return writes.filter((_, index) => isCommitted[index]);
 }
 
 function rangeOf({ position: { topic, partition, offset } }: StoredEvent): NonNullable<EventBatch["range"]> {
   return { topic, partition, from: offset, to: offset + 1n };
 }
 
-/** Gives each event its document and its place, and creates the indices that are missing. */
+/**
+ * Gives each event its document and its place, and creates the indices that are missing. `ended` are those of its indices
+ * that retention could remove.
+ */
 async function toWrites(
   cluster: Cluster,
   db: Database,
   layout: Layout,
   batches: readonly EventBatch[],
-): Promise<readonly (readonly Write[])[]> {
+): Promise<{ readonly offered: readonly (readonly Write[])[]; readonly ended: readonly IndexRow[] }> {
   const events = batches.flatMap((batch) => batch.events);
-  if (events.length === 0) return batches.map(() => []);
+  if (events.length === 0) return { offered: batches.map(() => []), ended: [] };
   events.forEach(assertStorable);
   const retries = await findTimelessRetries(db, events);
   const days = new Set(events.map((event) => dayOf(keyOf(retries.get(event) ?? event).occurredAt)));
   const indices = await ensureIndices(cluster, db, layout, days);
   // Storing times are compared with other times from PostgreSQL's clock, such as when a subscription was created.
   const storedAt = await databaseTime(db.pool);
-  return batches.map((batch) => {
+  const offered = batches.map((batch) => {
     const log = logOf(batch.logSince);
     return batch.events.map((event) => {
       const stored = retries.get(event) ?? event;
@@ -79,6 +102,8 @@ async function toWrites(
       return { index, id: documentId(key), document: { stored, storedAt, log } };
     });
   });
+  const used = [...days].map((day) => indexOfDay(indices, day)!);
+  return { offered, ended: used.filter(({ endDay }) => endDay <= dayOf(storedAt)) };
 }
 
 /**
@@ -105,30 +130,44 @@ async function claimKeys(
   cluster: Cluster,
   db: Database,
   writes: readonly Write[],
-): Promise<ReadonlyMap<string, Holder>> {
+): Promise<Map<string, Holder>> {
   const holders = new Map<string, Holder>();
-  let pending = writes;
+  let pending: readonly (Write & { readonly isCommitted?: boolean })[] = writes;
   for (let round = 0; pending.length > 0; round++) {
-    if (round === MAX_ROUNDS) throw new StoreUnavailableError("Other workers keep changing the same events.");
+    if (round === MAX_ROUNDS)
+      throw new ClusterUnavailableError("Other workers keep changing the same events.");
     const isWritten = await writeDocuments(cluster, pending);
-    for (const [index, { id, document }] of pending.entries())
-      if (isWritten[index]) holders.set(id, { ...document, isCommitted: false });
+    for (const [index, { id, document, isCommitted = false }] of pending.entries())
+      if (isWritten[index]) holders.set(id, { ...document, isCommitted });
 
-    const taken = pending.filter(({ id }) => !holders.has(id));
+    const taken = writes.filter(({ id }) => !holders.has(id));
     const found = await getDocuments(cluster, taken);
-    const existing = taken.flatMap((write, index): Write[] => {
+    const existing = taken.map((write, index): Write => {
       const replaces = found[index];
-      return replaces === undefined ? [] : [{ ...write, document: toDocument(replaces._source), replaces }];
+      return replaces === undefined ? write : { ...write, document: toDocument(replaces._source), replaces };
     });
-    const positions = existing.map(({ document: { stored, log } }) => ({ ...stored.position, log }));
-    const isCommitted = await areCommitted(db.pool, positions);
-    for (const [index, { id, document }] of existing.entries())
-      if (isCommitted[index]) holders.set(id, { ...document, isCommitted: true });
-
-    // A read can show a write that was never acknowledged, and that a failover would lose. Writing it again makes it
-    // durable.
-    const rewrites = new Map(existing.map((write) => [write.id, write]));
-    pending = writes.filter(({ id }) => !holders.has(id)).map((write) => rewrites.get(write.id) ?? write);
+    const committed = new Set(
+      await filterCommitted(
+        db,
+        existing.filter(({ replaces }) => replaces !== undefined),
+      ),
+    );
+    pending = existing.flatMap((write, index) => {
+      const [{ document }, isCommitted] = [write, committed.has(write)];
+      const { eraseTime } = taken[index]!.document.stored;
+      // A snapshot or a fenced worker can bring back what was erased.
+      if (eraseTime !== undefined && document.stored.eraseTime === undefined)
+        return {
+          ...write,
+          document: { ...document, stored: toErased(document.stored, eraseTime) },
+          isCommitted,
+        };
+      // A read can show a write that was never acknowledged, and that a failover would lose. Writing it again makes it
+      // durable.
+      if (!isCommitted) return write;
+      holders.set(write.id, { ...document, isCommitted });
+      return [];
+    });
   }
   return holders;
 }

@@ -5,6 +5,7 @@ import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
+import { committedWithin } from "../opensearch/committed-offsets.ts";
 import { expiredWithin, toMultirange } from "../retention/expired-ranges.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
 import { storedOffsets } from "../store/joins.ts";
@@ -138,8 +139,12 @@ export async function accountFor(
   };
 }
 
+// Events in OpenSearch count by their committed offsets, so that skipping does not depend on the cluster.
+const COMMITTED = committedWithin({ ...RANGE, logSince: "$6" });
+
 const NEXT_ACCOUNTED = `
 select least(
+  lower(${COMMITTED}),
   (${storedOffsets(RANGE)} order by "offset" limit 1),
   (select "offset" from events.duplicate
     where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5 order by "offset" limit 1),
@@ -151,7 +156,8 @@ select least(
     where topic = $2 and partition = $3 and log_since = $6::timestamptz and to_offset > $4 order by to_offset limit 1)
 ) as "offset"`;
 
-const STORED_SPANS = `select int8range("offset", "offset", '[]') as span from (${storedOffsets({ ...RANGE, since: "$6" })}) as stored`;
+const STORED_SPANS = `select int8range("offset", "offset", '[]') as span from (${storedOffsets({ ...RANGE, since: "$6" })}) as stored
+  union all select unnest(${COMMITTED})`;
 const UNACCOUNTED = `${accounted(STORED_SPANS)}
 select lower(gap) as start, upper(gap) as end
 from unnest(int8multirange(int8range($4, $5)) - (select coalesce(range_agg(span), '{}') from accounted)) as gap order by lower(gap)`;

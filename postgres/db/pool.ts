@@ -129,6 +129,11 @@ export function sharePool(db: Database, pool: SessionLimits, own: SessionLimits)
   return { ...db, share: { own, pool, connections: { used: 0, waiting: 0 } } };
 }
 
+/** How long one read of a pool, or of a share of it, may take. */
+export function statementTimeoutOf({ pool, share }: Database): number {
+  return share?.own.statementTimeoutMs ?? pool.options.query_timeout! - CLIENT_GRACE_MS;
+}
+
 function spansOf(tracer: Tracer, url: string): () => Span<"transaction"> | undefined {
   const database = decodeURIComponent(new URL(url).pathname.slice(1));
   const start = {

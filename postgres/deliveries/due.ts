@@ -1,9 +1,11 @@
 import { type DeliveryState, EVENT_ERASED } from "#core/deliveries/delivery.ts";
 import { type StoredEvent } from "#core/event.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
+import { USES_POSTGRES } from "../opensearch/installation.ts";
 import { fetchHeld } from "../retention/held-events.ts";
 import { eventByKey, type EventRow, toStoredEvent } from "../store/joins.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
@@ -19,6 +21,9 @@ export interface DueDelivery extends QueuedDelivery {
   readonly queuedAt: bigint;
   readonly stored: StoredEvent;
 }
+
+/** Where the events of deliveries are. */
+export type EventSource = Pick<EventWriter<Tx>, "fetch">;
 
 /** What to read of one queue. */
 export interface DueRequest {
@@ -103,7 +108,7 @@ from (
   ) as front on true
 ) as due
 left join lateral (
-  ${eventByKey({ time: "due.occurred_at", source: "due.source", id: "due.event_id", when: "fits and not is_blocked" })}
+  ${eventByKey({ time: "due.occurred_at", source: "due.source", id: "due.event_id", when: `fits and not is_blocked and ${USES_POSTGRES}` })}
 ) as event on true`;
 
 /**
@@ -112,6 +117,7 @@ left join lateral (
  */
 export async function readDue(
   db: Pick<Tx, "query">,
+  store: EventSource,
   requests: readonly DueRequest[],
 ): Promise<readonly DueBatch[]> {
   const column = <T>(valueOf: (request: DueRequest) => T): T[] => requests.map(valueOf);
@@ -129,26 +135,42 @@ export async function readDue(
     ],
   });
   const rowsOfQueue = Map.groupBy(rows, ({ key }) => key);
-  const expired = rows.filter(
+  const fetched = await fetchUnjoined(db, store, rows);
+  return column((request) => toBatch(request, rowsOfQueue.get(request.key)!, fetched));
+}
+
+/** Reads the events that the join did not find, each once: those in a store outside PostgreSQL, and expired ones. */
+async function fetchUnjoined(
+  db: Pick<Tx, "query">,
+  store: EventSource,
+  rows: readonly Row[],
+): Promise<ReadonlyMap<Row, StoredEvent | undefined>> {
+  const unjoined = rows.filter(
     (row) => row.delivery !== null && row.topic === null && row.fits && !row.is_blocked,
   );
-  const found = await fetchHeld(
+  if (unjoined.length === 0) return new Map();
+  const groups = [
+    ...Map.groupBy(unjoined, (row) => `${row.event_time}\0${row.event_source}\0${row.event_id}`).values(),
+  ];
+  const keys = groups.map(([row]) => ({
+    occurredAt: BigInt(row!.event_time),
+    source: row!.event_source,
+    eventId: row!.event_id,
+  }));
+  const stored = await store.fetch(db, keys);
+  const held = await fetchHeld(
     db,
-    expired.map((row) => ({
-      occurredAt: BigInt(row.event_time),
-      source: row.event_source,
-      eventId: row.event_id,
-    })),
+    keys.filter((_, index) => stored[index] === undefined),
   );
-  const held = new Map(expired.map((row, index) => [row, found[index]]));
-  const eventOf = (row: Row) => (row.topic === null ? held.get(row) : toStoredEvent(row as EventRow));
-  return column((request) => toBatch(request, rowsOfQueue.get(request.key)!, eventOf));
+  let next = 0;
+  const events = stored.map((event) => event ?? held[next++]);
+  return new Map(groups.flatMap((group, index) => group.map((row) => [row, events[index]] as const)));
 }
 
 function toBatch(
   { limit }: DueRequest,
   rows: readonly Row[],
-  eventOf: (row: Row) => StoredEvent | undefined,
+  fetched: ReadonlyMap<Row, StoredEvent | undefined>,
 ): DueBatch {
   const { revision, next_due_ms: nextDueMs, read_at: readAt, delivery: first } = rows[0]!;
   const found = first === null ? [] : rows;
@@ -166,7 +188,7 @@ function toBatch(
       attemptCount: row.attempt_count,
       scheduleStart: row.schedule_start,
     };
-    const stored = eventOf(row);
+    const stored = row.topic === null ? fetched.get(row) : toStoredEvent(row as EventRow);
     if (row.is_private) orphans.push(endWithoutAttempt(delivery, TYPE_NOT_PUBLIC));
     else if (stored === undefined)
       orphans.push(endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EVENT_REMOVED" }));

@@ -1,7 +1,7 @@
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
-import { type DueBatch, type DueRequest, readDue } from "./due.ts";
+import { type DueBatch, type DueRequest, type EventSource, readDue } from "./due.ts";
 import { IS_BLOCKED } from "./ordering.ts";
 import { FRONT } from "./position.ts";
 
@@ -35,6 +35,7 @@ where id <> all($2::int8[]) order by is_blocked, case when is_blocked then -nth 
  */
 export async function readProbe(
   db: Pick<Tx, "query">,
+  store: EventSource,
   { retriesHeldMs, ...request }: ProbeRequest,
 ): Promise<DueBatch> {
   const { rows } = await db.query<{ time: string; position: string }>({
@@ -43,6 +44,6 @@ export async function readProbe(
   });
   const newest = rows[0] && { time: BigInt(rows[0].time), position: BigInt(rows[0].position) };
   const isHeld = newest === undefined && retriesHeldMs > 0;
-  const [batch] = await readDue(db, [{ ...request, from: newest ?? FRONT, limit: isHeld ? 0 : 1 }]);
+  const [batch] = await readDue(db, store, [{ ...request, from: newest ?? FRONT, limit: isHeld ? 0 : 1 }]);
   return { ...batch!, next: request.from, ...(isHeld && { nextDueMs: retriesHeldMs }) };
 }

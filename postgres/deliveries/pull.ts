@@ -5,7 +5,7 @@ import { fromNow } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { coalesce } from "./coalescing.ts";
-import { type DueDelivery, readDue } from "./due.ts";
+import { type DueDelivery, type EventSource, readDue } from "./due.ts";
 import { parkBlocked } from "./ordering.ts";
 import { FRONT } from "./position.ts";
 import { type LockedQueue } from "./queue.ts";
@@ -29,12 +29,17 @@ const MAX_ROUNDS = 10;
 const MAX_EXPIRED_AT_ONCE = 1_000;
 
 /** Leases up to `maxCount` due deliveries. The subscription must be an active pull subscription. */
-export async function pull(locked: LockedQueue, maxCount: number, leaseMs: number): Promise<Pulled> {
+export async function pull(
+  locked: LockedQueue,
+  store: EventSource,
+  maxCount: number,
+  leaseMs: number,
+): Promise<Pulled> {
   const { tx } = locked;
   const { key } = locked.subscription;
   await expireLeases(locked);
   for (let round = 1; ; round += 1) {
-    const batch = (await readDue(tx, [{ key, limit: maxCount, from: FRONT, skip: [] }]))[0]!;
+    const batch = (await readDue(tx, store, [{ key, limit: maxCount, from: FRONT, skip: [] }]))[0]!;
     const { orphans, blockedFrom } = batch;
     await applyUpdates(locked, orphans);
     if (blockedFrom !== undefined) await parkBlocked(tx, [{ key, from: blockedFrom }]);

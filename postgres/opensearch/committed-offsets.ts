@@ -1,5 +1,5 @@
 import { type LogPosition } from "#core/event.ts";
-import { type OffsetRange } from "#core/store/log.ts";
+import { type OffsetRange, type PartitionRange } from "#core/store/log.ts";
 
 import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
@@ -28,10 +28,15 @@ export async function commitOffsets(tx: Tx, ranges: readonly (PartitionLog & Off
   });
 }
 
+// A range includes its dead letters, and a later version may be able to store one when it reads it again.
 const ARE_COMMITTED = `
-select coalesce(offsets @> "offset", false) as is_committed
+select nth::int
 from unnest($1::text[], $2::int4[], $3::int8[], $4::int8[]) with ordinality as wanted (topic, partition, log, "offset", nth)
-left join events.committed_offsets using (topic, partition, log) order by nth`;
+join events.committed_offsets using (topic, partition, log)
+where offsets @> "offset" and not exists (
+  select from consumer.checkpoint join consumer.dead_letter using (group_id, topic, partition)
+  where topic = wanted.topic and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log_since offset 0
+)`;
 
 /** Returns whether each position is committed, in order. */
 export async function areCommitted(
@@ -39,12 +44,20 @@ export async function areCommitted(
   positions: readonly (PartitionLog & LogPosition)[],
 ): Promise<readonly boolean[]> {
   if (positions.length === 0) return [];
-  const { rows } = await db.query<{ is_committed: boolean }>({
+  const { rows } = await db.query<{ nth: number }>({
     name: "opensearch.are-committed",
     text: ARE_COMMITTED,
     values: [...columnsOf(positions), positions.map(({ offset }) => offset)],
   });
-  return rows.map((row) => row.is_committed);
+  const committed = new Set(rows.map(({ nth }) => nth - 1));
+  return positions.map((_, index) => committed.has(index));
+}
+
+/** SQL: the committed offsets within a range, as an int8multirange or null. The arguments are SQL expressions. */
+export function committedWithin(range: Readonly<Record<keyof PartitionRange, string>>): string {
+  const since = `greatest(${range.logSince}::timestamptz, 'epoch')`;
+  return `(select offsets * int8multirange(int8range(${range.from}, ${range.to})) from events.committed_offsets
+    where topic = ${range.topic} and partition = ${range.partition} and log = ${microsSql(since)})`;
 }
 
 /** Returns a value that changes whenever events are committed. */

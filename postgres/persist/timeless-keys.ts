@@ -1,7 +1,9 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
+import { type TimeSpan } from "#core/store/periods.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
+import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { eventHash } from "../deliveries/keys.ts";
 
@@ -42,4 +44,20 @@ export async function lockTimelessKeys(
 export function keyValues(keys: readonly (readonly [hash: string, record: StoredEvent])[]): Buffer[] {
   const [hashes, times] = [keys.map(([hash]) => hash), keys.map(([, record]) => occurredAt(record))];
   return [encodeArray("text", hashes), encodeArray("timestamptz", times)];
+}
+
+const DELETE_BATCH_SIZE = 10_000;
+
+/** Deletes the keys that point into a period. */
+export async function deleteTimelessKeysIn(
+  db: Database,
+  { from, before }: TimeSpan,
+  signal: AbortSignal,
+): Promise<void> {
+  const text = `delete from events.timeless_key where ctid = any(array(
+    select ctid from events.timeless_key where occurred_at >= $1 and occurred_at < $2 limit ${DELETE_BATCH_SIZE}))`;
+  for (let count: number | null = DELETE_BATCH_SIZE; count === DELETE_BATCH_SIZE;) {
+    signal.throwIfAborted();
+    ({ rowCount: count } = await db.pool.query(text, [new Date(from), new Date(before)]));
+  }
 }

@@ -12,6 +12,7 @@ import { setUpStore } from "../store/index.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";
+import { USES_OPENSEARCH } from "../opensearch/installation.ts";
 
 /** Options for {@link migrate}. */
 export interface MigrateOptions {
@@ -121,7 +122,13 @@ export async function compareSchema(db: Pick<Database, "probes">): Promise<Schem
 }
 
 async function prepareStore({ url, now = new Date(), logger, retention }: MigrateOptions): Promise<void> {
-  await using db = createDatabase({
+  await using db = openMigrationPool(url, logger);
+  await setUpStore(db, now, logger, retention);
+}
+
+/** Opens a pool for the work that follows the migrations. */
+export function openMigrationPool(url: string, logger: Logger): Database {
+  return createDatabase({
     url,
     poolSize: 1,
     applicationName: APPLICATION_NAME,
@@ -129,12 +136,13 @@ async function prepareStore({ url, now = new Date(), logger, retention }: Migrat
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
     logger,
   });
-  await setUpStore(db, now, logger, retention);
 }
 
 async function setUp(client: pg.Client, url: string): Promise<void> {
   try {
-    await setUpSession(client, { url, timeoutMs: CONNECT_TIMEOUT_MS, settings: { lock_timeout: "10s" } });
+    // Migrations may change any table, whichever store is used.
+    const settings = { lock_timeout: "10s", ...USES_OPENSEARCH };
+    await setUpSession(client, { url, timeoutMs: CONNECT_TIMEOUT_MS, settings });
   } catch (error) {
     // Without its cause, so that callers do not take it for an outage and wait.
     throw error instanceof UnsupportedDatabaseError ? new MigrationError(error.message) : error;

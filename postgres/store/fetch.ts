@@ -23,7 +23,7 @@ export function encodeKeys(keys: readonly FullKey[]): unknown[] {
 
 /** Implements `EventWriter.fetch`. */
 export async function fetchEvents(
-  tx: Tx,
+  tx: Pick<Tx, "query">,
   keys: readonly FullKey[],
 ): Promise<readonly (StoredEvent | undefined)[]> {
   const { rows } = await tx.query<EventRow & { readonly nth: number }>({

@@ -39,10 +39,11 @@ on conflict (subscription) do update set
   unreported_reason = coalesce(excluded.unreported_reason, stored.unreported_reason),
   report_at = case when stored.unreported = 0 then greatest(stored.report_at, excluded.report_at) else stored.report_at end`;
 
+// The join finds no event that has expired or is in OpenSearch. Its source alone then decides.
 const OF_OWN_EVENTS = `
 select delivery.id from delivery.delivery
-cross join lateral (${eventByKey({ time: "delivery.occurred_at", source: "delivery.source", id: "delivery.event_id" })}) as event
-where delivery.id = any($1::int8[]) and event.principal = $2`;
+left join lateral (${eventByKey({ time: "delivery.occurred_at", source: "delivery.source", id: "delivery.event_id" })}) as event on true
+where delivery.id = any($1::int8[]) and coalesce(event.principal = $2, true)`;
 
 const IS_REPORT_DUE = "unreported > 0 and report_at <= now()";
 const HAS_RECOVERED = `announced_at is not null and (

@@ -24,6 +24,7 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
     ...createRecoveryMethods(context, context.storeOn(context.readDatabase)),
     ...createPullMethods({
       database: pullDatabase,
+      store: context.storeOn(pullDatabase),
       withPermit: createAdminLimiter(pulls, schema, pullCapacityReached),
       waiters: resources.use(createPullWaiters(config.database.url, log)),
       stopping,

@@ -5,6 +5,7 @@ import { createViolationCollector, type ViolationCollector } from "#core/violati
 import { type DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { type EventSource } from "#postgres/deliveries/due.ts";
 import { extend, pull, type Pulled, type PullLease, settle } from "#postgres/deliveries/pull.ts";
 import { type LockedQueue } from "#postgres/deliveries/queue.ts";
 import { wakeQueues } from "#postgres/deliveries/wakeups.ts";
@@ -23,6 +24,7 @@ import { type PullWaiters } from "./pull-waiters.ts";
 
 export interface PullOptions {
   readonly database: Database;
+  readonly store: EventSource;
   readonly withPermit: AdminLimiter;
   readonly waiters: PullWaiters;
   /** Ends the waits when the server stops. */
@@ -47,7 +49,7 @@ export function pullCapacityReached(): ConnectError {
 
 /** The methods of DeliveryService for pull clients. */
 export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
-  const { database, withPermit, waiters, stopping } = options;
+  const { database, store, withPermit, waiters, stopping } = options;
 
   function withPullQueue<T>(
     ref: SubscriptionRef,
@@ -72,7 +74,7 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
     return withPullQueue(ref, signal, async (locked, { leaseMs }) => {
       const { key, state } = locked.subscription;
       const pulled =
-        state === "ACTIVE" ? await pull(locked, count, leaseMs) : { leased: [], nextDueMs: undefined };
+        state === "ACTIVE" ? await pull(locked, store, count, leaseMs) : { leased: [], nextDueMs: undefined };
       // A lease that reaches nobody would cost the delivery an attempt.
       signal.throwIfAborted();
       return { ...pulled, key, leaseMs };

@@ -40,11 +40,12 @@ export function toReadError(
     );
   }
   if (!(error instanceof StoreUnavailableError) && !isTransientReadError(error)) return undefined;
+  const service = error instanceof StoreUnavailableError ? error.service : undefined;
   return toConnectError(
     {
       code: Code.Unavailable,
       reason: "DATABASE_UNAVAILABLE",
-      message: `${source?.name ?? "PostgreSQL"} is unavailable. Events are still being accepted. Retry later.`,
+      message: `${service ?? source?.name ?? "PostgreSQL"} is unavailable. Events are still being accepted. Retry later.`,
       retryAfterMs: RETRY_AFTER_MS,
     },
     error,

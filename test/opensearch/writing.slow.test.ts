@@ -1,13 +1,21 @@
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
+import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type Written } from "#core/store/writer.ts";
 import { keyOf } from "#opensearch/document.ts";
+import { createOpenSearchMaintenance } from "#opensearch/index.ts";
 import { createOpenSearchWriter } from "#opensearch/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { listIndices } from "#postgres/opensearch/indices.ts";
+import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
+import { createSubscription } from "#postgres/subscriptions/store.ts";
+import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { type EventSketch, sketchEvent } from "../postgres/fixture.ts";
+import { silentLogger } from "../support/logger.ts";
 import { useOpenSearch } from "./fixture.ts";
 
 const suite = useOpenSearch();
@@ -56,4 +64,98 @@ test("a retry of an event without a time finds the document of a batch that did 
     repeated: [{ event: { ...retry, acceptTime: first.acceptTime } }],
     adopted: [first],
   });
+});
+
+test("an event that is offered in its erased form erases a document that has its content", async () => {
+  const [event] = records({ data: Buffer.from("secret") });
+  const erased = toErased(event, Date.now());
+  await commit(event);
+  expect((await commit(erased)).written).toEqual([]);
+  expect(await fetch(event)).toEqual([erased]);
+});
+
+/** Commits the events of one partition with its checkpoint. */
+async function persist(events: readonly StoredEvent[], claim?: Claim) {
+  const { topic, partition, offset } = events.at(-1)!.position;
+  const batch = { events, deadLetters: [], skips: [], nextOffset: offset + 1n };
+  claim ??= await claimOf(topic, partition);
+  return (await commitBatches(suite.db, writer(), [{ claim, batch }]))[0];
+}
+
+const claimOf = (topic: string, partition: number) =>
+  takeOver(suite.db, { group: "g", topic, partition, owner: "test" });
+
+test("a fenced worker's event gets its delivery from a duplicate, although its own offset is skipped", async () => {
+  const source = `/${randomUUID()}`;
+  const [first, second] = records({ source });
+  await createSubscription(
+    suite.db,
+    { id: "all", restriction: { tenant: undefined } },
+    {
+      description: "",
+      filter: `source = "${source}"`,
+      ordered: false,
+      retry: { delaysMs: [0], statuses: [] },
+      destination: { kind: "pull", leaseMs: 1_000, coalesce: false },
+      secrets: null,
+    },
+    1,
+  );
+  const deliveries = async () =>
+    (await suite.db.pool.query("select from delivery.delivery where source = $1", [source])).rowCount;
+  const { topic } = first.position;
+  const [fenced, successor] = [await claimOf(topic, 0), await claimOf(topic, 0)];
+  expect(await persist([first], fenced)).toEqual({ outcome: "fenced" });
+  expect(await skipRange(suite.db, successor, { from: 0n, to: 6n, kind: "RESTART" })).toBe(6n);
+  expect(await deliveries()).toBe(0);
+
+  expect(await persist([second])).toMatchObject({ written: 0, duplicates: 1 });
+  expect(await deliveries()).toBe(1);
+});
+
+test("a skip leaves out the offsets that are committed", async () => {
+  const [event] = records();
+  await persist([event]);
+  expect(
+    await skipRange(suite.db, await claimOf(event.position.topic, 0), { from: 0n, to: 9n, kind: "LOST" }),
+  ).toBe(8n);
+});
+
+test("only an event that cannot be indexed is rejected", async () => {
+  const [fits] = records({ type: "t".repeat(32_766), subject: "é".repeat(40_000) });
+  const [tooLong] = records({ type: "t".repeat(32_767) });
+  const reason = writer().rejectionOf(await commit(fits, tooLong).catch((error: unknown) => error));
+  expect(reason).toContain("its type is longer");
+  expect(await writer().findRejected([fits, tooLong], new AbortController().signal)).toEqual(
+    new Map([[tooLong, reason]]),
+  );
+  expect((await commit(fits)).written).toEqual([fits]);
+});
+
+test("a write that reaches no replica fails, and so does one to a lost index", async () => {
+  const [event] = records({ time: "2001-01-01T00:00:00Z" });
+  await begin(event);
+  const { name } = (await listIndices(suite.db.pool))[0]!;
+  await suite.cluster.request({ method: "PUT", path: `/${name}/_settings`, body: { number_of_replicas: 1 } });
+  await expect(commit(event)).rejects.toThrow("to only one node");
+
+  await suite.cluster.request({ method: "DELETE", path: `/${name}-*` });
+  await expect(commit(event)).rejects.toThrow(`has no index ${name}`);
+  await expect(fetch(event)).rejects.toThrow(`has no index ${name}`);
+});
+
+test("a batch does not commit if retention has removed its index since it was written", async () => {
+  const [event] = records({ time: "2010-01-01T00:00:00Z" });
+  const maintenance = createOpenSearchMaintenance({
+    ...suite,
+    telemetry: createTelemetry(silentLogger),
+    log: silentLogger,
+  });
+  const finish = await begin(event);
+  const period = (await maintenance.listExpired(new Date("2020-01-01"))).at(-1)!;
+  await maintenance.remove(period, { drop: true, settle: async () => {} }, new AbortController().signal);
+  // The same days have a new index by now.
+  await commit(records({ time: "2010-01-01T00:00:00Z" })[0]);
+  await expect(transaction(suite.db, finish)).rejects.toThrow("Retention removed an index");
+  expect((await commit(event)).written).toEqual([event]);
 });

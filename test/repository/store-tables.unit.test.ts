@@ -5,8 +5,9 @@ import { expect, test } from "vitest";
 // The linter keeps other code from importing the event store's modules, but it cannot see into SQL.
 
 const root = join(import.meta.dirname, "../..");
-/** The store owns the schema `events`, except for the duplicates, which every store needs. */
-const STORE_TABLE = /\b(?:from|join|into|update|table|truncate|copy)\s+events\.(?!duplicate\b)\w+/gi;
+/** PostgreSQL's store owns the schema `events`, except for what every store needs, and OpenSearch's own tables. */
+const STORE_TABLE =
+  /\b(?:from|join|into|update|table|truncate|copy)\s+events\.(?!(?:duplicate|timeless_key|log_floor|committed_offsets|opensearch_\w+)\b)\w+/gi;
 
 function tablesNamedIn(pattern: string, exclude: readonly string[] = []): readonly string[] {
   return globSync(pattern, { cwd: root, exclude: ["**/*.test.ts", "**/node_modules", ...exclude] }).flatMap(
@@ -17,5 +18,5 @@ function tablesNamedIn(pattern: string, exclude: readonly string[] = []): readon
 
 test("no SQL outside postgres/store/ uses the event store's tables", () => {
   expect(tablesNamedIn("postgres/store/joins.ts")).not.toEqual([]);
-  expect(tablesNamedIn("{postgres,server,workers}/**/*.ts", ["postgres/store"])).toEqual([]);
+  expect(tablesNamedIn("{postgres,opensearch,server,workers}/**/*.ts", ["postgres/store"])).toEqual([]);
 });

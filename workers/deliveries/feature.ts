@@ -2,6 +2,7 @@ import { createDatabase } from "#postgres/db/pool.ts";
 import { workerPools } from "#postgres/db/pools.ts";
 import { handOverTo } from "#postgres/deliveries/fan-out.ts";
 import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
+import { sessionSettingsOf } from "#postgres/opensearch/installation.ts";
 import { createWebhooks } from "#webhooks/index.ts";
 
 import { type WorkerContext } from "../context.ts";
@@ -24,7 +25,7 @@ export function deliverFeature(context: WorkerContext): Role {
   const db = resources.use(
     createDatabase({
       ...workerPools(config).deliver,
-      settings: QUEUE_SETTINGS,
+      settings: { ...QUEUE_SETTINGS, ...sessionSettingsOf(config.opensearch.cluster) },
       logger: log,
     }),
   );
@@ -43,6 +44,7 @@ export function deliverFeature(context: WorkerContext): Role {
   const drainMs = config.process.drainTimeoutMs;
   const scheduler = createScheduler({
     db,
+    store: context.store,
     webhooks,
     lanes,
     settings,

@@ -1,5 +1,5 @@
 import { type Database } from "#postgres/db/pool.ts";
-import { type DueBatch, readDue } from "#postgres/deliveries/due.ts";
+import { type DueBatch, type EventSource, readDue } from "#postgres/deliveries/due.ts";
 import {
   type Claimant,
   claimQueues,
@@ -18,6 +18,7 @@ import { takeFirst } from "./take-first.ts";
 
 export interface ReaderOptions extends Claimant {
   readonly db: Database;
+  readonly store: EventSource;
   readonly admission: Admission;
   readonly log: Logger;
   /** Whether the worker still wants to lease this subscription. */
@@ -39,7 +40,7 @@ const QUEUES_PER_STATEMENT = 100;
 const ROWS_PER_STATEMENT = 800;
 
 export function createReader(options: ReaderOptions): Reader {
-  const { db, admission, log, wants, onClaimed } = options;
+  const { db, store, admission, log, wants, onClaimed } = options;
   const toClaim = new Set<number>();
   const toReload = new Set<Dispatcher>();
   const toRead = new Set<Dispatcher>();
@@ -75,10 +76,10 @@ export function createReader(options: ReaderOptions): Reader {
     const ordinary = requests.filter((request) => !isProbe(request));
     const batches = new Map<number, DueBatch>();
     try {
-      const found = ordinary.length === 0 ? [] : await readDue(db.pool, ordinary);
+      const found = ordinary.length === 0 ? [] : await readDue(db.pool, store, ordinary);
       for (const [index, batch] of found.entries()) batches.set(ordinary[index]!.key, batch);
       for (const request of requests.filter(isProbe))
-        batches.set(request.key, await readProbe(db.pool, request));
+        batches.set(request.key, await readProbe(db.pool, store, request));
     } finally {
       // In reverse, so that the queues that large payloads cut off ask first for the next read.
       for (const { dispatcher, request } of reads.toReversed()) dispatcher.endRead(batches.get(request.key));

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Database } from "#postgres/db/pool.ts";
 import { type CreatedDelivery } from "#postgres/deliveries/create.ts";
+import { type EventSource } from "#postgres/deliveries/due.ts";
 import { type Handover, type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { type Claimant, signOff, sweepQueues } from "#postgres/deliveries/leases.ts";
 import { announceSubscriptionChange, wakeQueues } from "#postgres/deliveries/wakeups.ts";
@@ -17,6 +18,7 @@ import { type SenderOptions } from "./sender.ts";
 
 export interface SchedulerOptions extends SenderOptions, Claimant {
   readonly db: Database;
+  readonly store: EventSource;
   /** How long requests in flight may take to finish when the worker stops. */
   readonly drainMs: number;
   readonly log: Logger;

@@ -1,15 +1,24 @@
 import { int8 } from "../../db/columns.ts";
-import { customType, integer, pgSchema, primaryKey, text } from "../../db/drizzle.ts";
+import { boolean, customType, integer, pgSchema, primaryKey, text } from "../../db/drizzle.ts";
 
 const schema = pgSchema("events");
 
 const int4range = customType<{ data: string }>({ dataType: () => "int4range" });
 const int8multirange = customType<{ data: string }>({ dataType: () => "int8multirange" });
 
+/** Has one row if OpenSearch keeps the events. */
+export const openSearchStore = schema.table("opensearch_store", {
+  isOnly: boolean("is_only").primaryKey().default(true),
+  indexPrefix: text("index_prefix").notNull(),
+});
+
 /** The OpenSearch indices that hold events. */
 export const openSearchIndices = schema.table("opensearch_index", {
+  id: integer().generatedAlwaysAsIdentity(),
   name: text().primaryKey(),
   days: int4range().notNull(),
+  removedIndex: text("removed_index"),
+  isDropped: boolean("is_dropped").notNull().default(false),
 });
 
 /** The offsets whose documents in OpenSearch are committed. */

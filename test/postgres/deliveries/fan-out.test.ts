@@ -180,7 +180,9 @@ describe("recording attempts", () => {
     const claim = async (owner: string) =>
       (await claimQueues(suite.db, { workerId: owner, leaseMs: 0 }, [key]))[0]!.lease;
     const lease = await claim("first");
-    const [delivery] = (await readDue(suite.db.pool, [{ key, limit: 10, from: FRONT, skip: [] }]))[0]!.ready;
+    const [delivery] = (
+      await readDue(suite.db.pool, createEventStore(suite.db), [{ key, limit: 10, from: FRONT, skip: [] }])
+    )[0]!.ready;
     const report = (time: bigint, attemptCount: number) => ({
       lease,
       release: false,

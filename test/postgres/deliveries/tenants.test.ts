@@ -7,6 +7,7 @@ import { readDue } from "#postgres/deliveries/due.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
 import { changeRecipients } from "#postgres/deliveries/recipients.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { persistBatch } from "../../support/persist.ts";
 import { sketchEvent, useDatabase } from "../fixture.ts";
@@ -111,7 +112,9 @@ it("making a type private stops tenants' deliveries of it at once, and cancels t
   await store(["a", "globex", "withdrawn"], ["b", "globex", "stays"]);
   await setPublic("withdrawn", false);
 
-  const [due] = await readDue(suite.db.pool, [{ key, limit: 10, from: FRONT, skip: [] }]);
+  const [due] = await readDue(suite.db.pool, createEventStore(suite.db), [
+    { key, limit: 10, from: FRONT, skip: [] },
+  ]);
   expect(due).toMatchObject({
     ready: [{ eventId: "b" }],
     orphans: [{ delivery: { eventId: "a" }, transition: { state: "CANCELLED" } }],
