@@ -15,7 +15,7 @@ import { acquireLock, type Lock } from "./launcher/lock.ts";
 import { panel } from "./launcher/panel.ts";
 import { type NamedPort, requireFree } from "./launcher/check-ports.ts";
 import { choosePorts, startDemo, startPlatform } from "./launcher/platform.ts";
-import { findOpenSearchJava } from "./opensearch/runtime.ts";
+import { findOpenSearchJava } from "./search/runtime.ts";
 import { freePort } from "./process/ports.ts";
 import { createProgress } from "./launcher/progress.ts";
 import { onShutdownRequest } from "./launcher/signals.ts";

@@ -5,8 +5,8 @@ import { join } from "node:path";
 
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
 import { startKafka } from "../../dev/broker/kafka.ts";
-import { type OpenSearchOptions, startOpenSearch } from "../../dev/opensearch/node.ts";
-import { fetchOpenSearch, findOpenSearchJava } from "../../dev/opensearch/runtime.ts";
+import { type OpenSearchOptions, startOpenSearch } from "../../dev/search/node.ts";
+import { fetchOpenSearch, findOpenSearchJava } from "../../dev/search/runtime.ts";
 import { type Child } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { postgresBinaries } from "../../dev/database/binaries.ts";
