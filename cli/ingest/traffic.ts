@@ -21,6 +21,7 @@ const REGIONS = ["eu", "us", "apac"];
 const CURRENCIES = ["EUR", "USD", "GBP"];
 const PRODUCTS = ["lamp", "chair", "desk", "shelf", "rug", "sofa", "mirror"];
 const PAGES = ["/", "/lamps", "/chairs", "/cart", "/checkout", "/help"];
+const TENANTS = ["globex", "initech", "hooli"];
 const CARRIERS = ["dhl", "ups", "dpd"];
 
 /** Payments and shipments refer to this many of the latest orders. */
@@ -129,9 +130,12 @@ export function createTraffic(types: readonly string[]): () => CloudEvent {
     let at = Math.random() * total;
     const [type, kind] = kinds.find(([, { weight }]) => (at -= weight) < 0) ?? kinds[0]!;
     const { subject, data, severity, tags } = kind.sample();
+    // All events of an order belong to one customer of the shop.
+    const order = /^order-(\d+)$/.exec(subject)?.[1];
     const extensions: CloudEventInit["extensions"] = {
       ...(severity !== undefined && { severitytext: severity }),
       ...(tags !== undefined && { tags }),
+      ...(order !== undefined && { tenant: TENANTS[Number(order) % TENANTS.length]! }),
     };
     return cloudEvent({
       id: randomUUID(),

@@ -55,7 +55,7 @@ ${searchLine(facts)}
 
 function describeDemo({ command, isDemo }: PanelFacts): string {
   return isDemo
-    ? "The demo is sending sample events to three subscriptions. They remain after a start without --demo, until you delete them."
+    ? "The demo is sending sample events to its subscriptions and tenants. They remain after a start without --demo, until you delete them."
     : `For sample events, subscriptions and dead letters, start with: ${command} start --demo`;
 }
 

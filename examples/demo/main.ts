@@ -9,6 +9,9 @@ import { EVENT_TYPES } from "./event-types.ts";
 
 const { WEIR_URL: baseUrl, WEIR_TOKEN: token } = process.env;
 
+/** The customers whose orders `weir generate` sends. */
+const TENANTS = { globex: "Globex", initech: "Initech", hooli: "Hooli" };
+
 const FAILURE_RATES: Readonly<Record<string, number>> = { "/steady": 0, "/flaky": 0.3 };
 
 const receiver = createServer((request, response) => {
@@ -30,11 +33,15 @@ async function call(method: string, request: object): Promise<Response> {
 }
 
 /** The receiver's port changes with every start, so a subscription from an earlier start is updated. */
-async function subscribe(id: string, subscription: object): Promise<void> {
-  let response = await call("SubscriptionService/CreateSubscription", { subscriptionId: id, subscription });
+async function subscribe(id: string, subscription: object, parent = ""): Promise<void> {
+  let response = await call("SubscriptionService/CreateSubscription", {
+    parent,
+    subscriptionId: id,
+    subscription,
+  });
   if (response.status === 409)
     response = await call("SubscriptionService/UpdateSubscription", {
-      subscription: { ...subscription, name: `subscriptions/${id}` },
+      subscription: { ...subscription, name: `${parent && `${parent}/`}subscriptions/${id}` },
     });
   if (!response.ok) throw new Error(`The subscription ${id} could not be set up: ${await response.text()}`);
 }
@@ -70,4 +77,34 @@ await subscribe("demo-legacy-crm", {
   filter: "severity >= ERROR",
   webhook: { url: `${url}/down` },
 });
+for (const [id, displayName] of Object.entries(TENANTS)) {
+  const response = await call("TenantService/UpdateTenant", {
+    tenant: { name: `tenants/${id}`, displayName },
+  });
+  if (!response.ok) throw new Error(`The tenant ${id} could not be named: ${await response.text()}`);
+}
+await subscribe(
+  "orders",
+  {
+    description: "Order system",
+    filter: 'type = "com.acme.order.placed" OR type = "com.acme.parcel.shipped"',
+    webhook: { url: `${url}/steady`, format: "WEBHOOK_FORMAT_JSON" },
+  },
+  "tenants/globex",
+);
+await subscribe(
+  "accounting",
+  {
+    description: "Accounting, which fails three times in ten",
+    filter: 'type = "com.acme.payment.captured"',
+    webhook: { url: `${url}/flaky`, format: "WEBHOOK_FORMAT_JSON" },
+    retry: { delays: ["5s"] },
+  },
+  "tenants/globex",
+);
+await subscribe(
+  "everything",
+  { description: "An endpoint that is down", webhook: { url: `${url}/down`, format: "WEBHOOK_FORMAT_JSON" } },
+  "tenants/initech",
+);
 await causeDeadLetters();
