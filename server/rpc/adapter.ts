@@ -8,7 +8,7 @@ import { markCallEnded } from "../http/stalled-responses.ts";
 import { type BodyBudget, createByteCount, createFrameCount } from "../http/body-budget.ts";
 import { clampDeadline, type DeadlineLimits } from "../http/deadlines.ts";
 import { type ErrorMapper } from "./error-mapper.ts";
-import { toHttpResponse, methodNotAllowed, toConnectError } from "./errors.ts";
+import { toHttpResponse, messageTooLarge, methodNotAllowed, toConnectError } from "./errors.ts";
 import { sendContinue } from "../http/expect-continue.ts";
 import { writeResponse } from "../http/response.ts";
 import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
@@ -24,6 +24,8 @@ export interface AdapterOptions {
   readonly telemetry: Telemetry;
   /** The message size limit, before and after decompression. */
   readonly readLimitBytes: number;
+  /** The size limit of the whole body. Needed where `readLimitBytes` is below the limit that connect-node enforces. */
+  readonly maxBodyBytes?: number;
   readonly bodies: BodyBudget;
 }
 
@@ -45,7 +47,7 @@ export async function serveCall(
   try {
     const held = options.bodies.open();
     const isStream = method.methodKind !== "unary";
-    const universal = universalRequestOf(request, response, { ...begun, held }, options.bodies);
+    const universal = universalRequestOf(request, response, { ...begun, held }, options);
     if (universal === undefined) return await reject(addressInvalid());
     clampDeadline(universal.header, isStream, options.deadlines);
     const { header } = universal;
@@ -74,7 +76,7 @@ function universalRequestOf(
   request: ServerRequest,
   response: ServerResponse,
   begun: Pick<Call, "startedAt" | "span" | "held">,
-  bodies: BodyBudget,
+  { bodies, maxBodyBytes = Infinity }: AdapterOptions,
 ): (UniversalServerRequest & { readonly body: AsyncIterable<Uint8Array> }) | undefined {
   const values = createContextValues();
   let universal: UniversalServerRequest;
@@ -96,9 +98,12 @@ function universalRequestOf(
     sendContinue(request);
     const held = bodies.open();
     const count = isFramed(universal.header) ? createFrameCount() : createByteCount();
+    let size = 0;
     // Release on abort too: a consumer may stop iterating without closing the generator.
     onAbort(call.signal, () => held.release());
     for await (const chunk of bodyChunks(universal.body as AsyncIterable<Uint8Array>, call.signal)) {
+      size += chunk.length;
+      if (size > maxBodyBytes) throw messageTooLarge(maxBodyBytes);
       const rejection = held.hold(count(chunk));
       if (rejection !== undefined) throw rejection;
       yield chunk;

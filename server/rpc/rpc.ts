@@ -17,9 +17,10 @@ import { JSON_OPTIONS } from "./errors.ts";
 import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { checkQuery } from "./message-limits.ts";
 import { startRpcSpan } from "../http/request-span.ts";
-import { serveCall } from "./adapter.ts";
+import { hasTenantToken } from "../tenants/tokens.ts";
+import { type AdapterOptions, serveCall } from "./adapter.ts";
 import { type Call, callKey, measureCall, methodName, onAbort, outcomeOf } from "./call.ts";
-import { isOpenService, methodAccess, tenantMethods } from "../auth/scopes.ts";
+import { type Access, isOpenService, methodAccess, tenantMethods } from "../auth/scopes.ts";
 import { createInterceptor } from "./interceptor.ts";
 import { createStreamRegistry } from "./streams.ts";
 import { type FastPath, canUseFastPath, serveFastPath, type UnaryMethod, unaryMethods } from "./fast-path.ts";
@@ -41,7 +42,7 @@ export interface RpcOptions {
   readonly readLimitBytes: number;
   /**
    * The memory budget for bodies being read. Methods that need no token get a separate budget a tenth of its size, so
-   * anonymous callers cannot starve authenticated ones.
+   * anonymous callers cannot starve authenticated ones. Tenants together get one a quarter of its size.
    */
   readonly bodies: BodyBudget;
   readonly deadlines: DeadlineLimits;
@@ -70,6 +71,8 @@ export interface Rpc {
  * The message size limit for anonymous callers. They only send names, but 40 compressed bytes can expand to megabytes.
  */
 const OPEN_MESSAGE_BYTES = 64 * 1024;
+/** Enough for a subscription with a template and certificates. With all its calls open, one tenant holds about 20 MiB. */
+const TENANT_MESSAGE_BYTES = 512 * 1024;
 
 /**
  * Serves RPC methods over Connect, gRPC and gRPC-Web. For every method: the token is verified before the body is read,
@@ -102,7 +105,7 @@ export function createRpc(options: RpcOptions): Rpc {
       values.set(callerKey, caller);
       if (caller.tenant !== undefined) await options.admitTenant?.(caller.tenant, method, call);
       if (context.requestMethod === "GET") {
-        const { readLimitBytes } = needed === "open" ? openOptions : options;
+        const { readLimitBytes } = optionsFor(needed, header);
         await checkQuery(context.url, method.input, readLimitBytes, call.held.hold);
       }
       if (method.methodKind === "unary") return;
@@ -141,6 +144,14 @@ export function createRpc(options: RpcOptions): Rpc {
     readLimitBytes: OPEN_MESSAGE_BYTES,
     bodies: createBodyBudget(Math.ceil(options.bodies.limitBytes / 10)),
   };
+  const tenantOptions = {
+    ...options,
+    readLimitBytes: TENANT_MESSAGE_BYTES,
+    maxBodyBytes: TENANT_MESSAGE_BYTES,
+    bodies: createBodyBudget(Math.ceil(options.bodies.limitBytes / 4)),
+  };
+  const optionsFor = (needed: Access | undefined, header: string | null | undefined): AdapterOptions =>
+    needed === "open" ? openOptions : hasTenantToken(header) ? tenantOptions : options;
   const unaryOptions = { ...options, withDeadline: createCallDeadlines(options.shutdown) };
   const handlers = new Map(router.handlers.map((handler) => [handler.requestPath, handler]));
 
@@ -157,7 +168,8 @@ export function createRpc(options: RpcOptions): Rpc {
       const fastMethod = fastMethods.get(method);
       if (fastMethod !== undefined && needed !== undefined && needed !== "open" && canUseFastPath(request)) {
         void serveFastPath(unaryOptions, fastMethod, needed, span, request, response);
-      } else void serveCall(needed === "open" ? openOptions : options, handler, request, response, span);
+      } else
+        void serveCall(optionsFor(needed, request.headers.authorization), handler, request, response, span);
       return true;
     },
     get streams() {

@@ -41,6 +41,11 @@ const EXPIRED: Failure = {
   message: "The token has expired. Get a new one.",
 };
 
+/** Whether an Authorization header has the form of a tenant's. It says nothing about the token's validity. */
+export function hasTenantToken(header: string | null | undefined): boolean {
+  return BEARER.test(header ?? "");
+}
+
 /** Stands in for the operator's tokens on a server that accepts only tenants'. */
 export const rejectOthers: Authenticate = async (header) => ({
   code: Code.Unauthenticated,

@@ -1,8 +1,9 @@
+import { gzipSync } from "node:zlib";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
+import { type Clients, createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { createTenantClients } from "../support/tenants.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
@@ -124,6 +125,25 @@ describe("a tenant token", () => {
     await createTenantClients(weir, "another");
     expect(await count()).toEqual([{ count: 0 }]);
   });
+
+  test.each(["identity", "gzip"])(
+    "cannot send as much as the operator, with the encoding %s",
+    async (encoding) => {
+      const text = `{}${" ".repeat(600 * 1024)}`;
+      const send = (token: string) =>
+        fetch(`${weir.baseUrl}/weir.v1.TenantService/GetCurrentTenant`, {
+          method: "POST",
+          headers: {
+            authorization: `Bearer ${token}`,
+            "content-type": "application/json",
+            "content-encoding": encoding,
+          },
+          body: encoding === "gzip" ? gzipSync(text) : text,
+        }).then(httpRejectionOf);
+      expect((await send((await createTenantClients(weir, "large")).token)).reason).toBe("MESSAGE_TOO_LARGE");
+      expect((await send(await weir.token())).reason).toBe("TENANT_TOKEN_REQUIRED");
+    },
+  );
 
   test("is unavailable, not invalid, while it cannot be looked up, and the operator's token still works", async () => {
     const { token } = await createTenantClients(weir, "patient");
