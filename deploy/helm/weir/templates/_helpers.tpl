@@ -35,7 +35,7 @@ labels:
   {{- if hasKey $fixed $name -}}
     {{- fail (printf "The chart sets %s. Remove it from settings." $name) -}}
   {{- end -}}
-  {{- if regexMatch "_(PASSWORD|SECRET|SECRET_KEYS|DATABASE_URL|OUTBOXES|WEBHOOK_PROXY|HEADERS)$" $name -}}
+  {{- if regexMatch "_(PASSWORD|SECRET|SECRET_KEYS|DATABASE_URL|OPENSEARCH_URL|OUTBOXES|WEBHOOK_PROXY|HEADERS)$" $name -}}
     {{- $secrets = append $secrets $name -}}
   {{- end -}}
 {{- end -}}
