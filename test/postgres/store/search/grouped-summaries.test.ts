@@ -1,6 +1,7 @@
 import { beforeAll, expect, test } from "vitest";
 
 import { filterOf } from "#core/testing/event-sketch.ts";
+import { restrictFilter } from "#core/filter/restrict.ts";
 import { type Field, type Filter } from "#core/filter/tree.ts";
 import { withoutField } from "#core/filter/without-field.ts";
 import { type FacetField } from "#core/store/search.ts";
@@ -32,7 +33,7 @@ beforeAll(async () => {
       source: `/s/${index % 40}`,
       subject: `${[" ü", "\ue000", "😀"][index % 3]!}${index % 4_001}`,
       extensions: new Map([
-        ["tenant", `x${index % 30}`],
+        ["tenant", `x${index % 4 === 0 ? 0 : index % 30}`],
         ...(index % 26 === 0 ? [] : [["severitynumber", String(index % 26)] as const]),
         ...(index % 5 === 0 ? [] : [["tags", index % 2 === 0 ? "a,b,a" : `b,c${index % 25}`] as const]),
       ]),
@@ -127,4 +128,16 @@ test.each([
   expect(await countEvents(db, { ...query, limit: 11 })).toBe(11);
   // Only the few ungrouped rows were read from the event table.
   for (const statement of db.statements) expect(statement.text).toMatch(/row_group|rollup_era/);
+});
+
+test("a tenant's summaries count only what it sees, and its facets are capped as they are without row groups", async () => {
+  const visibility = { tenant: "x0", publicTypes: new Set(["t.1", "t.2"]) };
+  const query = { filter: restrictFilter(filterOf("time >= now-1d"), visibility), now: NOW };
+  const same = "ext.tenant = x0 (type = t.1 OR type = t.2) time >= now-1d";
+  const [db, facet] = [recordStatements(suite.db), { fields: ["source"], sample: 10, values: 20 } as const];
+  expect(await facetEvents(db, { ...query, ...facet, candidates: EVENTS })).toEqual([
+    { field: "source", values: await countValues(same, "source"), capped: false },
+  ]);
+  for (const statement of db.statements) expect(statement.text).toMatch(/row_group|rollup_era/);
+  expect(await facetEvents(db, { ...query, ...facet, candidates: 100 })).toMatchObject([{ capped: true }]);
 });
