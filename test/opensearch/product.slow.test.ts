@@ -1,23 +1,23 @@
-import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { readSizes } from "#opensearch/maintenance/usage.ts";
 import { setUpOpenSearch } from "#opensearch/setup.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { listIndices } from "#postgres/opensearch/indices.ts";
 import { USES_OPENSEARCH } from "#postgres/opensearch/installation.ts";
 
 import { type Child } from "../../dev/process/child.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
+import { erase, rewind, textOf } from "../erasures/fixture.ts";
 import { createProxy, openDatabase, type Proxy } from "../postgres/fixture.ts";
 import { rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 import { checkOutReleased, RELEASES } from "../upgrade/released.ts";
 import { useOpenSearch } from "./fixture.ts";
-
-const group = `test.opensearch.${randomUUID()}`;
 
 const suite = useOpenSearch();
 const stack = new AsyncDisposableStack();
@@ -33,8 +33,7 @@ beforeAll(async () => {
   proxy = stack.use(await createProxy(suite.cluster.config.urls[0]!));
   receiver = stack.use(await startReceiver());
   const env = { ...suite.cluster.env, WEIR_OPENSEARCH_URL: proxy.url };
-  const options = { databaseUrl: suite.url, workers: false };
-  fixture = stack.use(await startDeliveryFixture({ ...options, env: { ...env, WEIR_PERSIST_GROUP: group } }));
+  fixture = stack.use(await startDeliveryFixture({ databaseUrl: suite.url, workers: false, env }));
   worker = await fixture.weir.startWorker();
 });
 afterAll(() => stack.disposeAsync());
@@ -60,16 +59,6 @@ async function audit(): Promise<Record<"stored" | "unaccounted" | "contradicted"
   const sum = (field: "stored" | "unaccounted" | "contradicted"): number =>
     partitions.reduce((total, each) => total + Number(each[field]), 0);
   return { stored: sum("stored"), unaccounted: sum("unaccounted"), contradicted: sum("contradicted") };
-}
-
-async function restart(target: "earliest" | "latest"): Promise<void> {
-  const [name, wait] = [`consumers/${group}`, { seconds: 50n }];
-  await fixture.clients.consumers.restartConsumer({
-    name,
-    target: { case: target, value: {} },
-    dryRun: false,
-    wait,
-  });
 }
 
 function requestsFor(eventId: string): readonly unknown[] {
@@ -174,7 +163,8 @@ test("after PostgreSQL is restored, lost deliveries are made again under the sam
 
 test("after the cluster has lost its indices, the audit names the offsets, and a rewind stores them without deliveries", async () => {
   const earlier = await fixture.pull();
-  await earlier.publish("a", "b");
+  await earlier.publish("a", { id: "b", subject: "forgotten" });
+  expect((await erase(fixture.clients, 'subject = "forgotten"')).counts).toMatchObject({ events: 1n });
   // This subscription would get every event that a rewind took for new.
   const later = await fixture.pull({}, { filter: `source = "${earlier.source}"` });
   const { stored } = await audit();
@@ -188,13 +178,28 @@ test("after the cluster has lost its indices, the audit names the offsets, and a
     expect.objectContaining({ from: 0n }),
   );
 
-  // Skipping must not hide the loss.
-  await restart("latest");
-  await restart("earliest");
+  await rewind(fixture.clients);
   await expect.poll(audit).toEqual({ stored, unaccounted: 0, contradicted: 0 });
   await earlier.publish("c");
   expect(await search(earlier)).toEqual(["a", "b", "c"]);
+  expect(textOf(await fixture.clients.search.searchEvents({}))).not.toContain("forgotten");
   expect(await later.deliveries()).toMatchObject([{ event: expect.stringMatching(/:c\b/) }]);
+});
+
+test("retention deletes an expired index, and a delivery that waits still gets its event", async () => {
+  const queue = await fixture.pull();
+  await queue.publish({ id: "old", time: new Date(Date.now() - 80 * 86_400_000).toISOString() }, "new");
+  const [oldest] = await listIndices(db.pool);
+  const settings = { WEIR_WORKER_ROLES: "maintain", WEIR_RETENTION: "7d", WEIR_RETENTION_DROP: "true" };
+  const maintainer = await fixture.weir.startWorker(settings);
+  await expect
+    .poll(async () => (await readSizes(suite.cluster)).map(({ index }) => index).join())
+    .not.toContain(oldest!.name);
+  await maintainer.stop();
+  expect(await search(queue)).toEqual(["new"]);
+  const { deliveries } = await fixture.clients.deliveries.pullDeliveries({ subscription: queue.name });
+  expect(deliveries.map(({ event }) => event!.cloudEvent!.id).toSorted()).toEqual(["new", "old"]);
+  expect(await audit()).toMatchObject({ unaccounted: 0, contradicted: 0 });
 });
 
 test("a worker with another store exits, and one of Weir 0.2 neither stores nor fails a delivery", async () => {

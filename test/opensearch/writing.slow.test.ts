@@ -132,6 +132,28 @@ test("only an event that cannot be indexed is rejected", async () => {
   expect((await commit(fits)).written).toEqual([fits]);
 });
 
+test("content that Lucene could not index as it is does not stop a batch", async () => {
+  const long = "語".repeat(40_000);
+  const payloads = [
+    JSON.stringify({ [long]: 1 }),
+    JSON.stringify({ word: "a".repeat(100_000), long }),
+    JSON.stringify({ ["語".repeat(5_990)]: long }),
+    String.raw`{"\ud800": "\udc00 \u0000", "n": 1e99999}`,
+    `{"n": ${"9".repeat(50_000)}, "m": 0.${"1".repeat(50_000)}}`,
+    `${"[".repeat(5_000)}${"]".repeat(5_000)}`,
+  ];
+  const extensions = new Map([
+    ["tags", long],
+    ["tenant", long],
+  ]);
+  const events = [
+    ...payloads.map((text) => records({ datacontenttype: "application/json", data: Buffer.from(text) })[0]),
+    records({ extensions, datacontenttype: "text/plain", data: Buffer.from(long) })[0],
+  ];
+  await commit(...events);
+  expect(await fetch(...events)).toEqual(events);
+});
+
 test("a write that reaches no replica fails, and so does one to a lost index", async () => {
   const [event] = records({ time: "2001-01-01T00:00:00Z" });
   await begin(event);
