@@ -1,12 +1,7 @@
 import { parseFilter } from "#core/filter/parse.ts";
-import { restrictFilter } from "#core/filter/restrict.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type FacetField, type Cursor, type SearchQuery } from "#core/store/search.ts";
+import { type Cursor, type EventSearch, type FacetField, type OrderedQuery } from "#core/store/search.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { facetEvents } from "#postgres/store/search/facets.ts";
-import { type Database } from "#postgres/db/pool.ts";
-import { searchEvents } from "#postgres/store/search/search.ts";
-import { countEvents, histogramEvents } from "#postgres/store/search/summaries.ts";
 
 import { createRandom } from "../support/random.ts";
 import {
@@ -44,7 +39,7 @@ export interface Scenario {
 /** A query and the cursor to start from. */
 export interface PreparedQuery {
   readonly text: string;
-  readonly query: SearchQuery;
+  readonly query: OrderedQuery;
   readonly after: Cursor | undefined;
 }
 
@@ -289,17 +284,16 @@ export const SCENARIOS: readonly Scenario[] = [
 const PUBLIC_TYPES: ReadonlySet<string> = new Set(TYPES.slice(1));
 
 /** Parses a filter, with `now` fixed at the end of the events' period. */
-export function queryOf(text: string, tenant?: string): SearchQuery {
+function queryOf(text: string, tenant: string | undefined): OrderedQuery {
   const parsed = parseFilter(text);
   if (!parsed.ok)
     throw new Error(`${text}: ${parsed.violations.map(({ description }) => description).join(" ")}`);
   const visibility = tenant === undefined ? ALL_EVENTS : { tenant, publicTypes: PUBLIC_TYPES };
-  return { filter: restrictFilter(parsed.value, visibility), now: END };
+  return { filter: parsed.value, now: END, visibility, order: "time desc" };
 }
 
 const PAGE = 50;
-/** One extra row shows whether there is another page. */
-const LIMIT = PAGE + 1;
+const LATER_PAGE = 1_000;
 const FIELDS: readonly FacetField[] = [
   "type",
   "source",
@@ -312,36 +306,52 @@ const FIELDS: readonly FacetField[] = [
 
 /** Runs a query the way the server does. */
 export async function runQuery(
-  db: Database,
+  store: EventSearch,
   { kind }: Pick<Scenario, "kind">,
-  query: SearchQuery,
+  query: OrderedQuery,
   after: Cursor | undefined,
 ): Promise<void> {
-  const page = (): Promise<unknown> =>
-    searchEvents(db, { ...query, order: "time desc", after, limit: LIMIT });
   const summaries = (): readonly Promise<unknown>[] => [
-    facetEvents(db, { ...query, fields: FIELDS, candidates: 50_000, sample: 3_000, values: 20 }),
-    histogramEvents(db, query),
-    countEvents(db, { ...query, limit: 10_001 }),
+    store.facets({ ...query, fields: FIELDS, values: 20 }),
+    store.histogram(query),
+    store.count({ ...query, limit: 10_001 }),
   ];
   await Promise.all([
-    ...(kind === "summaries" ? [] : [page()]),
+    ...(kind === "summaries" ? [] : [store.page({ ...query, after, size: PAGE })]),
     ...(kind === "summaries" || kind === "all" ? summaries() : []),
   ]);
 }
 
-/** Pages through the results and returns the cursor for page `n`, or for the last page if there are fewer. */
-export async function cursorOf(db: Database, query: SearchQuery, n: number): Promise<Cursor | undefined> {
+/** Generates `times` queries for each scenario. */
+export async function prepare(
+  store: EventSearch,
+  scenarios: readonly Scenario[],
+  inputs: RandomInputs,
+  times: number,
+): Promise<Prepared> {
+  const prepared = new Map<Scenario, readonly PreparedQuery[]>();
+  for (const scenario of scenarios) {
+    const cursors = new Map<string, Cursor | undefined>();
+    const queries: PreparedQuery[] = [];
+    for (let each = 0; each < Math.min(times, scenario.maxQueries ?? times); each++) {
+      const text = scenario.filterAt(inputs);
+      const query = queryOf(text, scenario.tenantAt?.(inputs));
+      if (scenario.kind === "later page" && !cursors.has(text))
+        cursors.set(text, await laterCursor(store, query));
+      queries.push({ text, query, after: cursors.get(text) });
+    }
+    prepared.set(scenario, queries);
+  }
+  return prepared;
+}
+
+/** The cursor of {@link LATER_PAGE} or, if there are fewer pages, of one near the end. */
+async function laterCursor(store: EventSearch, query: OrderedQuery): Promise<Cursor | undefined> {
   let after: Cursor | undefined;
-  for (let page = 1; page < n; page++) {
-    const found = await searchEvents(db, { ...query, order: "time desc", after, limit: LIMIT });
-    const last = found.length > PAGE ? found[PAGE - 1] : undefined;
-    if (last === undefined) break;
-    const { seconds, nanos } = last.event.time!;
-    after = {
-      ...last.position,
-      occurredAt: BigInt(seconds) * 1_000_000n + BigInt(Math.floor(nanos / 1_000)),
-    };
+  for (let page = 1; page < LATER_PAGE; page += 9) {
+    const { next } = await store.page({ ...query, after, size: 9 * PAGE });
+    if (next === undefined) break;
+    after = next.after;
   }
   return after;
 }

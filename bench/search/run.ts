@@ -1,25 +1,23 @@
 import { parseArgs } from "node:util";
 
-import { type Cursor } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
+import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
 
 import { recordStatements } from "../../test/support/recorded-statements.ts";
 import { cpuSeconds } from "../support/process-usage.ts";
 import { describeLoad, printRow } from "../support/report.ts";
 import { underLoad } from "./load.ts";
+import { compareStores } from "./opensearch.ts";
 import {
   runQuery,
   type PreparedQuery,
-  type RandomInputs,
   createRandomInputs,
-  cursorOf,
   inRounds,
   type Scenario,
   SCENARIOS,
   MEASURED_MS,
   type Prepared,
-  queryOf,
+  prepare,
 } from "./queries.ts";
 import { measureScans } from "./scans.ts";
 import { measureServer, startSearchServer } from "./server.ts";
@@ -28,7 +26,7 @@ import { percentile } from "../support/statistics.ts";
 
 // `npm run bench -- search`: measures search latency over a million events or more. Each scenario runs many queries of
 // one kind with different values, each once for warm-up. Targets apply to the p95.
-// `--scans` runs only the searches that no index serves (scans.ts).
+// `--scans` runs only the searches that no index serves (scans.ts), and `--opensearch` compares the stores (opensearch.ts).
 
 /** A scenario's latency, in milliseconds. */
 export interface Latency {
@@ -39,7 +37,6 @@ export interface Latency {
 
 /** The number of concurrent users. Each sends the next query as soon as the previous one returns. */
 const USERS = 8;
-const LATER_PAGE = 1_000;
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -50,6 +47,7 @@ export async function run(args: readonly string[]): Promise<void> {
       times: { type: "string", default: "200" },
       only: { type: "string", default: "" },
       scans: { type: "boolean", default: false },
+      opensearch: { type: "boolean", default: false },
       explain: { type: "boolean", default: false },
       "under-load": { type: "boolean", default: false },
     },
@@ -64,8 +62,9 @@ export async function run(args: readonly string[]): Promise<void> {
     `${times} queries per scenario over ${rows.toLocaleString("en")} events, the newest 50 of each; load ${describeLoad()}; Node.js ${process.version}\n\n`,
   );
   await using db = openForSearch(store);
+  if (values.opensearch) return await compareStores(db, { rows, times, only: values.only });
   const scenarios = SCENARIOS.filter(({ what }) => what.includes(values.only));
-  const prepared = await prepare(db, scenarios, rows, times);
+  const prepared = await prepare(createEventStore(db), scenarios, createRandomInputs(rows, 1), times);
   for (const [scenario, queries] of prepared) {
     if (values.explain) await explain(db, scenario, queries);
     else await report(db, scenario, queries);
@@ -82,36 +81,6 @@ export async function run(args: readonly string[]): Promise<void> {
 
 function openForSearch(store: SearchStore): Database {
   return store.open({ poolSize: USERS, statementTimeoutMs: 120_000, settings: SEARCH_SETTINGS });
-}
-
-async function prepare(
-  db: Database,
-  scenarios: readonly Scenario[],
-  rows: number,
-  times: number,
-): Promise<Prepared> {
-  const inputs = createRandomInputs(rows, 1);
-  const prepared = new Map<Scenario, readonly PreparedQuery[]>();
-  for (const scenario of scenarios) prepared.set(scenario, await queriesOf(db, scenario, inputs, times));
-  return prepared;
-}
-
-async function queriesOf(
-  db: Database,
-  scenario: Scenario,
-  inputs: RandomInputs,
-  times: number,
-): Promise<readonly PreparedQuery[]> {
-  const cursors = new Map<string, Cursor | undefined>();
-  const queries: PreparedQuery[] = [];
-  for (let each = 0; each < Math.min(times, scenario.maxQueries ?? times); each++) {
-    const text = scenario.filterAt(inputs);
-    const query = queryOf(text, scenario.tenantAt?.(inputs));
-    if (scenario.kind === "later page" && !cursors.has(text))
-      cursors.set(text, await cursorOf(db, query, LATER_PAGE));
-    queries.push({ text, query, after: cursors.get(text) });
-  }
-  return queries;
 }
 
 async function report(db: Database, scenario: Scenario, queries: readonly PreparedQuery[]): Promise<void> {
@@ -132,13 +101,14 @@ async function measure(
   scenario: Scenario,
   queries: readonly PreparedQuery[],
 ): Promise<{ readonly latency: Latency; readonly cpu: string; readonly slowest: string }> {
-  for (const { query, after } of queries) await runQuery(db, scenario, query, after);
+  const store = createEventStore(db);
+  for (const { query, after } of queries) await runQuery(store, scenario, query, after);
   const backends = await backendsOf(db);
   const before = cpuSeconds(backends);
   const took: { readonly text: string; readonly ms: number }[] = [];
   for (const { text, query, after } of inRounds(queries, MEASURED_MS)) {
     const began = performance.now();
-    await runQuery(db, scenario, query, after);
+    await runQuery(store, scenario, query, after);
     took.push({ text, ms: performance.now() - began });
   }
   const after = cpuSeconds(backends);
@@ -173,6 +143,7 @@ async function measureConcurrentUsers(db: Database, prepared: Prepared): Promise
   const pages = [...prepared].filter(([{ kind, target }]) => kind === "page" && target !== undefined);
   const mixed = pages.flatMap(([scenario, queries]) => queries.map((each) => ({ line: scenario, ...each })));
   if (mixed.length === 0) return;
+  const store = createEventStore(db);
   const took: number[] = [];
   const began = performance.now();
   await Promise.all(
@@ -181,7 +152,7 @@ async function measureConcurrentUsers(db: Database, prepared: Prepared): Promise
         // Shuffle, so that each user sends all kinds of queries.
         const { line: scenario, query, after } = mixed[(at * 7919) % mixed.length]!;
         const startedAt = performance.now();
-        await runQuery(db, scenario, query, after);
+        await runQuery(store, scenario, query, after);
         took.push(performance.now() - startedAt);
       }
     }),
@@ -201,7 +172,7 @@ async function explain(db: Database, scenario: Scenario, queries: readonly Prepa
   process.stdout.write(`## ${scenario.what}\n`);
   for (const { text, query, after } of queries.slice(0, 8)) {
     const recorded = recordStatements(db);
-    await runQuery(recorded, scenario, query, after);
+    await runQuery(createEventStore(recorded), scenario, query, after);
     for (const statement of recorded.statements) {
       const { rows } = await db.pool.query<{ "QUERY PLAN": string }>({
         text: `explain (analyze, buffers, summary) ${statement.text}`,

@@ -13,7 +13,7 @@ export interface TestCluster extends Cluster {
 
 /** See {@link TestCluster}. Only the slow tier has OpenSearch. */
 export async function createTestCluster(overrides: Partial<OpenSearchConfig> = {}): Promise<TestCluster> {
-  const url = process.env["WEIR_TEST_OPENSEARCH_URL"];
+  const url = overrides.urls?.[0] ?? process.env["WEIR_TEST_OPENSEARCH_URL"];
   if (url === undefined) throw new Error("This test needs OpenSearch. Set WEIR_TEST_OPENSEARCH_URL.");
   const cluster = await openCluster({
     urls: [url],
