@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { type Tx } from "#postgres/db/tx.ts";
 import { commitCount } from "#postgres/opensearch/committed-offsets.ts";
 
@@ -6,13 +8,18 @@ import { type Failure, toError } from "./errors.ts";
 
 /** What a cluster's connection knows about the refreshes of a list of indices. */
 interface Refreshes {
-  /** The commit count that the last successful one covered. */
-  covered?: string;
-  running?: Promise<void>;
-  /** The one that follows `running`. Everyone who arrives in the meantime shares it. */
+  /** The commit count that a caller last asked for. */
+  wanted?: string;
+  /** The last one that began, with the commit count that it covers, unless it has failed. */
+  last?: { readonly commits: string | undefined; readonly done: Promise<void> } | undefined;
+  /** Resolves when the next one may begin. */
+  rested: Promise<void>;
+  /** Everyone who arrives before it begins shares it. */
   next?: Promise<void> | undefined;
 }
 
+/** After a refresh, the next waits twice as long as it took, up to this limit. Each leaves a small segment to merge. */
+const MAX_REST_MS = 200;
 const MAX_REMEMBERED = 1_000;
 const byCluster = new WeakMap<Cluster, Map<string, Refreshes>>();
 
@@ -29,15 +36,19 @@ export async function refreshCommitted(
   const commits = await commitCount(db);
   const known = byCluster.get(cluster) ?? new Map<string, Refreshes>();
   if (known.size > MAX_REMEMBERED) known.clear();
-  const state = known.get(indices.join()) ?? {};
+  const state = known.get(indices.join()) ?? { rested: Promise.resolve() };
   byCluster.set(cluster, known.set(indices.join(), state));
-  if (state.covered === commits) return;
-  state.next ??= Promise.allSettled([state.running]).then(() => {
-    state.next = undefined;
-    return (state.running = refresh(cluster, indices));
+  if (state.last?.commits === commits) return state.last.done;
+  state.wanted = commits;
+  state.next ??= state.rested.then(() => {
+    const [began, done] = [performance.now(), refresh(cluster, indices)];
+    [state.last, state.next] = [{ commits: state.wanted, done }, undefined];
+    state.rested = done
+      .catch(() => (state.last = undefined))
+      .then(() => sleep(Math.min(MAX_REST_MS, 2 * (performance.now() - began))));
+    return done;
   });
-  await state.next;
-  state.covered = commits;
+  return state.next;
 }
 
 /** The request line of OpenSearch is limited to 4 KiB. */

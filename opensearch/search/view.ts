@@ -76,6 +76,9 @@ interface Outcome {
   readonly _shards: { readonly total: number; readonly successful: number };
 }
 
+/** OpenSearch gets the time to cancel a slow search itself. The client would take the node for dead, and try the others. */
+const GRACE_MS = 2_000;
+
 /**
  * Runs searches with one request. By default they return no hits, and do not count them.
  *
@@ -88,14 +91,16 @@ export async function searchEach<Hit = never, Aggregations = never>(
   // To OpenSearch, no index means every index.
   if (view.indices.length === 0 || searches.length === 0) return searches.map(() => ({}));
   // Unlike `_search`, this takes the indices in the body, where there is room for all of them.
-  const header = JSON.stringify({ index: namesOf(view), allow_partial_search_results: false });
+  const header = JSON.stringify({ index: namesOf(view), allow_partial_search_results: false, cancel_after_time_interval: `${view.timeoutMs}ms` });
   const lines = searches
     .map((body) => `${header}\n${JSON.stringify({ size: 0, track_total_hits: false, ...body })}\n`)
     .join("");
   const { responses } = await view.cluster.request<{
     responses: readonly (Outcome & Result<Hit, Aggregations>)[];
-  }>({ method: "POST", path: "/_msearch", lines, timeoutMs: view.timeoutMs }, view.signal);
+  }>({ method: "POST", path: "/_msearch", lines, timeoutMs: view.timeoutMs + GRACE_MS }, view.signal);
   for (const { status, error, timed_out: isLate, _shards: shards } of responses) {
+    if (error?.root_cause?.some(({ type }) => type === "task_cancelled_exception"))
+      throw new StoreTimeoutError("The query exceeded the statement timeout.");
     if (error !== undefined) throw toError(status, error);
     if (isLate) throw new StoreTimeoutError("The search exceeded OpenSearch's own timeout.");
     // A shard that is missing does not count as failed.

@@ -1,4 +1,4 @@
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test, vi } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
@@ -172,20 +172,38 @@ describe("many events", () => {
   });
 
   test("re-checking too many events is a timeout, or with a budget a labelled partial result", async () => {
-    const reader = createOpenSearchReader(
-      rewriting((request) => ({ ...request, timeoutMs: undefined })),
-      suite.db,
-      { timeoutMs: 1 },
-    );
     const query = { ...ALL, filter: filterOf('"?"'), size: 5, limit: 5 };
-    await readerOf().count({ ...ALL, limit: 1 });
-    await expect(reader.page(query)).rejects.toThrow(StoreTimeoutError);
-    await expect(reader.count(query)).rejects.toThrow(StoreTimeoutError);
+    {
+      let now = 0;
+      using _ = vi.spyOn(performance, "now").mockImplementation(() => (now += 60_000));
+      await expect(readerOf().page(query)).rejects.toThrow("checked one by one");
+      await expect(readerOf().count(query)).rejects.toThrow(StoreTimeoutError);
+    }
     expect((await readerOf().page({ ...query, budgetMs: 0 })).next?.isPartial).toBe(true);
     expect((await readerOf().count({ ...query, budgetMs: 0 })).bounds).toEqual({
       before: occurredAt(events[499]!) + 1n,
     });
   });
+});
+
+test("reads share a refresh, need none while nothing is committed, and repeat one that failed", async () => {
+  let [refreshes, isFailing] = [0, true];
+  const reader = readerOf(
+    rewriting((request) => {
+      if (!request.path.endsWith("/_refresh")) return request;
+      refreshes += 1;
+      return isFailing ? { ...request, path: `/${suite.cluster.config.indexPrefix}-none/_refresh` } : request;
+    }),
+  );
+  const query = { ...ALL, filter: filterOf('source = "/fresh"'), limit: 9 };
+  const count = async (): Promise<number> => (await reader.count(query)).value;
+  await write([{ topic: "fresh", source: "/fresh", offset: 0n }]);
+  await expect(count()).rejects.toThrow(StoreUnavailableError);
+  isFailing = false;
+  expect(await Promise.all([count(), count(), count()])).toEqual([1, 1, 1]);
+  expect([await count(), refreshes]).toEqual([1, 2]);
+  await write([{ topic: "fresh", source: "/fresh", offset: 1n }]);
+  expect([await count(), refreshes]).toEqual([2, 3]);
 });
 
 /** The suite's cluster, with changed requests. */
@@ -270,6 +288,7 @@ describe("an incomplete result is an error", () => {
   });
 
   test.each([
+    ["if a search is cancelled", { error: { root_cause: [{ type: "task_cancelled_exception" }] } }, StoreTimeoutError],
     ["if a search reports a timeout", { timed_out: true }, StoreTimeoutError],
     [
       "if a search reports fewer shards",
