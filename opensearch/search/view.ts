@@ -91,7 +91,11 @@ export async function searchEach<Hit = never, Aggregations = never>(
   // To OpenSearch, no index means every index.
   if (view.indices.length === 0 || searches.length === 0) return searches.map(() => ({}));
   // Unlike `_search`, this takes the indices in the body, where there is room for all of them.
-  const header = JSON.stringify({ index: namesOf(view), allow_partial_search_results: false, cancel_after_time_interval: `${view.timeoutMs}ms` });
+  const header = JSON.stringify({
+    index: namesOf(view),
+    allow_partial_search_results: false,
+    cancel_after_time_interval: `${view.timeoutMs}ms`,
+  });
   const lines = searches
     .map((body) => `${header}\n${JSON.stringify({ size: 0, track_total_hits: false, ...body })}\n`)
     .join("");

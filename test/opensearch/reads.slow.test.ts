@@ -288,7 +288,11 @@ describe("an incomplete result is an error", () => {
   });
 
   test.each([
-    ["if a search is cancelled", { error: { root_cause: [{ type: "task_cancelled_exception" }] } }, StoreTimeoutError],
+    [
+      "if a search is cancelled",
+      { error: { root_cause: [{ type: "task_cancelled_exception" }] } },
+      StoreTimeoutError,
+    ],
     ["if a search reports a timeout", { timed_out: true }, StoreTimeoutError],
     [
       "if a search reports fewer shards",

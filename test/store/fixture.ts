@@ -20,6 +20,8 @@ export interface StoreUnderTest {
   /** How many events a read checks if its budget is 0 ms. Fewer than 300, and no divisor of that. */
   readonly minEvents: number;
   readonly maintenance: StoreMaintenance<Tx>;
+  /** Whether events are written with their checkpoint. Otherwise a batch that is rejected leaves its events behind. */
+  readonly isAtomic: boolean;
   /** The share of the random cases to run, for a store that is slow to test. Default: all. */
   readonly share?: number;
   /** Removes every event. */

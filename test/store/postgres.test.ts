@@ -24,6 +24,7 @@ testEventStore({
     return createEventStore(searching, MIN_EVENTS);
   },
   minEvents: MIN_EVENTS,
+  isAtomic: true,
   get maintenance() {
     return storeMaintenance(suite.db);
   },

@@ -183,6 +183,7 @@ export function testRetention(subject: StoreUnderTest): void {
     };
     await expect(commit(events, { ...store, write })).rejects.toThrow("expired");
     expect(await commit(events)).toMatchObject({ written: 0, redelivered: 1 });
+    if (!subject.isAtomic) await run();
     expect(await stored()).toEqual([]);
   });
 
