@@ -8,6 +8,7 @@ import { certificateRemedy, isPermissionDenied } from "./db/errors.ts";
 import { maxConnections, serverPools, workerPools } from "./db/pools.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
 import { compareHistory, listMigrations } from "./schema/migrate.ts";
+import { DETACHED_USAGE } from "./store/joins.ts";
 
 /** The groups of settings that {@link diagnosePostgres} reads. */
 export type PostgresSettings = Pick<Config, "database" | "search" | "tail" | "admin" | "delivery">;
@@ -60,6 +61,7 @@ export async function diagnosePostgres(settings: PostgresSettings): Promise<Find
       clock: checkClock,
       "connection limit": (client) => checkConnectionLimit(client, settings),
       durability: checkDurability,
+      retention: checkDetached,
     }),
     search.databaseUrl === undefined
       ? undefined
@@ -347,5 +349,17 @@ async function checkDurability(client: pg.Client, facts: ConnectionFacts): Promi
     facts.synchronousCommit === "off"
       ? "Commits are durable: synchronous_commit is off, but Weir turns it on for its own connections."
       : "Commits are durable.",
+  );
+}
+
+async function checkDetached(client: pg.Client): Promise<Result> {
+  const { count, size } = await inspect<{ count: number; size: string }>(
+    client,
+    `select count, pg_size_pretty(bytes::int8) as size from (${DETACHED_USAGE}) as detached`,
+  );
+  if (count === 0) return ok("No table partition is detached.");
+  return note(
+    `Detached table partitions are piling up: ${count}, with ${size} of expired events.`,
+    "Archive and drop them (docs/retention.md). To have Weir drop future ones, set WEIR_RETENTION_DROP=true.",
   );
 }

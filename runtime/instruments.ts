@@ -175,7 +175,7 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   },
   "weir.store.retention.partitions": {
     unit: "{partition}",
-    help: "Monthly table partitions removed by retention.",
+    help: "Table partitions removed by retention.",
     labels: { outcome: ["detached", "dropped"] },
   },
   "weir.store.retention.duplicates": {
@@ -331,7 +331,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   },
   "weir.store.default_partition.rows": {
     unit: "{row}",
-    help: "Rows in the default table partition. Above zero means that a monthly partition was missing when they arrived.",
+    help: "Rows in the default table partition. Above zero means that a partition was missing when they arrived.",
     labels: NONE,
   },
   "weir.store.terms.pending": {
@@ -346,12 +346,12 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   },
   "weir.store.partitions.ahead": {
     unit: "{partition}",
-    help: "Monthly table partitions after the current one. Below three, they cannot be created and the workers' /readyz says why. If the metric is absent, no worker has the maintain role.",
+    help: "Table partitions after the current one. Below two, they cannot be created and the workers' /readyz says why. If the metric is absent, no worker has the maintain role.",
     labels: NONE,
   },
   "weir.store.partitions.detached": {
     unit: "{partition}",
-    help: "Monthly tables that retention has detached and that are not dropped yet.",
+    help: "Tables that retention has detached and that are not dropped yet.",
     labels: NONE,
   },
   "weir.tail.streams": { unit: "{stream}", help: "Open tails.", labels: NONE },

@@ -11,6 +11,7 @@ import { messageToJson } from "./rpc/json.ts";
 import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
 export { AccountingService, AuditService, ConsumerAdminService, DeadLetterAdminService, OverviewService };
+export { type GetStorageResponse } from "./gen/weir/admin/v1/accounting_pb.ts";
 export { type AuditEntry } from "./gen/weir/admin/v1/audit_pb.ts";
 export {
   type ClearedCheckpoint,
@@ -50,7 +51,7 @@ export type RestartTarget = NonNullable<MessageInitShape<typeof RestartConsumerR
 
 /** Weir's services for operators. They have their own entry point so that a page loads only what it uses. */
 export interface WeirAdminClient {
-  /** Proves that every event is accounted for: auditLog. */
+  /** Proves that every event is accounted for, and measures the store: auditLog, getStorage. */
   readonly accounting: Client<typeof AccountingService>;
   /** The audit trail of admin actions: listAuditEntries. */
   readonly audit: Client<typeof AuditService>;

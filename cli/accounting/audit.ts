@@ -20,6 +20,7 @@ interface PartitionAudit {
   /** null if the partition was not audited: it has no checkpoint, nothing was stored yet, or its log was recreated. */
   readonly highWater: number | null;
   readonly stored: number;
+  readonly expired: number;
   readonly duplicates: number;
   readonly deadLetters: number;
   readonly skipped: number;
@@ -41,8 +42,8 @@ interface OffsetRange {
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Compare the log with the store. Every offset that the workers have processed must be a stored event, a duplicate, " +
-        "a dead letter or a recorded skip.\n\n" +
+      "Compare the log with the store. Every offset that the workers have processed must be a stored event, an expired " +
+        "event, a duplicate, a dead letter or a recorded skip.\n\n" +
         "Prints one line per partition, then any unaccounted or contradictory offset ranges, and any partitions that " +
         "could not be audited.",
     )
@@ -71,6 +72,7 @@ async function audit(options: Options): Promise<number> {
         logEnd: Number(each.logEnd),
         highWater: each.highWater === undefined ? null : Number(each.highWater),
         stored: Number(each.stored),
+        expired: Number(each.expired),
         duplicates: Number(each.duplicates),
         deadLetters: Number(each.deadLetters),
         skipped: Number(each.skipped),
@@ -133,6 +135,7 @@ const COLUMNS: readonly (readonly [title: string, of: (each: PartitionAudit) => 
   ["log end", ({ logEnd }) => formatCount(logEnd)],
   ["processed to", ({ highWater }) => (highWater === null ? "-" : formatCount(highWater))],
   ["stored", ({ stored }) => formatCount(stored)],
+  ["expired", ({ expired }) => formatCount(expired)],
   ["duplicates", ({ duplicates }) => formatCount(duplicates)],
   ["dead letters", ({ deadLetters }) => formatCount(deadLetters)],
   ["skipped", ({ skipped }) => formatCount(skipped)],

@@ -41,6 +41,13 @@ export function formatCount(value: number): string {
   return Math.round(value).toLocaleString("en");
 }
 
+/** For example, "1.5 GiB". */
+export function formatBytes(bytes: bigint): string {
+  let [amount, unit] = [Number(bytes) / 1024, "KiB"];
+  for (const larger of ["MiB", "GiB", "TiB"]) if (amount >= 1024) [amount, unit] = [amount / 1024, larger];
+  return `${amount.toFixed(1)} ${unit}`;
+}
+
 /** A count with its noun, for example "1 event" or "1,234 events". */
 export function plural(count: number | bigint, one: string, many = `${one}s`): string {
   return `${formatCount(Number(count))} ${Number(count) === 1 ? one : many}`;

@@ -1,7 +1,14 @@
-import { type Consumer, ConsumerState, type Outbox, RelayState } from "../../sdk/admin.ts";
+import {
+  type Consumer,
+  ConsumerState,
+  type GetStorageResponse,
+  type Outbox,
+  RelayState,
+} from "../../sdk/admin.ts";
 import { type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
 import { excerpt, nameOf } from "../command/layout.ts";
-import { formatCount } from "../output/progress.ts";
+import { toDate } from "../command/time.ts";
+import { formatBytes, formatCount, plural } from "../output/progress.ts";
 import { backlogOf, failedOf, problemsOf } from "../subscriptions/format.ts";
 
 /** The state of one part of Weir. "skipped" means that the token may not read it. */
@@ -9,6 +16,8 @@ export interface Check {
   readonly name: string;
   readonly status: "ok" | "problem" | "skipped";
   readonly detail: string;
+  /** The values in `detail`, for programs. */
+  readonly figures?: object;
 }
 
 /** The parts of /readyz that are shown. */
@@ -27,6 +36,28 @@ export function checkServer({ status, dependencies, notes = [] }: Readiness): Ch
       check(name, ready, [reason ?? "available", note ?? []].flat().join(". ")),
     ),
   ];
+}
+
+/** Describes the size of the event store. No size is a problem in itself. */
+export function checkStorage(storage: GetStorageResponse): Check[] {
+  const { bytes, bytesPerDay, oldestEventTime, detachedPartitions, detachedBytes, heldEvents } = storage;
+  const oldest = oldestEventTime && toDate(oldestEventTime).toISOString();
+  const sentences = [
+    `${formatBytes(bytes)} stored, growth a day: ${formatBytes(bytesPerDay)}, oldest event: ${oldest ?? "none"}`,
+    ...(heldEvents > 0n ? [`${plural(heldEvents, "expired event")} held for deliveries`] : []),
+    ...(detachedPartitions > 0
+      ? [`${formatBytes(detachedBytes)} in ${plural(detachedPartitions, "detached partition")}`]
+      : []),
+  ];
+  const figures = {
+    bytes: Number(bytes),
+    bytesPerDay: Number(bytesPerDay),
+    oldestEventTime: oldest ?? null,
+    heldEvents: Number(heldEvents),
+    detachedPartitions,
+    detachedBytes: Number(detachedBytes),
+  };
+  return [{ ...check("storage", true, sentences.join(". ")), figures }];
 }
 
 /** Checks that events are being stored. */

@@ -13,6 +13,7 @@ import {
   checkDeadLetters,
   checkOutboxes,
   checkServer,
+  checkStorage,
   checkSubscriptions,
   type Readiness,
 } from "./checks.ts";
@@ -27,7 +28,7 @@ const TIMEOUT_MS = 10_000;
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Check the server, its dependencies, consumer groups, dead letters, outboxes and subscriptions. Parts that the token may not read are skipped.",
+      "Check the server, its dependencies, storage, consumer groups, dead letters, outboxes and subscriptions. Parts that the token may not read are skipped.",
     )
     .option("--json", "print the checks as JSON")
     .connectionOptions("the scopes admin.read and subscriptions.read")
@@ -51,6 +52,7 @@ async function status(options: Options): Promise<number> {
   }
   const admin = await client.admin();
   const parts = await Promise.all([
+    admin.accounting.getStorage({}).then(checkStorage, failedCheck("storage")),
     admin.consumers
       .listConsumers({})
       .then(({ consumers }) => checkConsumers(consumers), failedCheck("consumers")),

@@ -135,7 +135,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: "Table partitions for the coming months are not being created."
+              summary: "Table partitions for future events are not being created."
               runbook_url: docs/operations.md#rows-are-in-the-default-partition
 
   - name: each role alerts when the last worker has gone

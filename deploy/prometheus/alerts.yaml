@@ -66,13 +66,13 @@ groups:
           summary: "Rows in the default table partition: {{ $value }}."
           runbook_url: docs/operations.md#rows-are-in-the-default-partition
 
-      # Three is normal, and two on the first day of a month.
+      # Three weeks or months, or seven days, are normal, and one fewer on the first day of a partition.
       - alert: WeirTablePartitionsMissing
         expr: max(weir_store_partitions_ahead) < 2
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "Table partitions for the coming months are not being created."
+          summary: "Table partitions for future events are not being created."
           runbook_url: docs/operations.md#rows-are-in-the-default-partition
 
   - name: weir-workers

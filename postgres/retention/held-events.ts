@@ -1,10 +1,12 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type CloudEvent, type LogPosition, type StoredEvent } from "#core/event.ts";
+import { type EventKey } from "#core/store/lookup.ts";
 import { type EventWriter, type FullKey } from "#core/store/writer.ts";
 
 import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
 import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
 import { eventHash } from "../deliveries/keys.ts";
 
@@ -57,14 +59,39 @@ export async function holdEvents(
 export async function fetchHeld(
   db: Pick<Tx, "query">,
   keys: readonly FullKey[],
+  { withPayloads = true } = {},
 ): Promise<readonly (StoredEvent | undefined)[]> {
   if (keys.length === 0) return [];
   const { rows } = await db.query<Row & { readonly nth: number }>({
-    text: `select nth::int, envelope, data from ${KEYS} join delivery.held_event using (event_hash, occurred_at)`,
+    text: `select nth::int, envelope, ${withPayloads ? "data" : "null as data"}
+      from ${KEYS} join delivery.held_event using (event_hash, occurred_at)`,
     values: keyValues(keys),
   });
   const found = new Map(rows.map((row) => [row.nth - 1, toEvent(row)]));
   return keys.map((_, index) => found.get(index));
+}
+
+/** Returns the held event that a key selects. Without a time, it is the oldest with the name. */
+export async function findHeld(
+  db: Database,
+  key: EventKey,
+  signal: AbortSignal,
+): Promise<StoredEvent | undefined> {
+  const text = `select envelope, data from delivery.held_event
+    where event_hash = $1 and ($2::timestamptz is null or occurred_at = $2) order by occurred_at limit 1`;
+  const values = [eventHash(key), key.time === undefined ? null : encodeTimestamptz(key.time)];
+  const [row] = await read<Row>(db, { name: "held-events.find", text, values }, signal);
+  return row && toEvent(row);
+}
+
+/** Counts the held events. */
+export async function countHeld(db: Database, signal: AbortSignal): Promise<bigint> {
+  const [row] = await read<{ count: string }>(
+    db,
+    { text: "select count(*) from delivery.held_event" },
+    signal,
+  );
+  return BigInt(row!.count);
 }
 
 /**

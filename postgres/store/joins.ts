@@ -5,6 +5,8 @@ import { EVENT_COLUMNS } from "./event-row.ts";
 // outside PostgreSQL needs a substitute for `eventByKey` and `storedOffsets`. Their arguments are SQL expressions.
 
 export { type EventRow, toStoredEvent } from "./event-row.ts";
+/** `weir doctor` has a connection of its own, and no store. */
+export { DETACHED_USAGE } from "./partitions/catalog.ts";
 /** Dead letters reuse the compiler for conditions on attributes. */
 export { compileFilter } from "./filter/compile.ts";
 

@@ -1,6 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
-import { type EventLog } from "#core/store/log.ts";
+import { type EventReader } from "#core/store/store.ts";
 import { type AccountingService, type AuditLogResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { type Admin, KafkaError } from "#kafka/ports.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
@@ -10,12 +10,13 @@ import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { checkEmpty } from "./empty-ranges.ts";
+import { readStorage } from "./storage.ts";
 
 /** Options for {@link createAccountingService}. */
 export interface AccountingServiceOptions {
   /** A read-only pool with a statement timeout. */
   readonly database: Database;
-  readonly store: EventLog;
+  readonly store: EventReader;
   readonly schema: ReadSource;
   readonly admin: Pick<Admin, "logRanges" | "readFrom">;
   /** The consumer group that stores events, and the topic that it consumes. */
@@ -26,7 +27,7 @@ export interface AccountingServiceOptions {
 /** Each audit occupies a connection, and concurrent audits return the same result. */
 const MAX_AUDITS = 2;
 
-/** Implements weir.admin.v1.AccountingService, which compares the Kafka log with the database. */
+/** Implements weir.admin.v1.AccountingService, which compares the Kafka log with the database, and measures the store. */
 export function createAccountingService(
   options: AccountingServiceOptions,
 ): ServiceImpl<typeof AccountingService> {
@@ -43,6 +44,10 @@ export function createAccountingService(
         running -= 1;
       }
     },
+    getStorage: (_request, { signal }) =>
+      readStorage(options, signal).catch((error: unknown) => {
+        throw toReadError(error, options.schema) ?? error;
+      }),
   };
 }
 

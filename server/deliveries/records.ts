@@ -9,6 +9,7 @@ import { cancelDelivery, retryDelivery } from "#postgres/deliveries/repair.ts";
 import { wakeQueues } from "#postgres/deliveries/wakeups.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
 import { type ChildRef } from "#postgres/subscriptions/restriction.ts";
+import { fetchHeld } from "#postgres/retention/held-events.ts";
 import { type ServerContext } from "../context.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
@@ -50,12 +51,14 @@ export function createRecordMethods(
     const types = views.every(({ eventType }) => eventType !== null)
       ? views.map(({ eventType }) => eventType!)
       : await store.typesOf(views, ALL_EVENTS, options.signal);
+    const expired = views.filter((_, index) => types[index] === undefined);
+    const held = await fetchHeld(database.pool, expired, { withPayloads: false });
     return views.map((view, index) => {
       const own = attempts.get(view.id) ?? [];
       return toDeliveryMessage(
         view,
         own.map((each) => visibleTo(context, each, view.isPull)),
-        types[index],
+        types[index] ?? held[expired.indexOf(view)]?.event.type,
       );
     });
   }

@@ -257,6 +257,7 @@ describe("the overview", () => {
     await expectText(page.getByRole("region", { name: "Needs attention" }), "Outbox shop: 1 poisoned entry");
     await expectText(page.getByRole("region", { name: "Latest errors" }), HOSTILE_HTML);
     await expectText(page.getByRole("region", { name: "Top sources" }), "javascript:alert(3)");
+    await expectText(page.getByRole("region", { name: "Storage" }), "Growth a day");
     expect(await page.locator("a[href^=javascript]").count()).toBe(0);
     await review(page, "overview");
 

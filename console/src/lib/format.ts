@@ -24,7 +24,8 @@ export function plural(count: number | bigint, one: string, many = `${one}s`): s
 export function formatBytes(size: number | bigint): string {
   const bytes = Number(size);
   if (bytes < 1024) return `${bytes} B`;
-  return bytes < 2 ** 20 ? `${(bytes / 1024).toFixed(1)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
+  const power = Math.min(4, Math.floor(Math.log2(bytes) / 10));
+  return `${(bytes / 1024 ** power).toFixed(1)} ${"KMGT".charAt(power - 1)}iB`;
 }
 
 /** Formats a duration in its largest unit, such as "250 ms", "1.5 s" or "3 h". */

@@ -13,6 +13,7 @@ import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { useHealth } from "./health.ts";
 import { Attention, LatestErrors, TopValues, TrafficChart } from "./panels.tsx";
+import { Storage } from "./storage.tsx";
 import { ERRORS, RANGES, type Traffic, useTraffic } from "./traffic.ts";
 
 const percent = new Intl.NumberFormat("en", { style: "percent", maximumSignificantDigits: 2 });
@@ -59,6 +60,7 @@ export default function OverviewPage() {
       {!isNew && !query.isLoadingError && (
         <TrafficPanels query={{ data: query.data, error: null, refetch: query.refetch }} />
       )}
+      {!isNew && <Storage />}
     </Page>
   );
 }

@@ -16,6 +16,9 @@ settings:
 #  WEIR_KAFKA_BROKERS: kafka-1:9092,kafka-2:9092,kafka-3:9092
 #  WEIR_JWT_ALGORITHM: RS256
 #  WEIR_JWKS_URL: https://issuer.example/.well-known/jwks.json
+# Events are kept forever unless these are set (docs/retention.md). Set them here, because the migration job needs them too.
+#  WEIR_RETENTION: 30d
+#  WEIR_RETENTION_DROP: true
 
 server:
   replicas: 2

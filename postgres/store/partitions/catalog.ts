@@ -25,10 +25,12 @@ export const PARTITIONS: string = `(
   where inhparent = 'events.event'::regclass and part is not null
 ) as partitions`;
 
-const NAMED = `pg_class where relnamespace = 'events'::regnamespace and relname ~ ${NAME}`;
+const NAMED = `pg_class where relnamespace = to_regnamespace('events') and relname ~ ${NAME}`;
 
-/** SQL to follow `from`: the pg_class rows of the partitions that have been detached but not dropped. */
-export const DETACHED: string = `${NAMED} and relkind = 'r' and not relispartition`;
+const DETACHED = `${NAMED} and relkind = 'r' and not relispartition`;
+
+/** SQL: a query for the `count` and `bytes` of the partitions that have been detached but not dropped. */
+export const DETACHED_USAGE: string = `select count(*)::int as count, coalesce(sum(pg_total_relation_size(oid)), 0)::float8 as bytes from ${DETACHED}`;
 
 /** Lists the partitions, oldest first. */
 export async function listPartitions(db: Pick<Tx, "query">): Promise<readonly Partition[]> {

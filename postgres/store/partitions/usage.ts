@@ -3,7 +3,7 @@ import { type StoreUsage } from "#core/store/log.ts";
 import { microsSql } from "../../db/columns.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
-import { DETACHED } from "./catalog.ts";
+import { DETACHED_USAGE } from "./catalog.ts";
 
 // Counting rows would read them all, so their number comes from the statistics. An empty partition's indexes take space
 // too, which is no event's.
@@ -15,7 +15,7 @@ with sized as (
 select (sum(bytes) + pg_total_relation_size('events.row_group') + pg_total_relation_size('events.timeless_key'))::float8 as bytes,
   coalesce(sum(bytes) filter (where rows > 0) / nullif(sum(rows), 0), 0)::float8 as bytes_per_event,
   (select ${microsSql("min(occurred_at)")} from events.event) as oldest,
-  (select json_build_object('count', count(*), 'bytes', coalesce(sum(pg_total_relation_size(oid)), 0)) from ${DETACHED}) as detached
+  (select to_json(each) from (${DETACHED_USAGE}) as each) as detached
 from sized`;
 
 interface Row extends Pick<StoreUsage, "bytes" | "detached"> {

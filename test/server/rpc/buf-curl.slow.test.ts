@@ -145,6 +145,7 @@ const METHODS: Readonly<Record<string, MethodCase>> = {
     () => ({ name: deadLetter }),
     { deadLetter: { reason: "UNKNOWN_MODE", record: { value: "bm8gZXZlbnQ=" } } },
   ],
+  "weir.admin.v1.AccountingService/GetStorage": [{}, { bytes: expect.stringMatching(/^[1-9]/) as string }],
   "weir.admin.v1.DeadLetterAdminService/GetDeadLetterDepth": [{}, { total: "1", letterTopicRecords: "1" }],
   "weir.admin.v1.DeadLetterAdminService/ListDeadLetters": [
     { reason: "UNKNOWN_MODE" },

@@ -4,6 +4,8 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
+import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import { file_weir_v1_options } from "../../v1/options_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -11,7 +13,79 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/accounting.proto.
  */
 export const file_weir_admin_v1_accounting: GenFile = /*@__PURE__*/
-  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEQoPQXVkaXRMb2dSZXF1ZXN0Iq8DChBBdWRpdExvZ1Jlc3BvbnNlEg0KBWdyb3VwGAEgASgJEg0KBXRvcGljGAIgASgJEhEKCXBhcnRpdGlvbhgDIAEoBRIRCglsb2dfc3RhcnQYBCABKAMSDwoHbG9nX2VuZBgFIAEoAxIXCgpoaWdoX3dhdGVyGAYgASgDSACIAQESDgoGc3RvcmVkGAcgASgDEhIKCmR1cGxpY2F0ZXMYCCABKAMSFAoMZGVhZF9sZXR0ZXJzGAkgASgDEg8KB3NraXBwZWQYCiABKAMSEwoLdW5hY2NvdW50ZWQYCyABKAMSNgoSdW5hY2NvdW50ZWRfcmFuZ2VzGAwgAygLMhoud2Vpci5hZG1pbi52MS5PZmZzZXRSYW5nZRITCgthbm90aGVyX2xvZxgNIAEoCBIUCgxjb250cmFkaWN0ZWQYDiABKAMSNwoTY29udHJhZGljdGVkX3JhbmdlcxgPIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEQoJdW5jaGVja2VkGBAgASgDEg8KB2V4cGlyZWQYESABKANCDQoLX2hpZ2hfd2F0ZXIiJwoLT2Zmc2V0UmFuZ2USDAoEZnJvbRgBIAEoAxIKCgJ0bxgCIAEoAzJ1ChFBY2NvdW50aW5nU2VydmljZRJgCghBdWRpdExvZxIeLndlaXIuYWRtaW4udjEuQXVkaXRMb2dSZXF1ZXN0Gh8ud2Vpci5hZG1pbi52MS5BdWRpdExvZ1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZDABYgZwcm90bzM", [file_weir_v1_options]);
+  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEwoRR2V0U3RvcmFnZVJlcXVlc3QiuwEKEkdldFN0b3JhZ2VSZXNwb25zZRINCgVieXRlcxgBIAEoAxIVCg1ieXRlc19wZXJfZGF5GAIgASgDEjUKEW9sZGVzdF9ldmVudF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAQgASgFEhYKDmRldGFjaGVkX2J5dGVzGAUgASgDEhMKC2hlbGRfZXZlbnRzGAYgASgDIhEKD0F1ZGl0TG9nUmVxdWVzdCKvAwoQQXVkaXRMb2dSZXNwb25zZRINCgVncm91cBgBIAEoCRINCgV0b3BpYxgCIAEoCRIRCglwYXJ0aXRpb24YAyABKAUSEQoJbG9nX3N0YXJ0GAQgASgDEg8KB2xvZ19lbmQYBSABKAMSFwoKaGlnaF93YXRlchgGIAEoA0gAiAEBEg4KBnN0b3JlZBgHIAEoAxISCgpkdXBsaWNhdGVzGAggASgDEhQKDGRlYWRfbGV0dGVycxgJIAEoAxIPCgdza2lwcGVkGAogASgDEhMKC3VuYWNjb3VudGVkGAsgASgDEjYKEnVuYWNjb3VudGVkX3JhbmdlcxgMIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEwoLYW5vdGhlcl9sb2cYDSABKAgSFAoMY29udHJhZGljdGVkGA4gASgDEjcKE2NvbnRyYWRpY3RlZF9yYW5nZXMYDyADKAsyGi53ZWlyLmFkbWluLnYxLk9mZnNldFJhbmdlEhEKCXVuY2hlY2tlZBgQIAEoAxIPCgdleHBpcmVkGBEgASgDQg0KC19oaWdoX3dhdGVyIicKC09mZnNldFJhbmdlEgwKBGZyb20YASABKAMSCgoCdG8YAiABKAMy2wEKEUFjY291bnRpbmdTZXJ2aWNlEmAKCEF1ZGl0TG9nEh4ud2Vpci5hZG1pbi52MS5BdWRpdExvZ1JlcXVlc3QaHy53ZWlyLmFkbWluLnYxLkF1ZGl0TG9nUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkMAESZAoKR2V0U3RvcmFnZRIgLndlaXIuYWRtaW4udjEuR2V0U3RvcmFnZVJlcXVlc3QaIS53ZWlyLmFkbWluLnYxLkdldFN0b3JhZ2VSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWRiBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_v1_options]);
+
+/**
+ * The request of GetStorage.
+ *
+ * @generated from message weir.admin.v1.GetStorageRequest
+ */
+export type GetStorageRequest = Message<"weir.admin.v1.GetStorageRequest"> & {
+};
+
+/**
+ * Describes the message weir.admin.v1.GetStorageRequest.
+ * Use `create(GetStorageRequestSchema)` to create a new message.
+ */
+export const GetStorageRequestSchema: GenMessage<GetStorageRequest> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_accounting, 0);
+
+/**
+ * The size of the event store.
+ *
+ * @generated from message weir.admin.v1.GetStorageResponse
+ */
+export type GetStorageResponse = Message<"weir.admin.v1.GetStorageResponse"> & {
+  /**
+   * The disk space of the stored events and their indexes. Deliveries, Kafka and detached partitions are not included.
+   *
+   * @generated from field: int64 bytes = 1;
+   */
+  bytes: bigint;
+
+  /**
+   * An estimate of the space that a day adds before retention removes any: the events whose time is in the last 24
+   * hours, at the average size of a stored event.
+   *
+   * @generated from field: int64 bytes_per_day = 2;
+   */
+  bytesPerDay: bigint;
+
+  /**
+   * The time of the oldest stored event. Unset if there is none.
+   *
+   * @generated from field: google.protobuf.Timestamp oldest_event_time = 3;
+   */
+  oldestEventTime?: Timestamp | undefined;
+
+  /**
+   * The number of partitions that retention has detached, and that nobody has dropped yet.
+   *
+   * @generated from field: int32 detached_partitions = 4;
+   */
+  detachedPartitions: number;
+
+  /**
+   * Their disk space.
+   *
+   * @generated from field: int64 detached_bytes = 5;
+   */
+  detachedBytes: bigint;
+
+  /**
+   * The number of expired events that are held for unfinished or failed deliveries.
+   *
+   * @generated from field: int64 held_events = 6;
+   */
+  heldEvents: bigint;
+};
+
+/**
+ * Describes the message weir.admin.v1.GetStorageResponse.
+ * Use `create(GetStorageResponseSchema)` to create a new message.
+ */
+export const GetStorageResponseSchema: GenMessage<GetStorageResponse> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_accounting, 1);
 
 /**
  * The request of AuditLog.
@@ -26,7 +100,7 @@ export type AuditLogRequest = Message<"weir.admin.v1.AuditLogRequest"> & {
  * Use `create(AuditLogRequestSchema)` to create a new message.
  */
 export const AuditLogRequestSchema: GenMessage<AuditLogRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 0);
+  messageDesc(file_weir_admin_v1_accounting, 2);
 
 /**
  * The audit result for one partition.
@@ -164,7 +238,7 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
  * Use `create(AuditLogResponseSchema)` to create a new message.
  */
 export const AuditLogResponseSchema: GenMessage<AuditLogResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 1);
+  messageDesc(file_weir_admin_v1_accounting, 3);
 
 /**
  * A range of offsets.
@@ -192,7 +266,7 @@ export type OffsetRange = Message<"weir.admin.v1.OffsetRange"> & {
  * Use `create(OffsetRangeSchema)` to create a new message.
  */
 export const OffsetRangeSchema: GenMessage<OffsetRange> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 2);
+  messageDesc(file_weir_admin_v1_accounting, 4);
 
 /**
  * Proves that every event is accounted for.
@@ -226,6 +300,20 @@ export const AccountingService: GenService<{
     methodKind: "server_streaming";
     input: typeof AuditLogRequestSchema;
     output: typeof AuditLogResponseSchema;
+  },
+  /**
+   * Returns how much space the stored events take, how fast it grows, and what retention has set aside.
+   *
+   * Errors:
+   * - UNAVAILABLE (DATABASE_UNAVAILABLE) with RetryInfo if the store is unavailable.
+   * - DEADLINE_EXCEEDED (QUERY_TIMEOUT) if a query times out.
+   *
+   * @generated from rpc weir.admin.v1.AccountingService.GetStorage
+   */
+  getStorage: {
+    methodKind: "unary";
+    input: typeof GetStorageRequestSchema;
+    output: typeof GetStorageResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_weir_admin_v1_accounting, 0);
