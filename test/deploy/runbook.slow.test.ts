@@ -12,8 +12,6 @@ test("the runbook's commands and SQL run as written, in order", async () => {
   await using demo = await startDemo();
   const { weir } = demo;
   const group = weir.topic.replace("events", "persist");
-  // The runbook moves rows into a month that retention has detached.
-  await sql(weir, "create table events.event_2025_03 (like events.event_default)");
 
   const ran = { sh: 0, sql: 0 };
   for (const [, language, text] of BLOCKS) {

@@ -210,6 +210,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/postgresql.md": [
     { has: "create role", replace: { " weir": " another" }, prints: /CREATE ROLE\nCREATE DATABASE/ },
+  ],
+  "docs/retention.md": [
     {
       has: "pg_class",
       before: `psql "$DATABASE_URL" -c 'create table events.event_2020_01 (like events.event_default)'`,
