@@ -80,6 +80,8 @@ function describeStation(station: Station["station"]): string {
       return styleText("yellow", `erased${by(station.value.principal)}`);
     case "skipped":
       return styleText("yellow", `skipped: ${station.value.kind}`);
+    case "expired":
+      return station.value.held ? "stored, then expired; held for its deliveries" : "stored, then expired";
     case "fannedOut":
       return `fanned out to ${plural(station.value.deliveryCount, "subscription")}`;
     case "delivery":

@@ -21,7 +21,7 @@ interface Options extends ConnectionOptions {
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Show where an event is and how it got there: recorded in an outbox, accepted, stored, duplicate, dead-lettered, replayed, dismissed, skipped or " +
+      "Show where an event is and how it got there: recorded in an outbox, accepted, stored, duplicate, dead-lettered, replayed, dismissed, skipped, expired or " +
         "in flight, and then its deliveries with their attempts. Responses and errors of endpoints are shown only with the " +
         "scope subscriptions.read.\n\n" +
         'On a terminal, each step is one line of text. Otherwise each step is a JSON line, such as {"time", "position", ' +

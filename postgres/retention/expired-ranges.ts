@@ -1,7 +1,9 @@
+import { type LogPosition } from "#core/event.ts";
 import { type OffsetRange, type PartitionRange } from "#core/store/log.ts";
 
 import { type LogStarts } from "../accounting/retention.ts";
 import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
 
 // Retention records the offsets of events before it removes them, so an offset in an expired range may still be stored.
@@ -28,6 +30,25 @@ export function isExpired({
   ...log
 }: Omit<RangeSql, "from" | "to"> & { readonly offset: string }): string {
   return `not isempty(${expiredWithin({ ...log, from: offset, to: `${offset} + 1` })})`;
+}
+
+/** Returns whether a position is in an expired range of the log that began at `logSince`. */
+export async function hasExpired(
+  db: Database,
+  { topic, partition, offset }: LogPosition,
+  logSince: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const text = `select where ${isExpired({ topic: "$1", partition: "$2", offset: "$3::int8", logSince: "$4" })}`;
+  return (
+    (
+      await read(
+        db,
+        { name: "expired-ranges.has", text, values: [topic, partition, offset, logSince] },
+        signal,
+      )
+    ).length > 0
+  );
 }
 
 /** Formats ranges as an int8multirange. */

@@ -2,9 +2,8 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
 import { toErased } from "#core/erasures/erased.ts";
 import { occurredAt } from "#core/event-time.ts";
-import { formatEventName, parseEventName } from "#core/event-name.ts";
+import { formatEventName } from "#core/event-name.ts";
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
-import { type Violation } from "#core/reason.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
@@ -21,9 +20,10 @@ import { hasScope } from "../auth/auth.ts";
 import { throwIfInvalid } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { createSemaphore } from "../semaphore.ts";
-import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts";
+import { fromMicros, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { deliveryStations } from "./delivery-stations.ts";
 import { erasedStation, findErasure } from "./erasure.ts";
+import { expiredStations, type Expiry, findExpiry } from "./expiry.ts";
 import {
   collectFacts,
   type Facts,
@@ -37,7 +37,8 @@ import {
 import { recordedStations, unsearchedOutboxes } from "./outbox-stations.ts";
 import { type RecordLookup, type LogLookup, type LogOptions, createLogLookup } from "./log-lookup.ts";
 import { notFound, notStored } from "./not-found.ts";
-import { type Acceptance, type Skipped, stationsOf } from "./stations.ts";
+import { readTarget } from "./request.ts";
+import { acceptanceOf, type Skipped, stationsOf } from "./stations.ts";
 import { tenantJourney } from "./tenant-journey.ts";
 import { type Outboxes, type OutboxSearch } from "../outbox/outboxes.ts";
 import { type RunRead } from "../search/reads.ts";
@@ -62,6 +63,7 @@ interface StoreLookup {
   /** The group's progress in each partition, read before the facts. */
   readonly passed: ReadonlyMap<number, ConsumedPartition>;
   readonly skips: readonly Skipped[];
+  readonly expiry: Expiry;
   /** The deliveries of the stored event that the request most likely means. Kafka may yet point to another. */
   readonly delivered: { readonly time: bigint; readonly facts: DeliveryFacts } | undefined;
 }
@@ -88,7 +90,9 @@ export function createGetEventJourney(options: JourneyOptions) {
       });
     const showsText = hasScope(context, "subscriptions.read");
     const recorded = await options.outboxes.search(target, signal);
-    const store = await options.runRead({ method: "journey", signal }, () => lookUp(options, target, signal));
+    const store = await options.runRead({ method: "journey", signal }, () =>
+      lookUp(options, target, recorded, signal),
+    );
     const lookup = createLogLookup(log, signal);
     try {
       const inKafka = await readFromKafka(lookup, store, target.position);
@@ -113,45 +117,10 @@ export function createGetEventJourney(options: JourneyOptions) {
   };
 }
 
-/** @throws ConnectError listing every violation in the request. */
-function readTarget(
-  { name, time, position }: GetEventJourneyRequest,
-  tenant: string | undefined,
-): JourneyTarget {
-  const identity = parseEventName(name);
-  const violations: Violation[] = identity.ok ? [] : [...identity.violations];
-  const invalid = (field: string, description: string): void =>
-    void violations.push({ field, reason: "INVALID_REQUEST", description });
-  if (identity.ok && (identity.value.source.includes("\0") || identity.value.id.includes("\0")))
-    violations.push({
-      field: "name",
-      reason: "INVALID_NAME",
-      description: "An event name cannot contain a NUL character.",
-    });
-  const micros = time && toMicros(time);
-  if (time !== undefined && micros === undefined)
-    invalid("time", "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.");
-  if (position !== undefined && tenant !== undefined)
-    invalid("position", "A position cannot be used with a tenant token. Pass only the name and the time.");
-  else if (position !== undefined) {
-    const { topic, partition, offset } = position;
-    if (topic === "" || topic.includes("\0"))
-      invalid("position.topic", "The position must have a valid topic name.");
-    if (partition < 0) invalid("position.partition", "The partition cannot be negative.");
-    if (offset < 0n) invalid("position.offset", "The offset cannot be negative.");
-  }
-  throwIfInvalid(violations);
-  if (!identity.ok) throw new Error("An invalid name should have been rejected.");
-  return { ...identity.value, time: micros, position: position && toPosition(position) };
-}
-
-function toPosition({ topic, partition, offset }: LogPosition): LogPosition {
-  return { topic, partition, offset };
-}
-
 async function lookUp(
   { database, store, group, topic }: JourneyOptions,
   target: JourneyTarget,
+  recorded: OutboxSearch,
   signal: AbortSignal,
 ): Promise<StoreLookup> {
   // Read progress first, so that the later queries see an outcome for every offset below it.
@@ -167,12 +136,23 @@ async function lookUp(
     if (skip === undefined || (logSince !== undefined && skip.recordedAt < logSince)) continue;
     skips.push({ ...skip, position: pending });
   }
-  const time = targetTime(facts, target, undefined);
+  const known = targetTime(facts, target, undefined);
+  const published = recorded.entries.flatMap((entry) => entry.position ?? []);
+  const candidates = [...pendingPositions(facts, position), ...published].filter((each) =>
+    isPassed(passed, topic, each),
+  );
+  const expiry = await findExpiry(
+    database,
+    { target: { ...target, time: known }, facts, passed },
+    candidates,
+    signal,
+  );
+  const time = known ?? (expiry.held && occurredAt(expiry.held));
   const delivered =
     time === undefined
       ? undefined
       : { time, facts: await deliveriesOf(database, { ...target, time }, ALL_EVENTS, signal) };
-  return { facts, passed, skips, delivered };
+  return { facts, passed, skips, expiry, delivered };
 }
 
 /** Positions that hold, or may hold, a record of the event with no outcome in the database. */
@@ -244,28 +224,37 @@ async function buildResponse(
     signal,
   }: JourneyOptions & { readonly showsText: boolean; readonly signal: AbortSignal },
   target: JourneyTarget,
-  { facts, passed, skips, delivered, recorded }: StoreLookup & { readonly recorded: OutboxSearch },
+  { facts, passed, skips, expiry, delivered, recorded }: StoreLookup & { readonly recorded: OutboxSearch },
   inKafka: RecordLookup | undefined,
   lookup: LogLookup,
 ): Promise<JourneyResponse | undefined> {
   const { position } = target;
   const logged = eventOf(inKafka);
   const eventTime =
-    targetTime(facts, target, logged && occurredAt(logged)) ?? recorded.entries[0]?.eventTime ?? undefined;
+    targetTime(facts, target, logged && occurredAt(logged)) ??
+    delivered?.time ??
+    recorded.entries[0]?.eventTime ??
+    undefined;
   const entries = recorded.entries.filter((entry) => (entry.eventTime ?? undefined) === eventTime);
   const own = factsOf(facts, eventTime, position);
-  const accepted: Acceptance[] = [];
-  if (position !== undefined && logged !== undefined && inKafka?.record?.isReplay === false) {
-    const { acceptTime, principal } = logged;
-    accepted.push({ position, time: BigInt(acceptTime) * 1_000n, principal });
-  }
+  const held = expiry.held && occurredAt(expiry.held) === eventTime ? expiry.held : undefined;
+  const accepted = held === undefined ? [] : [acceptanceOf(held)];
+  if (logged !== undefined && inKafka?.record?.isReplay === false) accepted.push(acceptanceOf(logged));
   const isHere = (candidate: LogPosition): boolean =>
     position !== undefined && positionKey(candidate) === positionKey(position);
   const open = pendingPositions(own, position);
   const ownSkips = skips.filter((skip) =>
     open.some((candidate) => positionKey(candidate) === positionKey(skip.position)),
   );
-  const stations = [...recordedStations(entries), ...stationsOf({ facts: own, accepted, skips: ownSkips })];
+  const expired = expiredStations(expiry, [
+    ...open,
+    ...[held, ...entries].flatMap((each) => each?.position ?? []),
+  ]);
+  const stations = [
+    ...recordedStations(entries),
+    ...stationsOf({ facts: own, accepted, skips: ownSkips }),
+    ...expired,
+  ];
   const deliveries = delivered?.time === eventTime ? delivered?.facts : undefined;
   if (deliveries !== undefined) stations.push(...deliveryStations(deliveries, showsText));
   const erased = await findErasure(database, own, logged, signal);
@@ -293,10 +282,9 @@ async function buildResponse(
     eventTime,
     recorded.entries.flatMap((entry) => entry.eventTime ?? []),
   );
-  const event = eventMessage(
-    own,
-    logged && erased ? toErased(logged, Number(erased.erasedAt / 1_000n)) : logged,
-  );
+  // What retention has removed is not shown, even if Kafka still has it.
+  const kept = held ?? (expired.length === 0 ? logged : undefined);
+  const event = eventMessage(own, kept && erased ? toErased(kept, Number(erased.erasedAt / 1_000n)) : kept);
   return {
     stations,
     ...(event && { event }),
@@ -320,11 +308,13 @@ async function buildResponse(
       ...open
         .filter(
           (candidate) =>
-            isPassed(passed, topic, candidate) && !skips.some((skip) => skip.position === candidate),
+            isPassed(passed, topic, candidate) &&
+            !expiry.positions.has(positionKey(candidate)) &&
+            !skips.some((skip) => skip.position === candidate),
         )
         .map(
           (candidate) =>
-            `The outcome of the record at ${describePosition(candidate)} is unknown: the consumer group has passed it, but the database has no trace of it. Either retention removed it or the topic was recreated.`,
+            `The outcome of the record at ${describePosition(candidate)} is unknown: the consumer group has passed it, but the database has no trace of it. Either it has expired or the topic was recreated.`,
         ),
     ],
   };

@@ -31,7 +31,7 @@ export function notStored({ name, time }: { readonly name: string; readonly time
   return toConnectError({
     code: Code.NotFound,
     reason: "EVENT_NOT_FOUND",
-    message: `Event ${quote(name)}${which} was not found. If it was just accepted, it may not be stored yet.`,
+    message: `Event ${quote(name)}${which} was not found. If it was just accepted, it may not be stored yet. If it is old, it may have expired.`,
   });
 }
 

@@ -1,6 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { type LogPosition } from "#core/event.ts";
+import { type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type StationSchema } from "#gen/weir/v1/search_pb.ts";
 import { type DeadLetterFact, type SkipFact } from "#postgres/journey/facts.ts";
 import { fromMicros } from "../rpc/mappers.ts";
@@ -17,13 +17,18 @@ export interface Acceptance {
   readonly principal: string;
 }
 
+/** The acceptance of the record that carried an event. */
+export function acceptanceOf({ position, acceptTime, principal }: StoredEvent): Acceptance {
+  return { position, time: BigInt(acceptTime) * 1_000n, principal };
+}
+
 /** A position that the consumer skipped without reading a record. */
 export type Skipped = SkipFact & { readonly position: LogPosition };
 
 /** Everything known about one event. */
 export interface Known {
   readonly facts: Facts;
-  /** Acceptances known only from Kafka. */
+  /** Acceptances known only from Kafka or from a held event. */
   readonly accepted: readonly Acceptance[];
   readonly skips: readonly Skipped[];
 }

@@ -1,11 +1,13 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
+import { occurredAt } from "#core/event-time.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
-import { type TenantVisibility } from "#core/tenants/visibility.ts";
+import { isVisible, type TenantVisibility } from "#core/tenants/visibility.ts";
 import { type GetEventJourneyResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { deliveriesOf } from "#postgres/journey/deliveries.ts";
 import { MAX_ROWS } from "#postgres/journey/facts.ts";
-import { fromMicros, fromMillis, shownTo, toEventMessage } from "../rpc/mappers.ts";
+import { findHeld } from "#postgres/retention/held-events.ts";
+import { fromMicros, fromMillis, shownTo, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { deliveryStations } from "./delivery-stations.ts";
 
 /**
@@ -21,7 +23,7 @@ export async function tenantJourney(
   const named = await store.findByName({ source, id }, MAX_ROWS + 2, visibility, signal);
   const [record] =
     time === undefined ? named : await store.findByName({ source, id, time }, 1, visibility, signal);
-  if (record === undefined) return undefined;
+  if (record === undefined) return heldJourney(database, { source, id, time }, visibility, signal);
   const { event, eventTime, storedAt } = record;
   const deliveries = await deliveriesOf(database, { source, id, time: eventTime }, visibility, signal);
   const others = named.map((each) => each.eventTime).filter((each) => each !== eventTime);
@@ -40,5 +42,26 @@ export async function tenantJourney(
       .toSorted((a, b) => (a < b ? -1 : 1))
       .map(fromMicros),
     truncated: others.length > MAX_ROWS || deliveries.truncated,
+  };
+}
+
+async function heldJourney(
+  database: Database,
+  key: EventKey,
+  visibility: TenantVisibility,
+  signal: AbortSignal,
+): ReturnType<typeof tenantJourney> {
+  const held = await findHeld(database, key, signal);
+  if (held === undefined || !isVisible(held.event, visibility)) return undefined;
+  const deliveries = await deliveriesOf(database, { ...key, time: occurredAt(held) }, visibility, signal);
+  const view = viewOf(held);
+  return {
+    event: shownTo(visibility, toEventMessage({ ...view, event: { ...view.event, data: undefined } })),
+    stations: [
+      { time: fromMillis(held.acceptTime), station: { case: "accepted", value: {} } },
+      { station: { case: "expired", value: { held: true } } },
+      ...deliveryStations(deliveries, true),
+    ],
+    truncated: deliveries.truncated,
   };
 }

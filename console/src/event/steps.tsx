@@ -82,6 +82,17 @@ export function stepOf({ station, position }: Station): Step {
         notes: [`${kind}: offsets ${fromOffset} to ${toOffset - 1n}`],
       };
     }
+    case "expired":
+      return {
+        icon: Clock,
+        tone: "neutral",
+        title: "Stored, then expired",
+        notes: [
+          station.value.held
+            ? "A copy is held for its unfinished or failed deliveries."
+            : "Retention has removed it.",
+        ],
+      };
     case "fannedOut":
       return {
         icon: Split,

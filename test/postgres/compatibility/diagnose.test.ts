@@ -28,7 +28,7 @@ afterEach(() => void vi.useRealTimers());
 describe("before the first migration", () => {
   it("only notes that, and creates nothing", async () => {
     const findings = Object.values(await diagnose(database.url));
-    expect(findings).toHaveLength(9);
+    expect(findings).toHaveLength(10);
     expect(findings.filter(({ status }) => status !== "ok")).toEqual([
       finding("note", "not been migrated", "weir migrate"),
     ]);
@@ -78,6 +78,13 @@ describe("a connection that fails", () => {
 
 describe("a migrated database", () => {
   beforeAll(() => migrate({ url: database.url, logger: silentLogger }));
+
+  it("is noted for its detached partitions", async () => {
+    expect(await check("retention")).toEqual(finding("ok", "No table partition"));
+    await asSuperuser("create table events.event_2020_01 (); create table events.event_2020_02_03 ()");
+    expect(await check("retention")).toEqual(finding("note", "piling up: 2", "WEIR_RETENTION_DROP"));
+    await asSuperuser("drop table events.event_2020_01, events.event_2020_02_03");
+  });
 
   it("is compared with the migration files", async () => {
     expect(await check("schema")).toEqual(finding("ok", "up to date"));

@@ -35,6 +35,8 @@ export function lineOf({ position, station }: Station): string {
       return `erased by ${station.value.principal}`;
     case "skipped":
       return `skipped ${where} ${station.value.kind}`;
+    case "expired":
+      return `expired ${where}`;
     case "fannedOut":
       return `fanned out to ${station.value.deliveryCount}`;
     case "delivery":

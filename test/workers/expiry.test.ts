@@ -1,0 +1,100 @@
+import { Code } from "@connectrpc/connect";
+import { expect, test } from "vitest";
+
+import { Stage } from "#gen/weir/v1/event_pb.ts";
+
+import { runInProcess } from "../cli/command.ts";
+import { startDeliveryFixture } from "../deliveries/fixture.ts";
+import { startReceiver } from "../deliveries/receiver.ts";
+import { rejectionOf } from "../server/clients.ts";
+import { sql } from "../server/dead-letters/poison.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { createTenantClients } from "../support/tenants.ts";
+
+const soon = { timeout: 90_000, interval: 100 };
+const RETENTION = { WEIR_RETENTION: "1d", WEIR_RETENTION_DROP: "true" };
+
+test("with a retention of one day, old events expire and stay accounted for, and a failed one can be retried", async () => {
+  await using receiver = await startReceiver();
+  await using fixture = await startDeliveryFixture({ env: { WEIR_WORKER_ROLES: "persist,deliver" } });
+  const { weir, clients } = fixture;
+  const token = await weir.token();
+  const cli = async (...args: string[]) => runInProcess([...args, "--url", weir.baseUrl, "--token", token]);
+  const hook = await fixture.webhook({ url: receiver.url });
+  const nameOf = (id: string): string => `events/${encodeURIComponent(hook.source)}:${id}`;
+  async function publish(id: string, daysAgo: number) {
+    const time = new Date(Date.now() - daysAgo * 86_400_000).toISOString();
+    const event = toMessage(sketch({ source: hook.source, id, time, tenant: "acme" }, `{"id": "${id}"}`));
+    return (await clients.ingest.createEvent({ event, waitFor: Stage.STORED })).receipt!.position!;
+  }
+
+  const position = await publish("delivered", 70);
+  await publish("recent", 0);
+  for (const id of ["delivered", "recent"]) await hook.until(id, "DELIVERED");
+  receiver.respond = () => 400;
+  await publish("failed", 70);
+  const failed = await hook.until("failed", "FAILED");
+
+  await weir.startWorker({ ...RETENTION, WEIR_WORKER_ROLES: "maintain" });
+  await expect.poll(async () => (await hook.deliveries()).length, soon).toBe(2);
+  expect((await rejectionOf(clients.search.getEvent({ name: nameOf("failed") }))).code).toBe(Code.NotFound);
+  expect((await cli("status")).stdout).toMatch(
+    /^storage +ok +[\d.]+ [KM]iB stored, growth a day: .*, oldest event: 2\S+Z\. 1 expired event held/m,
+  );
+  const { oldestEventTime } = await clients.accounting.getStorage({});
+  expect(Number(oldestEventTime!.seconds)).toBeGreaterThan(Date.now() / 1_000 - 86_400);
+
+  const unnamed = await rejectionOf(clients.search.getEventJourney({ name: nameOf("delivered") }));
+  expect(unnamed.message).toContain("It may have expired");
+  const journey = await clients.search.getEventJourney({ name: nameOf("delivered"), position });
+  expect(journey.event).toBeUndefined();
+  expect(journey).toMatchObject({
+    stations: [
+      { station: { case: "accepted" } },
+      { position, station: { case: "expired", value: { held: false } } },
+    ],
+    unknown: [],
+  });
+  const { stations } = await clients.search.getEventJourney({ name: nameOf("failed") });
+  expect(stations.map(({ station }) => station.case)).toEqual([
+    "accepted",
+    "expired",
+    "fannedOut",
+    "delivery",
+  ]);
+  expect(stations[1]!.station.value).toMatchObject({ held: true });
+  const eventType = { name: `eventTypes/${failed.eventType}`, public: true };
+  await clients.eventTypes.updateEventType({ eventType, updateMask: { paths: ["public"] } });
+  const [own, other] = [await createTenantClients(weir, "acme"), await createTenantClients(weir, "other")];
+  expect((await own.search.getEventJourney({ name: nameOf("failed") })).stations).toMatchObject([
+    { station: { case: "accepted" } },
+    { station: { case: "expired" } },
+  ]);
+  expect((await rejectionOf(other.search.getEventJourney({ name: nameOf("failed") }))).code).toBe(
+    Code.NotFound,
+  );
+  const tail = clients.tail.tailEvents({ start: { case: "fromTime", value: { seconds: 1n } } });
+  expect((await rejectionOf(tail[Symbol.asyncIterator]().next())).reason).toBe("CURSOR_EXPIRED");
+
+  const [consumer] = (await clients.consumers.listConsumers({})).consumers;
+  const target = { case: "earliest", value: {} } as const;
+  await clients.consumers.restartConsumer({ name: consumer!.name, target, dryRun: false });
+  const progress =
+    "select bool_and(generation = 2 and next_offset = high_water) as done from consumer.checkpoint";
+  await expect.poll(() => sql(weir, progress), soon).toEqual([{ done: true }]);
+  expect((await clients.search.searchEvents({ filter: `source = "${hook.source}"` })).events).toHaveLength(1);
+  expect(await hook.deliveries()).toHaveLength(2);
+  const audit = JSON.parse((await cli("audit", "--json")).stdout) as {
+    unaccounted: number;
+    partitions: { expired: number }[];
+  };
+  expect(audit.unaccounted).toBe(0);
+  expect(audit.partitions.reduce((sum, { expired }) => sum + expired, 0)).toBe(2);
+
+  receiver.respond = () => 200;
+  await clients.deliveries.retryDelivery({ name: failed.name });
+  expect(await hook.until("failed", "DELIVERED")).toMatchObject({ eventType: failed.eventType });
+  const [first, retry] = receiver.requests.filter(({ eventId }) => eventId === "failed");
+  expect(retry!.body).toEqual(first!.body);
+  expect(receiver.requests).toHaveLength(4);
+}, 180_000);
