@@ -9,12 +9,16 @@ import { setUpOpenSearch } from "#opensearch/setup.ts";
 import { createOpenSearchWriter } from "#opensearch/writer.ts";
 import { readStoreChoice } from "#postgres/opensearch/installation.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
+import { prepare } from "../../workers/prepare.ts";
+import { createRecordingLogger, openBroker } from "../kafka/broker.ts";
+import { createProxy, openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createCertificate } from "../support/certificate.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
+import { createTestCluster } from "../support/opensearch.ts";
 import { persistBatch } from "../support/persist.ts";
 import { startWeir } from "../support/weir.ts";
 import { useOpenSearch } from "./fixture.ts";
@@ -45,6 +49,30 @@ test("an installation gets one store, and a prefix gets one installation", async
   await expect(setUp({ indexPrefix: `${indexPrefix}-2` }, other)).rejects.toThrow(
     "has stored events in PostgreSQL",
   );
+});
+
+test("weir migrate waits for the cluster, chooses it, and then insists on it", async () => {
+  await using database = await createTestDatabase();
+  await using cluster = await createTestCluster();
+  await using broker = await openBroker();
+  await using proxy = await createProxy(cluster.config.urls[0]!);
+  const names = { events: broker.name("events"), deadLetters: broker.name("dlq") };
+  const topics = {
+    ...loadConfig(["topics"], {}).topics,
+    ...names,
+    eventsPartitions: 1,
+    deadLettersPartitions: 1,
+  };
+  await using _topics = broker.owning(topics.events, topics.deadLetters);
+  const log = createRecordingLogger();
+  const options = { databaseUrl: database.url, admin: broker.admin, topics, waitMs: 50_000, log };
+
+  await proxy.cut();
+  const preparing = prepare({ ...options, opensearch: { ...cluster.config, urls: [proxy.url] } });
+  await expect.poll(() => log.lines.map(([, message]) => message)).toContain("Waiting for OpenSearch");
+  await proxy.restore();
+  expect(await preparing).toEqual([]);
+  expect(await prepare(options)).toEqual([expect.stringContaining("Set WEIR_OPENSEARCH_URL")]);
 });
 
 /** Puts TLS and a login in front of the node, which has neither. */
