@@ -36,11 +36,11 @@ test.each([
   expect(lookUp).toHaveBeenCalledTimes(1);
   const call = new AbortController();
   tokens.watch(tenant!, { signal: call.signal, abort: (reason) => call.abort(reason) });
-  await vi.advanceTimersByTimeAsync(120_000);
+  await vi.advanceTimersByTimeAsync(16_000);
   expect(call.signal.aborted).toBe(false);
 
   lookUp.mockImplementation(then);
-  await vi.advanceTimersByTimeAsync(59_000);
+  await vi.advanceTimersByTimeAsync(30_000);
 
   expect(String(call.signal.reason)).toContain(message);
   expect(await authenticate(HEADER).catch((error: unknown) => error)).not.toHaveProperty("principal");

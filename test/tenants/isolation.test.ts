@@ -87,7 +87,7 @@ beforeAll(async () => {
     await subscribe(clients, "hook", description, receiver.url);
   }
   for (const id of ["a1", "a2"]) await publish(id, "tenant-a", PUBLIC_TYPE, "");
-  for (const id of ["b1", "b2"]) await publish(id, "tenant-b", PUBLIC_TYPE, CONFIDENTIAL);
+  for (const id of ["event-b1", "event-b2"]) await publish(id, "tenant-b", PUBLIC_TYPE, CONFIDENTIAL);
   await publish("private-b", "tenant-a", "private.b", CONFIDENTIAL);
   await vi.waitUntil(async () => (await operator.search.searchEvents({})).events.length === 5, {
     timeout: 60_000,
@@ -145,7 +145,7 @@ async function readReferencesOfB(): Promise<References> {
     recovery,
     ackId: pulled!.ackId,
     webhookId,
-    event: "events/s:b1",
+    event: "events/s:event-b1",
     searchPage: (await b.search.searchEvents({ pageSize: 1 })).nextPageToken,
     subscriptionsPage: (await b.subscriptions.listSubscriptions({ pageSize: 1 })).nextPageToken,
     deliveriesPage: listed.nextPageToken,
