@@ -10,6 +10,7 @@ import {
   type DeliveryHistograms,
 } from "./instruments/deliveries.ts";
 import { type Instrument, SECONDS, type Unlabelled } from "./instruments/instrument.ts";
+import { OPENSEARCH_GAUGES, type OpenSearchGauges } from "./instruments/opensearch.ts";
 import {
   OUTBOX_COUNTERS,
   OUTBOX_GAUGES,
@@ -75,7 +76,7 @@ export interface Histograms extends DeliveryHistograms, OutboxHistograms {
 }
 
 /** The gauges and their labels. They are read at collection time. */
-export interface Gauges extends DeadLetterGauges, DeliveryGauges, OutboxGauges {
+export interface Gauges extends DeadLetterGauges, DeliveryGauges, OpenSearchGauges, OutboxGauges {
   "weir.connections.active": { readonly protocol: "http/1.1" | "h2" };
   "weir.streams.active": Unlabelled;
   "weir.request.bodies.size": Unlabelled;
@@ -382,5 +383,6 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   },
   ...DEAD_LETTER_GAUGES,
   ...DELIVERY_GAUGES,
+  ...OPENSEARCH_GAUGES,
   ...OUTBOX_GAUGES,
 };

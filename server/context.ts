@@ -3,7 +3,7 @@ import { type TenantLimits } from "#core/tenants/limits.ts";
 import { loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { type Topic, topicTable } from "#kafka/admin/topics.ts";
-import { openCluster } from "#opensearch/cluster.ts";
+import { type Cluster, openCluster } from "#opensearch/cluster.ts";
 import { createOpenSearchStore } from "#opensearch/index.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
@@ -70,6 +70,8 @@ export interface ServerContext extends ServerProcess {
   readonly progressDatabase: Database;
   /** The pool of the admin services, on the primary. */
   readonly adminDatabase: Database;
+  /** Undefined if PostgreSQL keeps the events. */
+  readonly cluster: Cluster | undefined;
   /** The event store, using the connections of a pool. */
   readonly storeOn: (database: Database) => EventStore<Tx>;
   readonly schema: SchemaWatch;
@@ -132,6 +134,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     readDatabase,
     progressDatabase,
     adminDatabase,
+    cluster,
     storeOn,
     schema,
     outboxes: openOutboxes(process),

@@ -24,8 +24,8 @@ export interface FeatureParts {
   readonly drains?: readonly DescMethod[];
 }
 
-/** An external system whose availability decides whether a service is ready. */
-export type Dependency = "kafka" | "postgresql";
+/** An external system whose availability decides whether a service is ready. OpenSearch counts only if it is used. */
+export type Dependency = "kafka" | "postgresql" | "opensearch";
 
 /** An RPC service with its implementation. */
 export interface RpcService {

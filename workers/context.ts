@@ -6,7 +6,7 @@ import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { topicTable } from "#kafka/admin/topics.ts";
-import { openCluster } from "#opensearch/cluster.ts";
+import { type Cluster, openCluster } from "#opensearch/cluster.ts";
 import { createOpenSearchMaintenance, createOpenSearchStore } from "#opensearch/index.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { observePool, workerPools } from "#postgres/db/pools.ts";
@@ -44,6 +44,8 @@ export interface WorkerContext extends WorkerProcess {
   readonly db: Database;
   readonly store: EventStore<Tx>;
   readonly maintenance: StoreMaintenance<Tx>;
+  /** Absent if PostgreSQL keeps the events. */
+  readonly cluster?: Cluster;
   readonly kafka: KafkaClient;
   readonly admin: Admin;
   /** The shared producer, created on first use. */
@@ -83,11 +85,12 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
 async function openStore(
   { config, log, telemetry, resources }: WorkerProcess,
   db: Database,
-): Promise<Pick<WorkerContext, "store" | "maintenance">> {
+): Promise<Pick<WorkerContext, "store" | "maintenance" | "cluster">> {
   const { retention } = config.maintenance;
   if (config.opensearch.cluster !== undefined) {
     const cluster = resources.use(await openCluster(config.opensearch.cluster));
     return {
+      cluster,
       store: createOpenSearchStore(cluster, db, { retention }),
       maintenance: createOpenSearchMaintenance({ cluster, db, telemetry, log }),
     };

@@ -1,4 +1,5 @@
 import { topicTable } from "#kafka/admin/topics.ts";
+import { readHealth } from "#opensearch/health.ts";
 import { probe } from "#postgres/db/pool.ts";
 import { createStoreWatch } from "#postgres/opensearch/store-watch.ts";
 import { runProcess } from "#runtime/process.ts";
@@ -33,7 +34,7 @@ const FEATURES: Readonly<Record<RoleName, (context: WorkerContext) => Role>> = {
  */
 async function start(worker: WorkerProcess): Promise<readonly (Service | readonly Service[])[]> {
   const context = await createWorkerContext(worker);
-  const { config, log, telemetry, stopping, db, admin } = context;
+  const { config, log, telemetry, stopping, db, admin, cluster } = context;
   const roles = config.workers.roles.map((name) => FEATURES[name](context));
   const schema = createSchemaGate(db, log.scope("schema"));
   // The roles stop concurrently, so one that is finishing a long statement does not delay the release of partitions.
@@ -46,6 +47,7 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
     dependencies: {
       kafka: () => admin.probe(topicTable(config.topics).map(({ name }) => name)),
       postgresql: () => probe(db),
+      ...(cluster && { opensearch: async () => (await readHealth(cluster)).reason }),
     },
     notes: () => (schema.ahead === undefined ? [] : [schema.ahead]),
     telemetry,

@@ -14,7 +14,7 @@ export interface StatusPageOptions {
   /** 0 lets the system choose. */
   readonly port: number;
   readonly roles: readonly Role[];
-  readonly dependencies: Readonly<Record<Dependency, Probe>>;
+  readonly dependencies: Readonly<Partial<Record<Dependency, Probe>>>;
   /** Information for operators that is not an error. */
   readonly notes: () => readonly string[];
   readonly telemetry: Telemetry;
@@ -101,17 +101,15 @@ export function createStatusPage(options: StatusPageOptions): Service {
  * healthy.
  */
 async function readiness({ roles, dependencies, notes, stopping }: StatusPageOptions): Promise<Reply> {
-  const errors = {
-    kafka: await runProbe(dependencies.kafka),
-    postgresql: await runProbe(dependencies.postgresql),
-  };
+  const errors: Record<string, string | undefined> = {};
+  for (const [name, probe] of Object.entries(dependencies)) errors[name] = await runProbe(probe);
   const services = roles.map((role) => {
     const missing = role.dependencies.flatMap((name) =>
       errors[name] === undefined ? [] : [`${name}: ${errors[name]}`],
     );
     const found = role.unhealthyReason === undefined ? missing : [...missing, role.unhealthyReason];
     const reasons = stopping.aborted ? ["the process is stopping"] : found;
-    const { failed, dependencies: needs } = role;
+    const [failed, needs] = [role.failed, role.dependencies.filter((name) => name in errors)];
     return [role.name, { ready: reasons.length === 0, failed, dependencies: needs, reasons }] as const;
   });
   const ready = services.every(([, service]) => service.ready);

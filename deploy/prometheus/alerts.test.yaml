@@ -184,6 +184,31 @@ tests:
     alert_rule_test:
       - { alertname: WeirWorkerMissing, eval_time: 30m, exp_alerts: [] }
 
+  - name: OpenSearch needs no index role, and alerts for its replicas and primaries
+    interval: 1m
+    input_series:
+      - { series: 'weir_consumer_partitions{state="assigned"}', values: "12x30" }
+      - { series: weir_opensearch_indices, values: "4x30" }
+      - { series: 'weir_opensearch_status{status="yellow"}', values: "1x20 0x9" }
+      - { series: 'weir_opensearch_status{status="red"}', values: "0x20 1x9" }
+    alert_rule_test:
+      - { alertname: WeirWorkerMissing, eval_time: 30m, exp_alerts: [] }
+      - { alertname: WeirOpenSearchUnavailable, eval_time: 20m, exp_alerts: [] }
+      - alertname: WeirOpenSearchReplicaMissing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "A replica in OpenSearch is missing."
+              runbook_url: docs/operations.md#opensearch-is-unavailable
+      - alertname: WeirOpenSearchUnavailable
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "OpenSearch is unreachable or has lost a primary shard, so storing, delivering or searching waits."
+              runbook_url: docs/operations.md#opensearch-is-unavailable
+
   - name: an outbox is unavailable only if no server can read it
     interval: 1m
     input_series:

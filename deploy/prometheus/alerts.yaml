@@ -75,6 +75,22 @@ groups:
           summary: "Table partitions for future events are not being created."
           runbook_url: docs/operations.md#rows-are-in-the-default-partition
 
+      - alert: WeirOpenSearchUnavailable
+        expr: max(weir_opensearch_status{status=~"red|unreachable"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "OpenSearch is unreachable or has lost a primary shard, so storing, delivering or searching waits."
+          runbook_url: docs/operations.md#opensearch-is-unavailable
+
+      - alert: WeirOpenSearchReplicaMissing
+        expr: max(weir_opensearch_status{status="yellow"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A replica in OpenSearch is missing."
+          runbook_url: docs/operations.md#opensearch-is-unavailable
+
   - name: weir-workers
     rules:
       - alert: WeirWorkerMissing
@@ -102,7 +118,7 @@ groups:
           runbook_url: docs/operations.md#a-worker-is-missing
 
       - alert: WeirWorkerMissing
-        expr: absent(weir_store_terms_pending)
+        expr: absent(weir_store_terms_pending) and absent(weir_opensearch_status)
         for: 15m
         labels: { severity: warning, role: index }
         annotations:
@@ -110,7 +126,7 @@ groups:
           runbook_url: docs/operations.md#a-worker-is-missing
 
       - alert: WeirWorkerMissing
-        expr: absent(weir_store_partitions_ahead)
+        expr: absent(weir_store_partitions_ahead) and absent(weir_opensearch_indices)
         for: 15m
         labels: { severity: warning, role: maintain }
         annotations:

@@ -36,6 +36,10 @@ export function createOpenSearchMaintenance({
   telemetry,
   log,
 }: MaintenanceOptions): StoreMaintenance<Tx> {
+  let indices: number | undefined;
+  telemetry.observe("weir.opensearch.indices", () => (indices === undefined ? [] : [[{}, indices]]));
+  const countIndices = async (): Promise<void> => void (indices = (await listIndices(db.pool)).length);
+
   return {
     // Writing creates the indices that it needs.
     prepare: async () => {},
@@ -51,6 +55,7 @@ export function createOpenSearchMaintenance({
       telemetry.count("weir.store.retention.partitions", { outcome });
     },
     tasks: [
+      { name: "counting indices", everyMs: 0, run: countIndices },
       { name: "finishing the removal of indices", everyMs: 0, run: () => finishRemovals(cluster, db) },
       { name: "expunging erased events", everyMs: HOUR_MS, run: (_, signal) => expunge(cluster, signal) },
     ],

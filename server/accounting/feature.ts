@@ -12,5 +12,5 @@ export function accountingFeature(context: ServerContext): FeatureParts {
     schema: context.schema,
     admin: context.kafkaAdmin,
   });
-  return { rpcServices: [rpcService(AccountingService, ["kafka", "postgresql"], service)] };
+  return { rpcServices: [rpcService(AccountingService, ["kafka", "postgresql", "opensearch"], service)] };
 }

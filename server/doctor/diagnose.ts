@@ -6,6 +6,7 @@ import { type Finding } from "#runtime/finding.ts";
 
 import { checkIssuerClock } from "./issuer-clock.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
+import { checkStore } from "./store.ts";
 import { checkTokens } from "./tokens.ts";
 
 /** Runs every check whose settings are valid, concurrently, and returns the findings in a fixed order. Changes nothing. */
@@ -16,6 +17,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
     run("PostgreSQL", ["database", "search", "tail", "admin", "delivery"], diagnosePostgres),
+    run("Event store", ["database", "opensearch"], checkStore),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
     run("Kafka", ["kafka", "topics", "deliveryTopics", "delivery", "workers"], diagnoseKafka),
     run("Issuer clock", ["jwt"], checkIssuerClock),

@@ -20,5 +20,5 @@ export function eventTypesFeature(context: ServerContext): FeatureParts {
     withPermit: context.adminLimiter,
     withScanPermit: createAdminLimiter(createSemaphore(SCANS), context.schema, schemaCapacityReached),
   });
-  return { rpcServices: [rpcService(EventTypeService, ["postgresql"], service)] };
+  return { rpcServices: [rpcService(EventTypeService, ["postgresql", "opensearch"], service)] };
 }

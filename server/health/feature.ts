@@ -2,9 +2,10 @@ import { type ConnectRouter } from "@connectrpc/connect";
 import { Health } from "#gen/health/v1/health_pb.ts";
 import { type TokenKeys } from "../auth/token-keys.ts";
 import { type ServerContext } from "../context.ts";
-import { type RpcService } from "../feature.ts";
+import { type Dependency, type RpcService } from "../feature.ts";
 import { type HttpRoute } from "../http/http-routes.ts";
 import { type TopicSetup } from "../topic-setup.ts";
+import { watchCluster } from "./opensearch.ts";
 import { createReadiness, type Readiness } from "./readiness.ts";
 import { createHealthService } from "./service.ts";
 import { briefReadyzRoute, healthzRoute, metricsRoute, readyzRoute } from "./status-routes.ts";
@@ -37,6 +38,8 @@ export function createHealth(
   { rpcServices, topics, keys, notes }: HealthSubjects,
 ): HealthParts {
   const { kafkaAdmin, producer, eventsTopic, schema } = context;
+  const opensearch = context.cluster && watchCluster(context.cluster, context);
+  const isUsed = (name: Dependency): boolean => name !== "opensearch" || opensearch !== undefined;
   const readiness = createReadiness({
     dependencies: {
       // Until the first topic check has finished, the other probes give a more useful reason.
@@ -46,11 +49,14 @@ export function createHealth(
         (await kafkaAdmin.probe([eventsTopic.name])) ??
         topics.unhealthyReason,
       postgresql: () => schema.probe(),
+      ...(opensearch && { opensearch: opensearch.probe }),
       ...(keys?.probe && { issuer: keys.probe }),
     },
     everywhere: keys?.probe ? ["issuer"] : [],
-    services: Object.fromEntries(rpcServices.map(({ name, dependencies }) => [name, dependencies])),
-    notes: { kafka: () => topics.note },
+    services: Object.fromEntries(
+      rpcServices.map(({ name, dependencies }) => [name, dependencies.filter(isUsed)]),
+    ),
+    notes: { kafka: () => topics.note, opensearch: () => opensearch?.note() },
     generalNotes: notes,
     stopping: context.stopping,
     log: context.log.scope("readiness"),

@@ -34,8 +34,8 @@ export function searchFeature(context: ServerContext): FeatureParts {
   const overview = createOverviewService({ store, schema, semaphore, telemetry });
   return {
     rpcServices: [
-      rpcService(SearchService, ["postgresql"], search),
-      rpcService(OverviewService, ["postgresql"], overview),
+      rpcService(SearchService, ["postgresql", "opensearch"], search),
+      rpcService(OverviewService, ["postgresql", "opensearch"], overview),
     ],
   };
 }

@@ -30,5 +30,5 @@ export function tailFeature(context: ServerContext): FeatureParts {
     ...context.persist,
     telemetry,
   });
-  return { rpcServices: [rpcService(TailService, ["postgresql"], service)] };
+  return { rpcServices: [rpcService(TailService, ["postgresql", "opensearch"], service)] };
 }

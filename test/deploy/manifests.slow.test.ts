@@ -30,8 +30,12 @@ describe.skipIf(compose === undefined)("the compose file", () => {
     WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
   };
 
-  async function services(variables: Record<string, string>): Promise<Record<string, Service>> {
-    const file = ["--file", join(DEPLOY, "compose.yaml"), "--env-file", "/dev/null"];
+  async function services(
+    variables: Record<string, string>,
+    ...more: string[]
+  ): Promise<Record<string, Service>> {
+    const files = ["compose.yaml", ...more].flatMap((name) => ["--file", join(DEPLOY, name)]);
+    const file = [...files, "--env-file", "/dev/null"];
     return JSON.parse(await run(compose!, [...file, "config", "--format", "json"], variables)).services;
   }
 
@@ -39,6 +43,16 @@ describe.skipIf(compose === undefined)("the compose file", () => {
     const { server, workers } = await services(secrets);
     expect(loadConfig(SERVER, server!.environment).http).toMatchObject({ port: 8080, metricsPort: 9100 });
     expect(loadConfig(WORKERS, workers!.environment).workers.port).toBe(9101);
+  });
+
+  test("gives every process the same OpenSearch, and publishes no port of it", async () => {
+    const { migrate, server, workers, opensearch } = await services(secrets, "compose.opensearch.yaml");
+    for (const service of [migrate, server, workers])
+      expect(loadConfig(["opensearch", "database"], service!.environment).opensearch.cluster).toMatchObject({
+        urls: [expect.stringContaining("//opensearch:9200")],
+        replicas: 0,
+      });
+    expect(opensearch!.ports).toBeUndefined();
   });
 
   test("publishes ports on loopback only", async () => {

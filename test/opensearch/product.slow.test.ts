@@ -9,6 +9,7 @@ import { listIndices } from "#postgres/opensearch/indices.ts";
 import { USES_OPENSEARCH } from "#postgres/opensearch/installation.ts";
 
 import { type Child } from "../../dev/process/child.ts";
+import { checkStore } from "../../server/doctor/store.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { erase, rewind, textOf } from "../erasures/fixture.ts";
@@ -61,6 +62,13 @@ async function audit(): Promise<Record<"stored" | "unaccounted" | "contradicted"
   return { stored: sum("stored"), unaccounted: sum("unaccounted"), contradicted: sum("contradicted") };
 }
 
+/** What `weir doctor` finds wrong with the store, under the suite's settings with these changes. */
+async function problems(changes: object = {}): Promise<readonly string[]> {
+  const opensearch = { cluster: { ...suite.cluster.config, ...changes } };
+  const findings = await checkStore({ database: { url: suite.url } as never, opensearch });
+  return findings.filter(({ status }) => status === "problem").map(({ message }) => message);
+}
+
 function requestsFor(eventId: string): readonly unknown[] {
   return receiver.requests
     .filter((each) => each.eventId === eventId)
@@ -108,6 +116,18 @@ test("while the cluster is unreachable, ingest continues, and storing and delive
       });
     }
     expect(await count("delivery.delivery where state = 'FAILED'")).toBe(0);
+    const page = (path: string) => fetch(`${fixture.weir.baseUrl}/${path}`);
+    await expect
+      .poll(async () => (await page("readyz")).json())
+      .toMatchObject({
+        status: "partial",
+        dependencies: { opensearch: { ready: false }, postgresql: { ready: true } },
+        services: { "weir.v1.IngestService": { ready: true }, "weir.v1.SearchService": { ready: false } },
+      });
+    expect(await (await page("metrics")).text()).toMatch(
+      /^weir_opensearch_status\{status="unreachable".*\} 1$/m,
+    );
+    expect(await problems({ urls: [proxy.url] })).toEqual([expect.stringContaining("Cannot connect")]);
   } finally {
     await proxy.restore();
   }
@@ -126,10 +146,16 @@ test("while the disk is full, storing waits", async () => {
       // The block that a full disk sets would be lifted by the cluster, which has room.
       body: { "index.blocks.write": isFull },
     });
+  expect(await problems()).toEqual([]);
+  expect(await problems({ replicas: 1 })).toEqual([expect.stringContaining("Data nodes: 1")]);
+  expect(await problems({ indexPrefix: "other" })).toEqual([
+    expect.stringContaining("no process would start"),
+  ]);
   await block(true);
   await send(queue, "no-room");
   await expect.poll(() => logOf(worker)).toMatch(/cluster_block_exception.*A partition cannot be consumed/);
   expect(await search(queue)).toEqual(["room"]);
+  expect(await problems()).toEqual([expect.stringContaining("reject writes")]);
   await block(false);
   await expect.poll(() => search(queue)).toEqual(["no-room", "room"]);
   expect(await count("consumer.dead_letter")).toBe(0);

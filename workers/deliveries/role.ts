@@ -24,7 +24,7 @@ export function createDeliverRole({ scheduler, tasks, databaseUrl, log }: Delive
   });
   return {
     name: "deliver",
-    dependencies: ["postgresql"],
+    dependencies: ["postgresql", "opensearch"],
     ready: Promise.resolve(),
     failed: false,
     get unhealthyReason() {

@@ -66,7 +66,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
   return {
     name: "persist",
     ready: Promise.resolve(),
-    dependencies: ["kafka", "postgresql"],
+    dependencies: ["kafka", "postgresql", "opensearch"],
     get unhealthyReason() {
       return describeFailures(persist) ?? stalls.unhealthyReason ?? member.unhealthyReason;
     },

@@ -14,6 +14,8 @@ settings:
   # Time for load balancers to stop sending requests to a terminating server.
   WEIR_STOP_DELAY: 5s
 #  WEIR_KAFKA_BROKERS: kafka-1:9092,kafka-2:9092,kafka-3:9092
+#  With WEIR_OPENSEARCH_URL in the Secret, OpenSearch keeps the events (docs/opensearch.md).
+#  WEIR_OPENSEARCH_SHARDS: 3
 #  WEIR_JWT_ALGORITHM: RS256
 #  WEIR_JWKS_URL: https://issuer.example/.well-known/jwks.json
 # Events are kept forever unless these are set (docs/retention.md). Set them here, because the migration job needs them too.

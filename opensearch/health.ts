@@ -1,0 +1,39 @@
+import { type Cluster } from "./cluster.ts";
+
+/** The state of the installation's indices. Other indices in the cluster do not count. */
+export interface ClusterHealth {
+  /** Yellow means that a replica is missing, and red that a primary shard is. */
+  readonly status: "green" | "yellow" | "red" | "unreachable";
+  /** Why events cannot be read or stored, if some cannot. */
+  readonly reason?: string;
+  /** A warning for operators. */
+  readonly note?: string;
+  readonly dataNodes?: number;
+}
+
+const TIMEOUT_MS = 2_000;
+
+/** Never rejects. */
+export async function readHealth(cluster: Cluster): Promise<ClusterHealth> {
+  try {
+    const { status, number_of_data_nodes: dataNodes } = await cluster.request<{
+      status: "green" | "yellow" | "red";
+      number_of_data_nodes: number;
+    }>({
+      method: "GET",
+      path: `/_cluster/health/${cluster.config.indexPrefix}-events-*`,
+      query: { cluster_manager_timeout: "1s" },
+      timeoutMs: TIMEOUT_MS,
+    });
+    return {
+      status,
+      dataNodes,
+      ...(status === "red" && { reason: "A primary shard of OpenSearch is missing." }),
+      ...(status === "yellow" && {
+        note: "A replica in OpenSearch is missing. Storing waits if a shard that it needs has only one copy left.",
+      }),
+    };
+  } catch (error) {
+    return { status: "unreachable", reason: error instanceof Error ? error.message : String(error) };
+  }
+}
