@@ -27,6 +27,9 @@ cross join lateral (
   order by erased_at limit 1
 ) as found`;
 
+const FIND_TIMES = `
+select distinct ${microsSql("time")} as time from admin.erased_item where time = any((select $1::timestamptz[])::timestamptz[])`;
+
 const IS_FIRST = sql<boolean>`not exists (
   select from admin.erased_item as earlier
   where earlier.name_hash = erased_item.name_hash and earlier.time = erased_item.time and earlier.id < erased_item.id)`;
@@ -99,6 +102,14 @@ export async function findItems(
   });
 }
 
+/** Returns those of the times that the list has. It costs far less than looking up names. */
+async function findTimes(db: Database, times: readonly bigint[]): Promise<ReadonlySet<bigint>> {
+  if (times.length === 0) return new Set();
+  const values = [encodeArray("timestamptz", times)];
+  const rows = await read<{ time: string }>(db, { name: "erasures.times", text: FIND_TIMES, values });
+  return new Set(rows.map(({ time }) => BigInt(time)));
+}
+
 /** Returns the events, with those on the list in their erased form. */
 export type ApplyList = (events: readonly StoredEvent[]) => Promise<readonly StoredEvent[]>;
 
@@ -124,7 +135,11 @@ export function createListCheck(db: Database): ApplyList {
   return async (events) => {
     const latest = events.length === 0 ? undefined : await latestTime();
     if (latest === undefined) return events;
-    const candidates = events.filter((each) => each.event.time === undefined || occurredAt(each) <= latest);
+    const times = await findTimes(
+      db,
+      events.map(occurredAt).filter((time) => time <= latest),
+    );
+    const candidates = events.filter((each) => each.event.time === undefined || times.has(occurredAt(each)));
     if (candidates.length === 0) return events;
     const found = await findItems(db, candidates.map(eventItem));
     const listed = new Map(candidates.map((each, index) => [each, found[index]]));
