@@ -6,6 +6,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   console: () => import("./console/run.ts"),
   deliver: () => import("./deliveries/run.ts"),
   endpoints: () => import("./deliveries/endpoints.ts"),
+  erasure: () => import("./erasures/run.ts"),
   ingest: () => import("./ingest/run.ts"),
   kafka: () => import("./kafka-clients/run.ts"),
   ordinary: () => import("./pipeline/ordinary.ts"),
