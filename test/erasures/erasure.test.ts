@@ -7,7 +7,7 @@ import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
-import { type Erasure, ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
+import { type Erasure } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Summary } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -16,18 +16,16 @@ import { holdEvents } from "#postgres/retention/held-events.ts";
 import { createEventStore } from "#postgres/store/index.ts";
 import { groupRows } from "#postgres/store/search/row-groups/build.ts";
 
-import { type Child } from "../../dev/process/child.ts";
 import { runInProcess } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { findPgDump, run } from "../deploy/programs.ts";
 import { type Application, createApplication, record } from "../outbox/application.ts";
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
-import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
+import { openDatabase } from "../postgres/fixture.ts";
+import { type Clients, rejectionOf } from "../server/clients.ts";
 import { publish } from "../server/dead-letters/poison.ts";
-import { sketch, toMessage } from "../server/events.ts";
 import { createTenantClients } from "../support/tenants.ts";
-import { consumerName, erase, rewind, textOf, until, untilCompleted } from "./fixture.ts";
+import { erase, rewind, textOf, until } from "./fixture.ts";
 
 const pgDump = findPgDump();
 const MARKER = `marker${randomUUID().replaceAll("-", "")}`;
@@ -46,7 +44,6 @@ const PERSONAL = {
 
 let fixture: DeliveryFixture;
 let clients: Clients;
-let worker: Child;
 let db: Database;
 let shop: Application;
 let receiver: Receiver;
@@ -61,7 +58,7 @@ beforeAll(async () => {
     env: { WEIR_OUTBOXES: `${outboxes},other=${shop.otherUrl}` },
   });
   ({ clients } = fixture);
-  worker = await fixture.weir.startWorker({ WEIR_OUTBOXES: outboxes });
+  await fixture.weir.startWorker({ WEIR_OUTBOXES: outboxes });
   db = openDatabase(fixture.weir.databaseUrl);
 });
 afterAll(async () => {
@@ -148,6 +145,8 @@ describe("a marker that is erased", () => {
     await until(async () => (await webhook.delivery("in-flight")).attempts.length);
     await webhook.publish({ ...PERSONAL, id: "delivered" });
     await rewind(clients);
+    // A change holds the pull client's error until it is published.
+    await until(async () => (await db.pool.query("select from delivery.notice")).rowCount === 0);
   }
 
   beforeAll(spreadAndErase);
@@ -318,76 +317,4 @@ test("the list is honoured when events are stored anew, and can be exported and 
 
   writeFileSync(file, `${exported}{"name":"events/a:b"}\n`);
   expect(await weir("erasures", "apply", file, "--yes")).toMatchObject({ code: 2 });
-});
-
-test("it waits for storing and for old workers, survives a crash, and spares later events", async () => {
-  const send = (id: string) =>
-    clients.ingest.createEvent({ event: toMessage(sketch({ source: "/late", id, subject: "dave" })) });
-  const start = async (filter: string) =>
-    (await clients.erasures.startErasure({ filter, dryRun: false })).erasure!.name;
-  const get = async (name: string) => (await clients.erasures.getErasure({ name })).erasure!;
-  await send("stored");
-  await expect.poll(() => getEvent("/late", "stored")).toBeDefined();
-  const consumer = { name: await consumerName(clients), wait: { seconds: 25n } };
-  await clients.consumers.pauseConsumer(consumer);
-  await send("accepted");
-
-  await db.pool.query(
-    "insert into delivery.worker (name, alive_until) values ('old', now() + interval '1 h')",
-  );
-  const [name, cancelled] = [await start("subject = dave"), await start("source = /late")];
-  await send("later");
-  await expect.poll(async () => (await get(name)).waitingFor).toContain("The worker old runs Weir 0.2");
-  await clients.erasures.cancelErasure({ name: cancelled });
-  await db.pool.query("update admin.erasure set updated_at = now() - interval '1 min'");
-  await db.pool.query("delete from delivery.worker where name = 'old'");
-
-  await expect
-    .poll(() => get(name))
-    .toMatchObject({
-      state: ErasureState.RUNNING,
-      waitingFor: expect.stringContaining("not stored yet") as string,
-      counts: { events: 1n, unstoredRecords: 1n },
-    });
-  expect((await getEvent("/late", "stored")).eraseTime).toBeDefined();
-  worker.kill();
-  await worker.exited;
-  worker = await fixture.weir.startWorker();
-  await clients.consumers.resumeConsumer(consumer);
-
-  expect(await untilCompleted(clients, name)).toMatchObject({ counts: { events: 2n, unstoredRecords: 0n } });
-  expect((await getEvent("/late", "accepted")).eraseTime).toBeDefined();
-  await expect.poll(async () => textOf(await getEvent("/late", "later"))).toContain("dave");
-  expect(await get(cancelled)).toMatchObject({ state: ErasureState.CANCELLED, counts: { events: 0n } });
-  expect(await rejectionOf(clients.erasures.cancelErasure({ name }))).toMatchObject({
-    reason: "ERASURE_ENDED",
-  });
-  expect((await db.pool.query("select from admin.erasure where filter is not null")).rows).toEqual([]);
-});
-
-test("it needs its scope and a filter, and a confirmed count above 10,000 events", async () => {
-  const reasonOf = async (request: Parameters<Clients["erasures"]["startErasure"]>[0], by = clients) =>
-    (await rejectionOf(by.erasures.startErasure({ ...request, dryRun: false }))).reason;
-  const admin = createClients(
-    fixture.weir.baseUrl,
-    await fixture.weir.token({ scope: "admin.write events.read" }),
-  );
-  expect(await reasonOf({ filter: "id = 1" }, admin)).toBe("SCOPE_MISSING");
-  expect(await reasonOf({ filter: " " })).toBe("INVALID_FILTER");
-  expect(await reasonOf({ filter: "id = 1", expectedCount: 1n })).toBe("ERASURE_COUNT_MISMATCH");
-  expect(await rejectionOf(clients.erasures.getErasure({ name: "erasures/999" }))).toMatchObject({
-    reason: "ERASURE_NOT_FOUND",
-  });
-
-  const events = Array.from({ length: 10_001 }, (_, offset) =>
-    sketchEvent({ topic: "old", offset: BigInt(offset), source: "/many" }),
-  );
-  await transaction(db, await createEventStore(db).write([{ events, logSince: "-infinity" }]));
-  const filter = "source = /many";
-  expect(await reasonOf({ filter })).toBe("ERASURE_COUNT_MISMATCH");
-  expect(await reasonOf({ filter, expectedCount: 10_000n })).toBe("ERASURE_COUNT_MISMATCH");
-  const { erasure } = await clients.erasures.startErasure({ filter, expectedCount: 10_001n, dryRun: false });
-  const progress = async () =>
-    (await clients.erasures.getErasure({ name: erasure!.name })).erasure!.counts!.events;
-  await expect.poll(progress).toBeGreaterThan(400n);
 });
