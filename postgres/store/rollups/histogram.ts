@@ -50,10 +50,10 @@ export async function histogramFromRollups(
     return undefined;
   // Daily rollups have fewer rows, so try them first if the interval is likely to be a day or more.
   const { from, before } = timeRangeOf(filter, now);
-  const months = (await storeStatistics(db)).months.filter(
-    (month) => month.before > from && month.from < before,
+  const periods = (await storeStatistics(db)).periods.filter(
+    (period) => period.before > from && period.from < before,
   );
-  const populatedMs = months.reduce((sum, month) => sum + month.before - month.from, 0);
+  const populatedMs = periods.reduce((sum, period) => sum + period.before - period.from, 0);
   for (const unit of populatedMs >= MIN_MS_FOR_DAYS ? [24, 1] : [1]) {
     const statement = countBy(unit, rollupConditions, now, { intervals, maxBuckets });
     const rows = await read<HistogramRow & { readonly is_usable: boolean }>(db, statement, signal);

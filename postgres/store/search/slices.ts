@@ -140,8 +140,8 @@ function estimateSliceEnd(
   const { from, before } = rangeOf(query);
   const isNewestFirst = query.order === "time desc";
   const [start, stop] = isNewestFirst ? [before, from] : [from, before];
-  const months = isNewestFirst ? statistics.months.toReversed() : statistics.months;
-  const end = advanceBy({ months, stop, isNewestFirst }, start, rows, () => 1);
+  const periods = isNewestFirst ? statistics.periods.toReversed() : statistics.periods;
+  const end = advanceBy({ periods, stop, isNewestFirst }, start, rows, () => 1);
   const range = between(start, end);
   if (isShort(range) || estimateRows(range, statistics) > 2 * rows) return false;
   return end === stop ? undefined : cursorAt(BigInt(end) * 1_000n);

@@ -39,7 +39,7 @@ const ORDERS: Readonly<Record<EventOrder, Readonly<Record<"by" | "after" | "thro
 
 /**
  * An ordered scan of up to this many rows applies the filter in the scan itself, which is twice as fast. The drawback
- * is that every month must look for its first match, which may not exist, before any row is returned.
+ * is that every period must look for its first match, which may not exist, before any row is returned.
  */
 const SHORT_SCAN_ROWS = 40_000;
 

@@ -17,7 +17,7 @@ import { blockKinds, requiredValue } from "./time-blocks.ts";
 // The search planner. It decides how to find a filter's matches, and ../sql.ts turns the plan into one statement. A
 // plan affects only speed: every plan returns the same events.
 //
-// events.event is partitioned by month, and a "month" in this folder is one such table partition. The planner splits
+// A "period" in this folder is one table partition of events.event: a day, a week or a month. The planner splits
 // the query's time range into windows, which PostgreSQL reads in order until the page is full. Each window uses the
 // scan with the lowest estimated cost (windows.ts):
 //
@@ -123,7 +123,7 @@ function windowsWithin(
   { required, lookup }: Readonly<Record<"required" | "lookup", RequiredTerms | undefined>>,
   statistics: StoreStatistics,
 ): readonly Window[] {
-  // Even for an empty range, a bitmap scan would read a whole month's candidates.
+  // Even for an empty range, a bitmap scan would read a whole period's candidates.
   if (required === undefined || lookup === undefined || range.from >= range.before)
     return [{ ...range, scan: "ordered", candidates: Infinity }];
   const [kinds, depth] = [blockKinds(filter), depthOf(filter, required)];

@@ -42,7 +42,7 @@ export function addPrefilters(
   const readIn = (window: Window): number =>
     window.scan === "ordered" ? estimateRows(window, statistics, pageIndexTerms) : window.candidates;
   if (windows.reduce((sum, window) => sum + readIn(window), 0) <= 2 * UNFILTERED_ROWS) return windows;
-  const known = contiguousMonths(spanOf(windows), statistics);
+  const known = contiguousPeriods(spanOf(windows), statistics);
   let left = UNFILTERED_ROWS;
   return windows.flatMap((window) => {
     const read = readIn(window);
@@ -82,12 +82,12 @@ export function addPrefilters(
 }
 
 /**
- * The run of consecutive non-empty months that holds most of a range's events. With a month missing, PostgreSQL cannot
+ * The run of consecutive non-empty periods that holds most of a range's events. With a period missing, PostgreSQL cannot
  * prune the default partition, and a prefilter would scan all of it for each key.
  */
-function contiguousMonths(range: TimeRange, statistics: StoreStatistics): TimeRange {
+function contiguousPeriods(range: TimeRange, statistics: StoreStatistics): TimeRange {
   const runs: TimeRange[] = [];
-  for (const { from, before } of statistics.months)
+  for (const { from, before } of statistics.periods)
     runs.push({ from: runs.at(-1)?.before === from ? runs.pop()!.from : from, before });
   const rowsOf = (run: TimeRange): number => estimateRows(intersect(run, range), statistics);
   return runs.reduce((a, b) => (rowsOf(b) > rowsOf(a) ? b : a));
@@ -98,13 +98,15 @@ function remainderAfter(
   range: TimeRange,
   reads: number,
   { isNewestFirst, pageIndexTerms }: PrefilterQuery,
-  { months }: StoreStatistics,
+  { periods }: StoreStatistics,
 ): TimeRange {
   if (reads <= 0 || range.from >= range.before) return range;
   const [start, stop] = isNewestFirst ? [range.before, range.from] : [range.from, range.before];
-  const direction = { months: isNewestFirst ? months.toReversed() : months, stop, isNewestFirst };
+  const direction = { periods: isNewestFirst ? periods.toReversed() : periods, stop, isNewestFirst };
   return between(
-    advanceBy(direction, start, reads, (month) => (pageIndexTerms ? frequencyOf(pageIndexTerms, month) : 1)),
+    advanceBy(direction, start, reads, (period) =>
+      pageIndexTerms ? frequencyOf(pageIndexTerms, period) : 1,
+    ),
     stop,
   );
 }

@@ -48,12 +48,15 @@ export function isSkewedScanCheaper(
 }
 
 /**
- * The windows for a range's skewed events, oldest first; none for an empty range. There is one per month, because a
- * single scan would look for the first match in every month before returning a row.
+ * The windows for a range's skewed events, oldest first; none for an empty range. There is one per period, because a
+ * single scan would look for the first match in every period before returning a row.
  */
-export function skewedWindows({ from, before }: TimeRange, { months }: StoreStatistics): readonly Window[] {
+export function skewedWindows({ from, before }: TimeRange, { periods }: StoreStatistics): readonly Window[] {
   if (from >= before) return [];
-  const starts = [from, ...months.map((month) => month.from).filter((each) => each > from && each < before)];
+  const starts = [
+    from,
+    ...periods.map((period) => period.from).filter((each) => each > from && each < before),
+  ];
   return starts.map((start, at) => ({
     from: start,
     before: starts[at + 1] ?? before,

@@ -5,10 +5,10 @@ import { PARTITIONS } from "../../partitions/catalog.ts";
 import { type Database } from "../../../db/pool.ts";
 import { read } from "../../../db/read.ts";
 import { type TimeRange } from "./time-range.ts";
-import { type MonthSample, type Timeline, timelineOf } from "./timeline.ts";
+import { type PeriodSample, type Timeline, timelineOf } from "./timeline.ts";
 
-/** Estimates for one month, from ANALYZE and the rows added since. */
-export interface MonthStatistics extends TimeRange {
+/** Estimates for one period, from ANALYZE and the rows added since. */
+export interface PeriodStatistics extends TimeRange {
   readonly rows: number;
   readonly timeline: Timeline;
   /** The fraction of rows that have a term. */
@@ -17,8 +17,8 @@ export interface MonthStatistics extends TimeRange {
 
 /** Estimates about the stored events. They affect a search's speed, never its result. */
 export interface StoreStatistics {
-  /** The months that have events, oldest first. */
-  readonly months: readonly MonthStatistics[];
+  /** The periods that have events, oldest first. */
+  readonly periods: readonly PeriodStatistics[];
   /** The time after which there are almost no events, in milliseconds since 1970; Infinity if unknown. */
   readonly end: number;
   /** The offset after the last stored event of each Kafka partition; empty if unknown. */
@@ -58,7 +58,7 @@ interface Snapshot {
 }
 
 const EMPTY_SNAPSHOT: Snapshot = {
-  statistics: { months: [], end: Infinity, logEnds: new Map(), skewed: Infinity },
+  statistics: { periods: [], end: Infinity, logEnds: new Map(), skewed: Infinity },
   headsAt: 0,
   counts: [],
   analyses: new Map(),
@@ -78,7 +78,7 @@ const cache = new WeakMap<Database, CacheEntry>();
 /**
  * Returns this process's cached statistics. The first call waits for them; later calls return at once and refresh stale
  * statistics in the background. Refreshing continues until the database is disposed of. Never throws: if nothing could
- * be read, the result has no months.
+ * be read, the result has no periods.
  */
 export async function storeStatistics(db: Database): Promise<StoreStatistics> {
   const entry = cache.get(db) ?? { last: EMPTY_SNAPSHOT, readAt: -Infinity, reading: undefined };
@@ -121,51 +121,51 @@ function combine(
   analyses: ReadonlyMap<string, Analysis>,
   { heads, logEnds, skewed }: Heads,
 ): StoreStatistics {
-  const months: MonthStatistics[] = [];
+  const periods: PeriodStatistics[] = [];
   let end = Infinity;
   for (const { name, from, before, rows: counted, added } of counts) {
     const head = heads.get(name);
     // PostgreSQL's counters lag by a few seconds.
     const rows = Math.max(counted, head === undefined ? 0 : FUTURE_OUTLIERS);
     if (rows === 0) continue;
-    // Until a new month is analyzed, assume the previous month's term frequencies.
+    // Until a new period is analyzed, assume the previous period's term frequencies.
     const {
       times = [],
       peaks = [],
-      frequencyOf = months.at(-1)?.frequencyOf ?? (() => DEFAULT_FREQUENCY / 4),
+      frequencyOf = periods.at(-1)?.frequencyOf ?? (() => DEFAULT_FREQUENCY / 4),
     } = analyses.get(name) ?? {};
     const timeline = timelineOf({ from, before, rows, added, times, peaks, head });
-    months.push({ from, before, rows, timeline, frequencyOf });
+    periods.push({ from, before, rows, timeline, frequencyOf });
     if (head !== undefined) end = head.time + 2 * FUTURE_OUTLIERS * head.pace + 1;
     else if (rows > FUTURE_OUTLIERS) end = before;
   }
-  return { months, end, logEnds, skewed };
+  return { periods, end, logEnds, skewed };
 }
 
 const millis = (moment: string): string => `floor(date_part('epoch', ${moment}) * 1000)`;
 
-const MONTH = `month as (select * from ${PARTITIONS})`;
+const PERIOD = `period as (select * from ${PARTITIONS})`;
 
-interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added"> {
+interface Counts extends Pick<PeriodSample, "from" | "before" | "rows" | "added"> {
   readonly name: string;
-  /** How many times the month was analyzed. */
+  /** How many times the period was analyzed. */
   readonly analyses: string;
 }
 
 // The activity counters are more current, but reltuples survives a crash, so take the larger. Do not add the modified
 // rows on top: VACUUM updates reltuples without resetting that counter. This query never waits for a lock.
 const COUNTS = `
-with ${MONTH}
+with ${PERIOD}
 select name, ${millis("starts")} as from, ${millis("ends")} as before, rows,
   least(rows, pg_stat_get_mod_since_analyze(oid)) as added,
   pg_stat_get_analyze_count(oid) + pg_stat_get_autoanalyze_count(oid) as analyses
-from month, lateral (select greatest(reltuples::float8, pg_stat_get_live_tuples(oid)) as rows) as counted
+from period, lateral (select greatest(reltuples::float8, pg_stat_get_live_tuples(oid)) as rows) as counted
 order by starts`;
 
-const MONTH_HEADS = `
-with ${MONTH}
+const PERIOD_HEADS = `
+with ${PERIOD}
 select name, ${millis("latest")} as time, date_part('epoch', latest - earliest) * 1000 / events as pace
-from month, lateral (
+from period, lateral (
   select max(occurred_at) as latest, min(occurred_at) as earliest, count(*) as events from (
     select occurred_at from events.event
     where ${PAGE_INDEX_PREDICATE} and occurred_at >= starts and occurred_at < ends
@@ -191,17 +191,17 @@ from pg_inherits join pg_index on indexrelid = inhrelid join pg_class on pg_clas
 where inhparent = to_regclass('events.event_skewed_idx')`;
 
 const HEADS = `select (${SKEWED}) as skewed,
-  (select json_agg(each) from (${MONTH_HEADS}) as each) as months, (select json_agg(each) from (${LOG_HEADS}) as each) as log`;
+  (select json_agg(each) from (${PERIOD_HEADS}) as each) as periods, (select json_agg(each) from (${LOG_HEADS}) as each) as log`;
 
 interface HeadsRow {
   readonly skewed: number | null;
-  readonly months: readonly { name: string; time: number; pace: number }[] | null;
+  readonly periods: readonly { name: string; time: number; pace: number }[] | null;
   readonly log: readonly { partition: number; offset: string }[] | null;
 }
 
 interface Heads extends Pick<StoreStatistics, "logEnds" | "skewed"> {
-  /** The time of each month's newest events, ignoring {@link FUTURE_OUTLIERS}. */
-  readonly heads: ReadonlyMap<string, MonthSample["head"]>;
+  /** The time of each period's newest events, ignoring {@link FUTURE_OUTLIERS}. */
+  readonly heads: ReadonlyMap<string, PeriodSample["head"]>;
 }
 
 /** If the table is locked, returns no heads and the previous count of skewed events. */
@@ -213,18 +213,18 @@ async function readHeads(db: Database, last: StoreStatistics): Promise<Heads> {
   ).catch(() => []);
   return {
     skewed: row?.skewed ?? last.skewed,
-    heads: new Map(row?.months?.map(({ name, ...head }) => [name, head])),
+    heads: new Map(row?.periods?.map(({ name, ...head }) => [name, head])),
     logEnds: new Map(row?.log?.map(({ partition, offset }) => [partition, BigInt(offset) + 1n])),
   };
 }
 
-/** The result of ANALYZE for one month. */
-interface Analysis extends Pick<MonthSample, "times" | "peaks"> {
+/** The result of ANALYZE for one period. */
+interface Analysis extends Pick<PeriodSample, "times" | "peaks"> {
   /** undefined if the terms have not been analyzed. */
-  readonly frequencyOf: MonthStatistics["frequencyOf"] | undefined;
+  readonly frequencyOf: PeriodStatistics["frequencyOf"] | undefined;
 }
 
-interface AnalysisRow extends Pick<MonthSample, "times" | "peaks"> {
+interface AnalysisRow extends Pick<PeriodSample, "times" | "peaks"> {
   readonly name: string;
   readonly terms: readonly number[] | null;
   readonly frequencies: readonly number[];
@@ -236,7 +236,7 @@ interface AnalysisRow extends Pick<MonthSample, "times" | "peaks"> {
 
 // Arrays are returned as JSON, which pg parses several times faster.
 const ANALYSES = `
-with ${MONTH}
+with ${PERIOD}
 select name, array(select ${millis("each")} from unnest(moments.histogram_bounds::text::timestamptz[]) as each) as times,
   to_json(array(
     select json_build_object('time', ${millis("each")}, 'share', share)
@@ -245,7 +245,7 @@ select name, array(select ${millis("each")} from unnest(moments.histogram_bounds
   array_to_json(terms.most_common_elems) as terms, to_json(terms.most_common_elem_freqs) as frequencies,
   array_to_json(sources.most_common_vals) as sources, to_json(sources.most_common_freqs) as source_frequencies,
   array_to_json(subjects.most_common_vals) as subjects, to_json(subjects.most_common_freqs) as subject_frequencies
-from month
+from period
 left join pg_stats moments on moments.schemaname = 'events' and moments.tablename = name and moments.attname = 'occurred_at'
 left join pg_stats terms on terms.schemaname = 'events' and terms.tablename = name and terms.attname = 'terms'
 left join pg_stats sources on sources.schemaname = 'events' and sources.tablename = name and sources.attname = 'source'

@@ -7,7 +7,7 @@ import { type TimeRange } from "./time-range.ts";
 import { type RequiredTerms } from "./required-terms.ts";
 
 // Besides an event's terms, event_terms_idx holds the time blocks that the event falls in (events.blocks_of, migration
-// 0032). A lookup can thus return a term's events for a short time range instead of a whole month.
+// 0032). A lookup can thus return a term's events for a short time range instead of a whole period.
 
 /** Time blocks of one length. */
 export interface BlockKind {
@@ -104,7 +104,7 @@ export function bindBlocks(
 
 /**
  * SQL: a join that computes the block keys from the columns of {@link bindBlocks}. It must not be a subquery of {@link
- * IN_BLOCKS}: in a plan with a single month, PostgreSQL 18.4 evaluates that subquery once and uses the first range's
+ * IN_BLOCKS}: in a plan with a single period, PostgreSQL 18.4 evaluates that subquery once and uses the first range's
  * blocks for all ranges (test/postgres/store/search/time-blocks.test.ts).
  */
 export const JOIN_KEYS =

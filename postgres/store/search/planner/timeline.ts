@@ -1,13 +1,13 @@
 import { between, type TimeRange } from "./time-range.ts";
 
 /**
- * A month's cumulative distribution: the estimated number of rows before each time (milliseconds since 1970). Both
+ * A period's cumulative distribution: the estimated number of rows before each time (milliseconds since 1970). Both
  * values are non-decreasing, and rows are evenly spread between points.
  */
 export type Timeline = readonly { readonly time: number; readonly rows: number }[];
 
-/** What is known about the event times in a month. */
-export interface MonthSample extends TimeRange {
+/** What is known about the event times in a period. */
+export interface PeriodSample extends TimeRange {
   readonly rows: number;
   /** The number of rows added since ANALYZE. */
   readonly added: number;
@@ -15,7 +15,7 @@ export interface MonthSample extends TimeRange {
   readonly times: readonly number[];
   /** ANALYZE's most common times, which `times` excludes, and the fraction of rows at each. */
   readonly peaks: readonly { readonly time: number; readonly share: number }[];
-  /** The time of the newest events and the milliseconds between two of them; undefined if the month has few events. */
+  /** The time of the newest events and the milliseconds between two of them; undefined if the period has few events. */
   readonly head: { readonly time: number; readonly pace: number } | undefined;
 }
 
@@ -23,7 +23,7 @@ export interface MonthSample extends TimeRange {
  * Assumes that rows added since ANALYZE are later than the rest, and arrived at the pace of the newest events as far as
  * time allows.
  */
-export function timelineOf(sample: MonthSample): Timeline {
+export function timelineOf(sample: PeriodSample): Timeline {
   const { from, before, rows, added, head } = sample;
   const known = spread(sample, rows - added);
   const last = known.at(-1) ?? { time: from, rows: 0 };
@@ -34,7 +34,7 @@ export function timelineOf(sample: MonthSample): Timeline {
 }
 
 /** Distributes `rows` as ANALYZE found them; empty if it never ran. */
-function spread({ times, peaks }: MonthSample, rows: number): Timeline {
+function spread({ times, peaks }: PeriodSample, rows: number): Timeline {
   const inPeaks = (moment: number): number =>
     rows * peaks.reduce((sum, { time, share }) => sum + (time < moment ? share : 0), 0);
   const others = Math.max(0, rows - inPeaks(Infinity));
@@ -79,7 +79,7 @@ export function rowsIn(timeline: Timeline, { from, before }: TimeRange): number 
 /** The direction and end of a scan through time. */
 export interface ScanDirection<M> {
   /** In scan order. */
-  readonly months: readonly M[];
+  readonly periods: readonly M[];
   /** The time at which the scan ends. */
   readonly stop: number;
   readonly isNewestFirst: boolean;
@@ -87,16 +87,16 @@ export interface ScanDirection<M> {
 
 /** The time that a scan from `at` reaches after `count` weighted events; `stop` if there are fewer. */
 export function advanceBy<M extends { readonly timeline: Timeline }>(
-  { months, stop, isNewestFirst }: ScanDirection<M>,
+  { periods, stop, isNewestFirst }: ScanDirection<M>,
   at: number,
   count: number,
-  weightOf: (month: M) => number,
+  weightOf: (period: M) => number,
 ): number {
   let left = count;
-  for (const month of months) {
-    const { timeline } = month;
-    const rows = left / weightOf(month);
-    left -= rowsIn(timeline, between(at, stop)) * weightOf(month);
+  for (const period of periods) {
+    const { timeline } = period;
+    const rows = left / weightOf(period);
+    left -= rowsIn(timeline, between(at, stop)) * weightOf(period);
     if (left >= 0) continue;
     const moment = momentOf(timeline, rowsBefore(timeline, at) + (isNewestFirst ? -rows : rows));
     return isNewestFirst

@@ -5,10 +5,10 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 
 import { selectiveTerms } from "./estimates.ts";
 import { chooseWindows, MAX_WINDOWS, type Window, type WindowQuery } from "./windows.ts";
-import { type MonthStatistics, type StoreStatistics } from "./statistics.ts";
+import { type PeriodStatistics, type StoreStatistics } from "./statistics.ts";
 import { type RequiredTerms } from "./required-terms.ts";
 import { blockKinds } from "./time-blocks.ts";
-import { type MonthSample, timelineOf } from "./timeline.ts";
+import { type PeriodSample, timelineOf } from "./timeline.ts";
 
 const DAY = 86_400_000;
 const MONTH = 30 * DAY;
@@ -17,8 +17,8 @@ const MONTH = 30 * DAY;
 function month(
   index: number,
   rows: number,
-  overrides: Partial<MonthSample & MonthStatistics> = {},
-): MonthStatistics {
+  overrides: Partial<PeriodSample & PeriodStatistics> = {},
+): PeriodStatistics {
   const from = index * MONTH;
   const before = from + MONTH;
   const sample = {
@@ -34,11 +34,11 @@ function month(
   return { frequencyOf: (term) => 0.5 / 10 ** term, ...sample, timeline: timelineOf(sample) };
 }
 
-const storeOf = (...months: MonthStatistics[]): StoreStatistics => ({
-  months,
+const storeOf = (...periods: PeriodStatistics[]): StoreStatistics => ({
+  periods,
   skewed: 0,
   logEnds: new Map(),
-  end: (months.at(-1)?.timeline.at(-1)?.time ?? Infinity) + 1,
+  end: (periods.at(-1)?.timeline.at(-1)?.time ?? Infinity) + 1,
 });
 const MILLION = storeOf(...[0, 1, 2].map((index) => month(index, 1_000_000)));
 const terms = (...all: number[]): RequiredTerms => ({ kind: "terms", all });
@@ -61,7 +61,7 @@ const choose = (request: WindowQuery, statistics = MILLION): readonly Window[] =
 const scansOf = (windows: readonly Window[]): string =>
   windows.flatMap(({ scan }, index) => (scan === windows[index - 1]?.scan ? [] : scan)).join(" ");
 
-test("a rare term gets one bitmap scan over all months", () => {
+test("a rare term gets one bitmap scan over all periods", () => {
   expect(chooseWindows(query(terms(6)), MILLION)).toMatchObject([
     { from: -Infinity, before: Infinity, scan: "bitmap" },
   ]);
@@ -133,7 +133,7 @@ test("a term that is no longer sent does not cause its whole last month to be re
   expect(there!.candidates).toBeLessThan(10_000);
 });
 
-test("a newly appearing term does not cause an ordered scan through the earlier months", () => {
+test("a newly appearing term does not cause an ordered scan through the earlier periods", () => {
   const store = storeOf(month(0, 200_000, { frequencyOf: () => 1e-6 }), month(1, 5_000));
   const [first] = choose(query(terms(0), { pageIndexTerms: terms(0), isNewestFirst: false }), store);
   expect(first!.scan).not.toBe("ordered");
@@ -178,7 +178,7 @@ test("the windows cover the whole range exactly once and in order, whatever the 
     before: moment(Infinity),
     limit: fc.constantFrom(1, 51, 501, 10_001, 50_001, Infinity),
   });
-  const months = fc
+  const periods = fc
     .array(
       fc.record({
         rows: fc.constantFrom(1, 10, 10_000, 3_000_000),
@@ -201,7 +201,7 @@ test("the windows cover the whole range exactly once and in order, whatever the 
       ),
     );
   fc.assert(
-    fc.property(request, months, (each, statistics) => {
+    fc.property(request, periods, (each, statistics) => {
       const windows = chooseWindows(query(each.required, each), storeOf(...statistics));
       const oldestFirst = each.isNewestFirst ? windows.toReversed() : windows;
       expect(oldestFirst[0]!.from).toBe(each.from);

@@ -1,5 +1,5 @@
 import { frequencyOf, postingsPerRow, POSTING_COST, rarestOf } from "./estimates.ts";
-import { type MonthStatistics, type StoreStatistics } from "./statistics.ts";
+import { type PeriodStatistics, type StoreStatistics } from "./statistics.ts";
 import { between, intersect, overlaps, type TimeRange } from "./time-range.ts";
 import { type RequiredTerms } from "./required-terms.ts";
 import { type BlockKind, wholeBlocks } from "./time-blocks.ts";
@@ -8,7 +8,7 @@ import { advanceBy, rowsIn } from "./timeline.ts";
 /**
  * A time range and the scan that reads it.
  * - "ordered": an ordered index scan that stops when the page is full.
- * - "bitmap": a bitmap scan of the term index over whole months, then a sort.
+ * - "bitmap": a bitmap scan of the term index over whole periods, then a sort.
  * - "blocks": the same, restricted to the window's time blocks (time-blocks.ts).
  * - "skewed": an ordered scan of skewed events only, for ranges in which no other event can match (skew.ts).
  */
@@ -54,7 +54,7 @@ const BLOCK_COST = 130;
 /** Checking whether an entry of the shortest posting list is in the other lists. */
 const INTERSECT_COST = 0.2;
 /**
- * Fetching and sorting one candidate. The first window counts it double, as a whole month may have twice the estimated
+ * Fetching and sorting one candidate. The first window counts it double, as a whole period may have twice the estimated
  * candidates.
  */
 const BITMAP_ROW_COST = 2;
@@ -72,15 +72,15 @@ const MAX_CORRELATION = 16;
 /** The minimum number of rows that an ordered window covers before bitmap scans take over. */
 const ORDERED_ROWS = { attributes: 10_000, terms: 10_000, payload: 2_000 } as const;
 /**
- * After a whole-month window, go back to blocks only if the next month costs this many times more, as for a type that
+ * After a whole-period window, go back to blocks only if the next period costs this many times more, as for a type that
  * is no longer sent.
  */
 const BACK_TO_BLOCKS_RATIO = 30;
 /** The maximum number of windows. If more would be needed, the last one is a bitmap scan of the remaining range. */
 export const MAX_WINDOWS = 16;
 
-/** A month with per-event estimates. */
-interface MonthEstimate extends Pick<MonthStatistics, "from" | "before" | "rows" | "timeline"> {
+/** A period with per-event estimates. */
+interface PeriodEstimate extends Pick<PeriodStatistics, "from" | "before" | "rows" | "timeline"> {
   /**
    * The fractions of events that have the required terms, that the index returns, and that have the rarest required
    * term.
@@ -95,8 +95,8 @@ interface MonthEstimate extends Pick<MonthStatistics, "from" | "before" | "rows"
 }
 
 interface Search extends WindowQuery {
-  /** The months of the query's time range, in the requested order. */
-  readonly months: readonly MonthEstimate[];
+  /** The periods of the query's time range, in the requested order. */
+  readonly periods: readonly PeriodEstimate[];
   /** The ends of that range, in the requested order. */
   readonly start: number;
   readonly stop: number;
@@ -116,8 +116,8 @@ interface Option {
  */
 export function chooseWindows(query: WindowQuery, statistics: StoreStatistics): readonly Window[] {
   const search = searchOf(query, statistics);
-  const { from, before, limit, months, start, stop, isNewestFirst } = search;
-  if (from >= before || months.length === 0) return [bitmapWindow(search, { from, before })];
+  const { from, before, limit, periods, start, stop, isNewestFirst } = search;
+  if (from >= before || periods.length === 0) return [bitmapWindow(search, { from, before })];
   const windows: Window[] = [];
   // Aim high enough to nearly always fill the page. Small limits need a larger relative margin.
   let wanted = limit + DEVIATIONS * Math.sqrt(limit);
@@ -144,27 +144,27 @@ export function chooseWindows(query: WindowQuery, statistics: StoreStatistics): 
 
 function searchOf(query: WindowQuery, statistics: StoreStatistics): Search {
   const { from, before, required, lookup, pageIndexTerms, depth, isNewestFirst } = query;
-  const months = statistics.months
-    .filter((month) => month.from < before && month.before > from)
-    .map((month) => {
-      const matching = frequencyOf(required, month);
-      const candidates = Math.max(matching, frequencyOf(lookup, month));
-      const rarest = rarestOf(required, month);
+  const periods = statistics.periods
+    .filter((period) => period.from < before && period.before > from)
+    .map((period) => {
+      const matching = frequencyOf(required, period);
+      const candidates = Math.max(matching, frequencyOf(lookup, period));
+      const rarest = rarestOf(required, period);
       const lookupCost =
-        postingsPerRow(lookup, month) * POSTING_COST + (rarest > candidates ? rarest * INTERSECT_COST : 0);
+        postingsPerRow(lookup, period) * POSTING_COST + (rarest > candidates ? rarest * INTERSECT_COST : 0);
       const orderedCost = pageIndexTerms
-        ? SKIPPED_ROW_COST + frequencyOf(pageIndexTerms, month) * ORDERED_ROW_COST[depth]
+        ? SKIPPED_ROW_COST + frequencyOf(pageIndexTerms, period) * ORDERED_ROW_COST[depth]
         : ORDERED_ROW_COST[depth];
-      return { ...month, matching, candidates, rarest, lookupCost, orderedCost };
+      return { ...period, matching, candidates, rarest, lookupCost, orderedCost };
     });
-  // The start of the first month's events is too uncertain for an ordered scan up to it.
+  // The start of the first period's events is too uncertain for an ordered scan up to it.
   const populated = {
-    from: Math.max(from, statistics.months[0]?.from ?? from),
+    from: Math.max(from, statistics.periods[0]?.from ?? from),
     before: Math.min(before, statistics.end),
   };
   return isNewestFirst
-    ? { ...query, populated, months: months.toReversed(), start: before, stop: from }
-    : { ...query, populated, months, start: from, stop: before };
+    ? { ...query, populated, periods: periods.toReversed(), start: before, stop: from }
+    : { ...query, populated, periods, start: from, stop: before };
 }
 
 /**
@@ -173,20 +173,20 @@ function searchOf(query: WindowQuery, statistics: StoreStatistics): Search {
  */
 function nextWindow(search: Search, at: number, wanted: number, last: Window["scan"] | undefined): Window {
   const isFirst = last === undefined;
-  const weightOf = ({ matching, rarest }: MonthEstimate): number =>
+  const weightOf = ({ matching, rarest }: PeriodEstimate): number =>
     Math.max(matching, isFirst ? rarest / MAX_CORRELATION : 0);
   const range = between(at, advanceBy(search, at, wanted, weightOf));
-  const months = byMonths(search, at, range, isFirst ? FIRST_BITMAP_ROW_COST : BITMAP_ROW_COST);
-  // Almost no events are later than the known ones, and a bitmap scan would return the whole month's candidates.
-  if (range.from >= search.populated.before && months.cost > LOOKUP_COST)
+  const periods = byPeriods(search, at, range, isFirst ? FIRST_BITMAP_ROW_COST : BITMAP_ROW_COST);
+  // Almost no events are later than the known ones, and a bitmap scan would return the whole period's candidates.
+  if (range.from >= search.populated.before && periods.cost > LOOKUP_COST)
     return { ...range, scan: "ordered", candidates: 0 };
-  const best = cheapest(search, range, months);
-  if (last === "bitmap") return (BACK_TO_BLOCKS_RATIO * best.cost < months.cost ? best : months).window;
+  const best = cheapest(search, range, periods);
+  if (last === "bitmap") return (BACK_TO_BLOCKS_RATIO * best.cost < periods.cost ? best : periods).window;
   if (last === "blocks") return withoutRereading(search, at, best);
   const ordered = byOrderedScan(search, at, range, isFirst);
   // Terms frequent enough for an ordered scan have reliable statistics, so use the plain row cost. The range may span
-  // several months.
-  const least = Math.min(best.cost, byMonths(search, at, range, BITMAP_ROW_COST).cost);
+  // several periods.
+  const least = Math.min(best.cost, byPeriods(search, at, range, BITMAP_ROW_COST).cost);
   const bitmapCost = Math.max(least, BITMAP_ROW_COST * sumOf(search, range, "candidates"));
   return (ordered.cost < LOOKUP_COST + bitmapCost ? ordered : best).window;
 }
@@ -213,19 +213,19 @@ function withoutRereading(search: Search, at: number, option: Option): Window {
 }
 
 /**
- * A window of whole months: either one month that should fill the page, or the months before such a month. Its cost is
- * that of the most expensive month among the next two and those that overlap `range`, at `rowCost` µs per candidate.
+ * A window of whole periods: either one period that should fill the page, or the periods before such a period. Its cost is
+ * that of the most expensive period among the next two and those that overlap `range`, at `rowCost` µs per candidate.
  */
-function byMonths(search: Search, at: number, range: TimeRange, rowCost: number): Option {
+function byPeriods(search: Search, at: number, range: TimeRange, rowCost: number): Option {
   const { isNewestFirst, limit, stop } = search;
-  const left = search.months.filter((month) => overlaps(month, between(at, stop)));
+  const left = search.periods.filter((period) => overlaps(period, between(at, stop)));
   const enough = advanceBy(search, at, 2 * limit, ({ matching }) => matching);
-  const reached = left.filter((month) => overlaps(month, between(at, enough))).length;
+  const reached = left.filter((period) => overlaps(period, between(at, enough))).length;
   const taken = enough === stop ? left.length : Math.max(1, reached - 1);
   const last = taken < left.length ? left[taken - 1] : undefined;
   const covered = between(at, last?.[isNewestFirst ? "from" : "before"] ?? stop);
   const costs = left
-    .filter((month, index) => index < 2 || overlaps(month, range))
+    .filter((period, index) => index < 2 || overlaps(period, range))
     .map(({ rows, candidates, lookupCost }) => rows * (candidates * rowCost + lookupCost));
   return { window: bitmapWindow(search, covered), cost: Math.max(0, ...costs) };
 }
@@ -244,7 +244,7 @@ function byBlocks(search: Search, range: TimeRange, blocks: BlockKind): Option |
   if (count > MAX_BLOCKS) return undefined;
   const postingCost = POSTING_COST / (blocks.shard?.of ?? 1);
   let cost = count * BLOCK_COST;
-  for (const { timeline, candidates, lookupCost } of search.months)
+  for (const { timeline, candidates, lookupCost } of search.periods)
     cost += rowsIn(timeline, whole) * (postingCost + lookupCost + candidates * BITMAP_ROW_COST);
   // The last block is read in full, so the window includes all of it.
   const covered = intersect(whole, between(search.isNewestFirst ? range.before : range.from, search.stop));
@@ -265,9 +265,9 @@ function byOrderedScan(search: Search, at: number, range: TimeRange, isFirst: bo
     advanceBy(search, at, ORDERED_ROWS[depth], () => 1),
   );
   const covered = { from: Math.min(range.from, long.from), before: Math.max(range.before, long.before) };
-  const rows = search.months.reduce((sum, { timeline }) => sum + rowsIn(timeline, covered), 0);
+  const rows = search.periods.reduce((sum, { timeline }) => sum + rowsIn(timeline, covered), 0);
   const matching = sumOf(search, covered, "matching");
-  const enough = advanceBy(search, at, limit, (month) => month.matching);
+  const enough = advanceBy(search, at, limit, (period) => period.matching);
   const orderedCost = isFirst
     ? sumOf(search, between(at, enough), "orderedCost")
     : sumOf(search, covered, "orderedCost") / 2;
@@ -277,9 +277,9 @@ function byOrderedScan(search: Search, at: number, range: TimeRange, isFirst: bo
 }
 
 function sumOf(
-  { months }: Search,
+  { periods }: Search,
   range: TimeRange,
   share: "matching" | "candidates" | "orderedCost",
 ): number {
-  return months.reduce((sum, month) => sum + month[share] * rowsIn(month.timeline, range), 0);
+  return periods.reduce((sum, period) => sum + period[share] * rowsIn(period.timeline, range), 0);
 }

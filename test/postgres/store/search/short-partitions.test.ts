@@ -32,8 +32,8 @@ test("searches, summaries and statistics are right over weeks and days, also aft
   await db.pool.query("analyze events.event");
 
   await using searching = openDatabase(url, { settings: SEARCH_SETTINGS });
-  const { months } = await storeStatistics(searching);
-  expect(months.map(({ from, before }) => (before - from) / (24 * HOUR_MS))).toEqual([
+  const { periods } = await storeStatistics(searching);
+  expect(periods.map(({ from, before }) => (before - from) / (24 * HOUR_MS))).toEqual([
     10,
     2,
     ...Array<number>(9).fill(1),

@@ -35,9 +35,9 @@ test("the end of a month's events is known before ANALYZE, despite some wrong cl
     sketchEvent({ time: new Date(time).toISOString(), offset: BigInt(index) }),
   );
   await transaction(suite.db, (tx) => insertEvents(tx, events));
-  const { months, end } = await storeStatistics(suite.db);
-  expect(months).toMatchObject([{ from: first, before: next }]);
-  expect(months[0]!.timeline.at(-1)!.time).toBe(first + 999);
+  const { periods, end } = await storeStatistics(suite.db);
+  expect(periods).toMatchObject([{ from: first, before: next }]);
+  expect(periods[0]!.timeline.at(-1)!.time).toBe(first + 999);
   expect(end).toBeGreaterThan(first + 999);
   expect(end).toBeLessThan(first + 60_000);
 });
@@ -54,7 +54,7 @@ test("a new month is noticed and inherits the previous month's term frequencies"
     return insertCounted(db, events);
   };
   const frequencies = async (): Promise<readonly number[]> =>
-    (await storeStatistics(db)).months.map((month) => month.frequencyOf(attributeTerms("type", "t.1")[0]!));
+    (await storeStatistics(db)).periods.map((month) => month.frequencyOf(attributeTerms("type", "t.1")[0]!));
   await fill(-1, 0);
   await db.pool.query("analyze events.event");
   expect(await frequencies()).toEqual([0.25]);
@@ -83,17 +83,17 @@ test("events seen by VACUUM but not by ANALYZE are counted once", async () => {
     sketches(0, 2_000, () => ({ time })),
   );
   await db.pool.query("vacuum events.event");
-  expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
+  expect((await storeStatistics(db)).periods).toMatchObject([{ rows: 2_000 }]);
 });
 
 test("statistics are refreshed while nobody searches", async () => {
   const { db } = await openRollupDatabase();
-  expect((await storeStatistics(db)).months).toEqual([]);
+  expect((await storeStatistics(db)).periods).toEqual([]);
   await insertCounted(
     db,
     sketches(0, 2_000, () => ({ time: new Date().toISOString() })),
   );
   await once(db.pool, "acquire");
   await expect.poll(() => countConnections(db).used).toBe(0);
-  expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
+  expect((await storeStatistics(db)).periods).toMatchObject([{ rows: 2_000 }]);
 });
