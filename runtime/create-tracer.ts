@@ -13,6 +13,6 @@ export async function createTracer(
   options: TracerOptions,
 ): Promise<Tracer | undefined> {
   if (target === undefined) return undefined;
-  const { createOtlpTracer } = await import("./otlp-tracer.ts");
+  const { createOtlpTracer } = await import("./otlp/tracer.ts");
   return createOtlpTracer(target, options);
 }

@@ -182,7 +182,7 @@ async function startTelemetry(
   for (const warning of warnings) log.warn(warning);
   const metricsLog = log.scope("telemetry");
   const push =
-    metrics && (await import("./otlp-metrics.ts")).createMetricPush(metrics, serviceName, metricsLog);
+    metrics && (await import("./otlp/metrics.ts")).createMetricPush(metrics, serviceName, metricsLog);
   const telemetry = resources.use(createTelemetry(metricsLog, push));
   resources.use(observeProcess(telemetry));
   const tracer = resources.use(

@@ -28,7 +28,7 @@ export interface Telemetry extends AsyncDisposable {
   page(): Promise<{ readonly contentType: string; readonly body: string }>;
 }
 
-/** Pushes metrics to a collector. See otlp-metrics.ts. */
+/** Pushes metrics to a collector. See otlp/metrics.ts. */
 export interface MetricPush {
   readonly reader: MetricReader;
   readonly resource: Resource;

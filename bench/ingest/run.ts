@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 
 import { type KafkaClientName } from "#kafka/client.ts";
-import { KAFKA } from "#runtime/settings/kafka.ts";
+import { KAFKA } from "#runtime/settings/kafka/connection.ts";
 
 import { freePort } from "../../dev/process/ports.ts";
 import { type ServerTask, runClient, startServer as startBaseline } from "../support/child-task.ts";

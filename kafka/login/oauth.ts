@@ -1,5 +1,5 @@
 import { readText } from "#runtime/http.ts";
-import { type OAuthLogin } from "#runtime/settings/kafka-login.ts";
+import { type OAuthLogin } from "#runtime/settings/kafka/login.ts";
 
 import { errorText } from "../errors.ts";
 import { type Token } from "./token-cache.ts";

@@ -1,5 +1,5 @@
 import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
-import { KAFKA } from "#runtime/settings/kafka.ts";
+import { KAFKA } from "#runtime/settings/kafka/connection.ts";
 
 const { name, schema, default: fallback } = KAFKA.settings.client;
 

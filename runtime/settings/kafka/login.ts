@@ -1,8 +1,8 @@
 import { createSecureContext } from "node:tls";
 
-import { isLoopbackHost } from "../http.ts";
-import { awsRegion, listOf, oneOf, reloadableFile, text, url } from "./schemas.ts";
-import { type Group, type Report } from "./setting.ts";
+import { isLoopbackHost } from "../../http.ts";
+import { awsRegion, listOf, oneOf, reloadableFile, text, url } from "../schemas.ts";
+import { type Group, type Report } from "../setting.ts";
 
 /** A SASL login with a user name and password. */
 export interface PasswordLogin {

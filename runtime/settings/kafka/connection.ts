@@ -6,9 +6,9 @@ import {
   type LoginValues,
   type SaslLogin,
   saslLoginOf,
-} from "./kafka-login.ts";
-import { duration, file, flag, hostPort, kafkaName, listOf, oneOf } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+} from "./login.ts";
+import { duration, file, flag, hostPort, kafkaName, listOf, oneOf } from "../schemas.ts";
+import { type Group } from "../setting.ts";
 
 /** How to connect to the brokers. Times are in milliseconds. */
 export interface KafkaConfig {

@@ -1,5 +1,5 @@
-import { duration, integer, oneOf, size } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { duration, integer, oneOf, size } from "../schemas.ts";
+import { type Group } from "../setting.ts";
 
 type Compression = "none" | "gzip" | "zstd";
 

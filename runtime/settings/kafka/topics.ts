@@ -1,5 +1,5 @@
-import { duration, integer, kafkaName, oneOf, size } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { duration, integer, kafkaName, oneOf, size } from "../schemas.ts";
+import { type Group } from "../setting.ts";
 
 /**
  * A dead letter embeds a whole record as JSON, which can make it six times larger (header names made of control

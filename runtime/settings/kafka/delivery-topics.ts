@@ -1,5 +1,5 @@
-import { duration, integer, kafkaName } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { duration, integer, kafkaName } from "../schemas.ts";
+import { type Group } from "../setting.ts";
 
 /** The topics that report on deliveries. A topic that is turned off is null. Times are in milliseconds. */
 export interface DeliveryTopicsConfig {

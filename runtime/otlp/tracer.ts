@@ -27,12 +27,12 @@ import {
   TraceIdRatioBasedSampler,
 } from "@opentelemetry/sdk-trace";
 
-import { withoutVariable } from "./config.ts";
-import { type TraceExport } from "./export-config.ts";
+import { withoutVariable } from "../config.ts";
+import { type TraceExport } from "../export-config.ts";
 import { createOutageLog, createResource, flushedInTime } from "./otlp.ts";
-import { SPANS } from "./spans.ts";
-import { isSampled, type TraceContext } from "./trace-context.ts";
-import { type Span, type Tracer, type TracerOptions } from "./tracing.ts";
+import { SPANS } from "../spans.ts";
+import { isSampled, type TraceContext } from "../trace-context.ts";
+import { type Span, type Tracer, type TracerOptions } from "../tracing.ts";
 
 const EXPORTERS = { "http/protobuf": ProtobufExporter, "http/json": JsonExporter, grpc: GrpcExporter };
 const QUEUE_SPANS = 2_048;
