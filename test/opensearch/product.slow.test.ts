@@ -95,6 +95,24 @@ test("an event is found as soon as it is stored, and delivered, without a row in
   expect([await count("events.event"), await count("events.timeless_key")]).toEqual([0, 0]);
 });
 
+test("a tail starts with the last match, and follows new events without their duplicates", async () => {
+  const queue = await fixture.pull();
+  await queue.publish("old");
+  const request = { filter: `source = "${queue.source}"`, start: { case: "last", value: 1 } } as const;
+  const ending = new AbortController();
+  const ids: string[] = [];
+  const repeated = { id: "new", time: new Date().toISOString() };
+  for await (const { message } of fixture.clients.tail.tailEvents(request, { signal: ending.signal })) {
+    if (message.case !== "batch") continue;
+    ids.push(...message.value.events.map(({ cloudEvent }) => cloudEvent!.id));
+    if (ids.at(-1) === "old") await queue.publish(repeated, repeated);
+    else if (ids.at(-1) === "new") await queue.publish("last");
+    else break;
+  }
+  ending.abort();
+  expect(ids).toEqual(["old", "new", "last"]);
+});
+
 test("while the cluster is unreachable, ingest continues, and storing and delivering wait", async () => {
   const [webhook, queue] = [await fixture.webhook({ url: receiver.url }), await fixture.pull()];
   await fixture.clients.subscriptions.pauseSubscription({ name: webhook.name });
