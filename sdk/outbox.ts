@@ -65,7 +65,7 @@ export function recordEventStatement<Events = unknown>(
 /** Without `Events`, `type` and `data` are not checked. */
 export function recordEventStatement(event: OutboxEvent): Statement;
 export function recordEventStatement(event: OutboxEvent): Statement {
-  const { type, source, id, time, subject, datacontenttype } = event;
+  const { type, source, id, time, subject } = event;
   for (const [name, value] of Object.entries({ type, source }))
     if (typeof value !== "string" || value === "") throw new TypeError(`${name} is required`);
   // The message validates the values and gives each its CloudEvents string form.
@@ -81,7 +81,7 @@ export function recordEventStatement(event: OutboxEvent): Statement {
     type,
     source,
     data && base64Encode(data),
-    datacontenttype,
+    attributeOf(message, "datacontenttype"),
     subject,
     id,
     JSON.stringify(extensions),

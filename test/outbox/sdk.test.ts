@@ -66,6 +66,11 @@ describe.each(Object.entries(LIBRARIES))("with %s", (_name, connect) => {
   });
 });
 
+it("records an object as application/json, as publishing it does", async () => {
+  await shop.app.query(recordEventStatement({ type: "t", source: "/shop", data: { total: 1 } }));
+  expect(await pending()).toMatchObject([{ datacontenttype: "application/json" }]);
+});
+
 it("offers the statement to other drivers, and tells empty data from none", async () => {
   for (const data of [undefined, ""])
     await shop.app.query(recordEventStatement({ type: "t", source: "/shop", data }));
