@@ -90,6 +90,8 @@ export async function followEvents({ filter, paths, signal, onUpdate }: TailOpti
 }
 
 function describeGap({ reason, missed }: TailGap): string {
-  if (reason === "LAG") return `Skipped ${plural(missed, "record")} to catch up. Search to see them.`;
+  // A tenant is not told the number.
+  const skipped = Number(missed) > 0 ? plural(missed, "record") : "some events";
+  if (reason === "LAG") return `Skipped ${skipped} to catch up. Search to see them.`;
   return "Skipped events that retention has removed.";
 }

@@ -11,7 +11,7 @@ import { Webhook } from "standardwebhooks";
 const webhook = new Webhook(process.env.WEBHOOK_SECRET);
 const app = express();
 
-app.post("/webhooks", express.raw({ type: "*/*" }), (request, response) => {
+app.post("/webhooks", express.raw({ type: "*/*", limit: "8mb" }), (request, response) => {
   try {
     const event = webhook.verify(request.body, request.headers);
     console.log("verified", event.type, event.data);

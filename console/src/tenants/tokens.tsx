@@ -20,7 +20,7 @@ import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
 
 const COLUMNS: readonly Column<TenantToken>[] = [
-  { header: "Token", cell: ({ name }) => <Text className="mono">{idOf(name)}</Text> },
+  { header: "ID", width: 90, cell: ({ name }) => <Text className="mono">{idOf(name)}</Text> },
   { header: "Description", cell: ({ description }) => <Text>{description}</Text> },
   { header: "Access", width: 90, cell: ({ readOnly }) => (readOnly ? "Read-only" : "Full") },
   { header: "Expires", width: 90, cell: ({ expireTime }) => <Time value={expireTime} relative /> },

@@ -7,6 +7,8 @@ const EXPLANATIONS = new Map([
   ["EXPIRED", "It could not be delivered in time, so we stopped retrying."],
   ["EVENT_ERASED", "The event was erased."],
   ["EVENT_REMOVED", "The event is no longer stored."],
+  ["EVENT_ERASED", "The event's data was erased."],
+  ["TYPE_NOT_PUBLIC", "We stopped offering this event type."],
   ["SUBSCRIPTION_DELETED", "The endpoint was deleted."],
 ]);
 

@@ -43,11 +43,11 @@ const COLUMNS: readonly Column<Delivery>[] = [
   },
   {
     header: "Created",
-    width: 170,
+    width: 120,
     align: "right",
     cell: ({ createTime }) => (
       <span className="muted">
-        <Time value={createTime} />
+        <Time value={createTime} relative />
       </span>
     ),
   },
@@ -61,7 +61,7 @@ export default function DeliveriesPage() {
   const current = endpoints.length === 1 ? endpoints[0] : endpoints.find(({ name }) => name === chosen);
   const actions = (
     <>
-      <IfWritable>{current && <ResendButton endpoint={current} />}</IfWritable>
+      <IfWritable>{endpoints.length > 0 && <ResendButton endpoint={current} />}</IfWritable>
       {(options.length > 1 || chosen !== "") && (
         <Select
           hideLabel

@@ -5,9 +5,10 @@ import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType } from "#sdk/event-types.ts";
+import { weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { Choices } from "../../admin/plan.tsx";
-import { and, problemsOf } from "../../filter/conditions.ts";
+import { problemsOf } from "../../filter/conditions.ts";
 import { useParams } from "../../lib/url-state.ts";
 import { CredentialFields } from "../../subscriptions/form/credential-fields.tsx";
 import {
@@ -36,9 +37,14 @@ import { TypeTree } from "./type-tree.tsx";
 
 const RECEIVERS = [
   { value: "server", label: "Your server", hint: "Signed JSON", url: "https://example.com/webhooks" },
-  { value: "Slack", label: "Slack", hint: "Incoming webhook", url: "https://hooks.slack.com/services/…" },
-  { value: "Discord", label: "Discord", hint: "Channel webhook", url: "https://discord.com/api/webhooks/…" },
-  { value: "Teams", label: "Teams", hint: "Workflow", url: "The URL of a workflow that a webhook starts" },
+  { value: "Slack", label: "Slack", hint: "To a channel", url: "https://hooks.slack.com/services/…" },
+  { value: "Discord", label: "Discord", hint: "To a channel", url: "https://discord.com/api/webhooks/…" },
+  {
+    value: "Teams",
+    label: "Teams",
+    hint: "To a workflow",
+    url: "The URL of a workflow that a webhook starts",
+  },
 ] as const;
 
 type Receiver = (typeof RECEIVERS)[number]["value"];
@@ -85,7 +91,7 @@ function Form({ types, type, back, ...props }: FormProps) {
 
   const { subscription, secret, problems } = readDraft({
     ...draft,
-    filter: and(filterOf(patterns), condition),
+    filter: filterOf(patterns, condition),
   });
   if (draft.url.trim() === "") problems.set("webhook.url", "Enter the URL that receives the events.");
   if (patterns.length === 0) problems.set("types", "Choose at least one event type.");
@@ -131,6 +137,8 @@ function Form({ types, type, back, ...props }: FormProps) {
     errorAt: (path) => (isChecked ? problems.get(path) : undefined) ?? violationAt(save.error, path),
   };
   const { change, errorAt, stored } = fields;
+  const violations = (weirErrorOf(save.error)?.violations ?? []).map(({ description }) => description);
+  const messages = isChecked && problems.size > 0 ? [...problems.values()] : violations;
   const template = useSettled(draft.template) || draft.template;
   const sample = withExamples(types).find((each) => includesType(patterns, each.type));
   const [hasAdvanced] = useState(
@@ -219,7 +227,7 @@ function Form({ types, type, back, ...props }: FormProps) {
             <CredentialFields {...fields} />
           </div>
         </details>
-        <ErrorNotice error={isChecked && problems.size > 0 ? [...problems.values()].join(" ") : save.error} />
+        <ErrorNotice error={messages.length > 0 ? messages.join(" ") : save.error} />
         <div className="row">
           <Button type="submit" variant="primary" busy={save.isPending}>
             {original ? "Save changes" : "Add endpoint"}

@@ -24,14 +24,18 @@ const PRESETS = {
 };
 
 /** Resends everything that has failed since a time: deliveries that were given up, and those that wait for a retry. */
-export function ResendButton({ endpoint }: { readonly endpoint: Subscription }) {
+export function ResendButton({ endpoint }: { readonly endpoint: Subscription | undefined }) {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <Button icon={History} onClick={() => setOpen(true)}>
+      <Button
+        icon={History}
+        disabledReason={endpoint ? undefined : "Choose an endpoint first."}
+        onClick={() => setOpen(true)}
+      >
         Resend failed…
       </Button>
-      {isOpen && <ResendDialog endpoint={endpoint} onClose={() => setOpen(false)} />}
+      {isOpen && endpoint && <ResendDialog endpoint={endpoint} onClose={() => setOpen(false)} />}
     </>
   );
 }

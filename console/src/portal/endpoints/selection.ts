@@ -2,6 +2,7 @@ import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { type Filter } from "#core/filter/tree.ts";
+import { and } from "../../filter/conditions.ts";
 
 /** One event type, or a group: every type that starts with `text`, including those that are added later. */
 export interface Pattern {
@@ -104,9 +105,9 @@ function patternsOf(filter: Filter): Pattern[] | undefined {
   return text.endsWith(".") && after.length === 1 && after[0] === "" ? [{ text, isGroup: true }] : undefined;
 }
 
-/** The filter that matches the patterns, of which there must be at least one. */
-export function filterOf(patterns: readonly Pattern[]): string {
-  if (patterns.some((pattern) => covers(pattern, EVERY_TYPE))) return "";
+/** The filter that matches the condition and one of the patterns, of which there must be at least one. */
+export function filterOf(patterns: readonly Pattern[], condition = ""): string {
+  if (patterns.some((pattern) => covers(pattern, EVERY_TYPE))) return condition;
   const conditions = patterns.map(({ text, isGroup }) =>
     printFilter(
       isGroup
@@ -114,5 +115,6 @@ export function filterOf(patterns: readonly Pattern[]): string {
         : { kind: "compare", field: TYPE, op: "=", value: { kind: "string", text } },
     ),
   );
-  return conditions.sort().join(" OR ");
+  const choice = conditions.sort().join(" OR ");
+  return and(conditions.length > 1 && condition !== "" ? `(${choice})` : choice, condition);
 }

@@ -15,6 +15,7 @@ import { equals } from "../../filter/conditions.ts";
 import { indentJson } from "../../lib/json.ts";
 import { href, useParams } from "../../lib/url-state.ts";
 import { CodeBlock, Details } from "../../ui/details.tsx";
+import { Notice } from "../../ui/feedback.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { Time } from "../../ui/time.tsx";
 import { Whereabouts } from "./whereabouts.tsx";
@@ -38,6 +39,11 @@ export default function EventPage() {
           event && (
             <>
               <OtherTimes name={name} times={otherTimes} />
+              {event.eraseTime && (
+                <Notice>
+                  This event's data was erased <Time value={event.eraseTime} relative />.
+                </Notice>
+              )}
               <div className="columns">
                 <Whereabouts event={event} time={time} canSend={otherTimes.length === 0} />
                 <div className="stack">

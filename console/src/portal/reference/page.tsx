@@ -79,15 +79,17 @@ function TypeReference({ type: found }: { readonly type: EventType | undefined }
         <h2>{type}</h2>
         {deprecated && <Badge tone="warning">Deprecated</Badge>}
         <span className="grow" />
-        <Link className="button button-default" href={href("/events", { type })}>
-          View events
-        </Link>
-        <IfWritable>
-          <Link className="button button-default" href={href("/edit", { type })}>
-            <Plus />
-            Add endpoint
+        <div className="row">
+          <Link className="button button-default" href={href("/events", { type })}>
+            View events
           </Link>
-        </IfWritable>
+          <IfWritable>
+            <Link className="button button-default" href={href("/edit", { type })}>
+              <Plus />
+              Add endpoint
+            </Link>
+          </IfWritable>
+        </div>
       </div>
       {description !== "" && <p className="type-description">{description}</p>}
       {schema !== "" && (
