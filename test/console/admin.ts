@@ -1,20 +1,23 @@
-import { type Locator, type Page } from "playwright-core";
+import { type FrameLocator, type Locator, type Page } from "playwright-core";
 import { expect } from "vitest";
 
 import { expectAccessible, screenshot } from "./support.ts";
 
 /** The button with exactly this name. */
-export function button(within: Page | Locator, name: string): Locator {
+export function button(within: Page | Locator | FrameLocator, name: string): Locator {
   return within.getByRole("button", { name, exact: true });
 }
 
 /** The data rows of a table. */
-export function rows(within: Page | Locator, table: string): Locator {
+export function rows(within: Page | Locator | FrameLocator, table: string): Locator {
   return within.getByRole("table", { name: table, exact: true }).locator("tbody tr");
 }
 
 /** Waits until a text is visible. */
-export async function expectText(within: Page | Locator, text: string | RegExp): Promise<void> {
+export async function expectText(
+  within: Page | Locator | FrameLocator,
+  text: string | RegExp,
+): Promise<void> {
   await within.getByText(text).first().waitFor();
 }
 

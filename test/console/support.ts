@@ -24,6 +24,8 @@ export interface ConsoleSuite {
    * Content-Security-Policy or a request to an origin other than Weir's and `allowOrigin`.
    */
   open(path: string, options?: OpenOptions): Promise<Page>;
+  /** Opens any address with the same checks. */
+  visit(url: string, allowOrigin?: string): Promise<Page>;
 }
 
 interface OpenOptions {
@@ -52,15 +54,26 @@ export function useConsole(options: WeirOptions | (() => Promise<WeirOptions>) =
     await browser?.close();
     await weir?.[Symbol.asyncDispose]();
   });
+  const visit: ConsoleSuite["visit"] = (url, allowOrigin) =>
+    openPage(browser as Browser, url, [weir?.baseUrl, allowOrigin]);
   return {
+    visit,
     get weir() {
       return weir as Weir;
     },
-    open: (path, openOptions = {}) => open(browser as Browser, weir as Weir, path, openOptions),
+    async open(path, { scope, allowOrigin, ...given } = {}) {
+      const { token = await (weir as Weir).token(scope === undefined ? {} : { scope }) } = given;
+      return visit(`${weir?.baseUrl}/console/${path}${token === null ? "" : `#token=${token}`}`, allowOrigin);
+    },
   };
 }
 
-async function open(browser: Browser, weir: Weir, path: string, options: OpenOptions): Promise<Page> {
+/** Opens an address in a new browser profile, with the checks of `ConsoleSuite.open`, until the test ends. */
+export async function openPage(
+  browser: Browser,
+  url: string,
+  origins: readonly (string | undefined)[],
+): Promise<Page> {
   const context = await browser.newContext({
     viewport: { width: 1440, height: 900 },
     reducedMotion: "reduce",
@@ -81,7 +94,7 @@ async function open(browser: Browser, weir: Weir, path: string, options: OpenOpt
   });
   page.on("request", (request) => {
     const { origin } = new URL(request.url());
-    if (origin !== weir.baseUrl && origin !== options.allowOrigin) problems.push(`Request to ${origin}`);
+    if (!origins.includes(origin)) problems.push(`Request to ${origin}`);
   });
   onTestFinished(async ({ task }) => {
     if (task.result?.state === "fail")
@@ -89,8 +102,7 @@ async function open(browser: Browser, weir: Weir, path: string, options: OpenOpt
     await context.close();
     expect(problems).toEqual([]);
   });
-  const { scope, token = await weir.token(scope === undefined ? {} : { scope }) } = options;
-  await page.goto(`${weir.baseUrl}/console/${path}${token === null ? "" : `#token=${token}`}`);
+  await page.goto(url);
   return page;
 }
 
@@ -115,7 +127,9 @@ export async function expectAccessible(page: Page): Promise<void> {
 export async function screenshot(page: Page, name: string): Promise<void> {
   const folder = join(ROOT, "console/screenshots");
   if (!existsSync(folder)) return;
-  await inBothThemes(page, (theme) => page.screenshot({ path: join(folder, `${name}-${theme}.png`) }));
+  await inBothThemes(page, (theme) =>
+    page.screenshot({ path: join(folder, `${name}-${theme}.png`), fullPage: true }),
+  );
 }
 
 async function inBothThemes(page: Page, action: (theme: string) => Promise<unknown>): Promise<void> {

@@ -1,0 +1,317 @@
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { type AddressInfo } from "node:net";
+import { type Page } from "playwright-core";
+import { Webhook } from "standardwebhooks";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { Stage } from "#gen/weir/v1/event_pb.ts";
+import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+
+import { EVENT_TYPES } from "../../examples/demo/event-types.ts";
+import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
+import { type Clients, createClients } from "../server/clients.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { button, confirm, expectText, review, rows } from "./admin.ts";
+import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+
+const LOGO = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 28 28"><rect width="28" height="28" rx="8" fill="#7048e8"/><path d="M8 20l6-12 6 12" fill="none" stroke="#fff" stroke-width="3"/></svg>`;
+const [PLACED, CAPTURED] = ["com.acme.order.placed", "com.acme.payment.captured"];
+
+/** The operator's site. It has the logo, and a page that frames the address in its query and notes its messages. */
+const site = createServer(({ url = "" }, response) => {
+  if (url === "/logo.svg") return void response.writeHead(200, { "content-type": "image/svg+xml" }).end(LOGO);
+  const source = new URL(url, "http://site").searchParams.get("frame") ?? "";
+  response
+    .writeHead(200, { "content-type": "text/html" })
+    .end(
+      `<iframe src="${source}"></iframe><script>onmessage = ({ data }) => (document.title = data.type)</script>`,
+    );
+});
+await once(site.listen(0, "127.0.0.1"), "listening");
+const SITE = `http://127.0.0.1:${(site.address() as AddressInfo).port}`;
+
+const suite = useConsole({
+  env: {
+    WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+    WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8",
+    WEIR_PORTAL_NAME: "Acme",
+    WEIR_PORTAL_LOGO_URL: `${SITE}/logo.svg`,
+    WEIR_PORTAL_COLOR: "#7048e8",
+    WEIR_PORTAL_RETURN_URL: `${SITE}/settings`,
+    WEIR_PORTAL_FRAME_ORIGINS: SITE,
+  },
+});
+let operator: Clients;
+beforeAll(async () => {
+  if (suite.weir === undefined) return;
+  operator = createClients(suite.weir.baseUrl, await suite.weir.token());
+  for (const [type, { schema, example, ...rest }] of Object.entries(EVENT_TYPES)) {
+    const texts = { schema: JSON.stringify(schema), example: JSON.stringify(example) };
+    await operator.eventTypes.updateEventType({
+      eventType: { name: `eventTypes/${type}`, ...rest, ...texts },
+    });
+  }
+}, 60_000);
+afterAll(() => site[Symbol.asyncDispose]());
+
+async function openPortal(tenant: string, path = "", readOnly = false): Promise<Page> {
+  const { portalUrl } = await operator.tenants.createTenantToken({ parent: `tenants/${tenant}`, readOnly });
+  return suite.visit(portalUrl.replace("/#", `/${path}#`), SITE);
+}
+
+async function send(tenant: string, type: string, ...ids: readonly string[]): Promise<void> {
+  const data = `{"total":119.99,"number":12345678901234567890,"note":${JSON.stringify(HOSTILE_HTML)}}`;
+  const attributes = { tenant, type, source: "/shop", datacontenttype: "application/json" };
+  const events = ids.map((id) => toMessage(sketch({ ...attributes, id, subject: `orders/${id}` }, data)));
+  await operator.ingest.batchCreateEvents({ events, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
+}
+
+/** Adds an endpoint that gives up after one attempt if it gets a 4xx status. Returns its name. */
+async function addEndpoint(tenant: string, description: string, url: string, filter = ""): Promise<string> {
+  const destination = { case: "webhook", value: { url, format: WebhookFormat.JSON } } as const;
+  const { subscription } = await operator.subscriptions.createSubscription({
+    parent: `tenants/${tenant}`,
+    subscriptionId: description.toLowerCase(),
+    subscription: { description, filter, destination },
+  });
+  return subscription!.name;
+}
+
+const countOf = (parent: string, state: DeliveryState) =>
+  expect.poll(async () => (await operator.deliveries.listDeliveries({ parent, state })).deliveries.length);
+
+function verified(receiver: Receiver, secret: string | null): unknown {
+  const { body, headers } = receiver.requests.at(-1)!;
+  return new Webhook(secret!).verify(body, headers as Record<string, string>);
+}
+
+/** Reviews a view, which must not name Weir or its internals, nor be wider than a phone. */
+async function reviewPortal(page: Page, name: string): Promise<void> {
+  await review(page, `portal-${name}`);
+  // A request is shown as it is sent, with Weir's user agent.
+  const internals = page
+    .getByText(/weir|kafka|\blane|circuit|subscription/i)
+    .and(page.locator(":not(pre, pre *)"));
+  expect(await internals.allInnerTexts()).toEqual([]);
+  await page.setViewportSize({ width: 375, height: 800 });
+  await expect.poll(() => page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(375);
+  await screenshot(page, `portal-${name}-phone`);
+  await page.setViewportSize({ width: 1440, height: 900 });
+}
+
+const openSection = (page: Page, name: string) =>
+  page.getByRole("navigation", { name: "Pages" }).getByRole("link", { name }).click();
+const secretOf = (page: Page) => page.getByRole("group", { name: "Signing secret" }).textContent();
+
+describe("a tenant", () => {
+  it("adds an endpoint, gets a verified example, then edits, rotates, pauses and deletes it", async () => {
+    await using receiver = await startReceiver();
+    const page = await openPortal("initech");
+    await expectText(page, "No endpoints yet");
+    expect([await page.title(), new URL(page.url()).hash]).toEqual(["Endpoints · Acme", ""]);
+    await reviewPortal(page, "empty");
+    await button(page, "Add endpoint").press("Enter");
+    await page.getByLabel("Endpoint URL").fill("javascript:alert(3)");
+    await page.getByLabel("Name", { exact: true }).fill("Production");
+    await page.getByLabel("All events").press("Space");
+    await button(page, "Add endpoint").click();
+    await expectText(page, "Choose at least one event type.");
+    await page.getByLabel("com.acme.payment.*").check();
+    await page.getByLabel(PLACED).check();
+    await button(page, "Add endpoint").click();
+    await expect.poll(() => page.getByLabel("Endpoint URL").getAttribute("aria-invalid")).toBe("true");
+    await reviewPortal(page, "form");
+    await page.getByLabel("Endpoint URL").fill(receiver.url);
+    await page.keyboard.press("Enter");
+    const secret = await secretOf(page);
+    await reviewPortal(page, "secret");
+    await button(page, "I have saved it").click();
+
+    await button(page, "Send example").click();
+    await page.getByLabel("Event type").selectOption(CAPTURED);
+    await button(page, "Send").click();
+    await expectText(page.getByRole("dialog"), "HTTP 200");
+    await reviewPortal(page, "example");
+    expect(verified(receiver, secret)).toMatchObject({
+      type: CAPTURED,
+      data: EVENT_TYPES[CAPTURED]!.example,
+    });
+    expect(await page.content()).not.toContain(secret);
+    await button(page, "Done").click();
+
+    await page.getByRole("link", { name: "Edit" }).click();
+    await page.getByLabel("com.acme.payment.failed").uncheck();
+    await page.getByText("Advanced:").click();
+    await page.getByLabel("Only events that match").fill("data.total > 100");
+    await button(page, "Save changes").click();
+    await button(page, "Pause").click();
+    await expectText(page, "This endpoint is paused.");
+    const { subscriptions } = await operator.subscriptions.listSubscriptions({ parent: "tenants/initech" });
+    expect(subscriptions).toMatchObject([
+      {
+        filter: `(type = "${PLACED}" OR type = "${CAPTURED}") AND data.total > 100`,
+        retry: { retryAllStatuses: true },
+        destination: { value: { format: WebhookFormat.JSON } },
+      },
+    ]);
+
+    await button(page, "More actions").click();
+    await page.getByRole("menuitem", { name: "Rotate signing key…" }).click();
+    await confirm(page, "rotate", "Rotate key");
+    expect(await secretOf(page)).not.toBe(secret);
+    await button(page, "I have saved it").click();
+    await button(page, "More actions").click();
+    await page.getByRole("menuitem", { name: "Delete…" }).click();
+    await confirm(page, "delete", "Delete endpoint");
+    await expectText(page, "No endpoints yet");
+  });
+
+  it("posts to a chat tool from a ready template, and the URL stays secret", async () => {
+    await using receiver = await startReceiver();
+    const page = await openPortal("umbrella", `reference?type=${PLACED}`);
+    await expectText(page, "One entry for each line of the order.");
+    await reviewPortal(page, "reference");
+    expect(await page.content()).not.toContain("com.acme.page.viewed");
+    await page.getByRole("link", { name: "Receiving events" }).click();
+    await reviewPortal(page, "guide");
+    await page.goBack();
+    await page.getByRole("link", { name: "Add endpoint" }).click();
+    await page.getByRole("radio", { name: "Slack" }).check();
+    await page.getByLabel("Endpoint URL").fill(`${receiver.url}/T0/B0/credential`);
+    await expectText(page.getByRole("group", { name: "Request body" }), `"${PLACED}: `);
+    await reviewPortal(page, "chat");
+    await button(page, "Add endpoint").click();
+    await expectText(page, "No deliveries yet");
+    expect(await page.content()).not.toContain("B0/credential");
+    await send("umbrella", PLACED, "chat-1");
+    await expect.poll(() => receiver.requests[0]?.body.toString()).toContain(`"${PLACED}: orders/chat-1"`);
+  });
+
+  it("reads a failed delivery's request and response, retries it, and resends the rest", async () => {
+    await using receiver = await startReceiver(
+      (_, response) => void response.writeHead(400).end(HOSTILE_HTML),
+    );
+    const name = await addEndpoint("hooli", "Production", receiver.url);
+    await addEndpoint("hooli", "Accounting", receiver.url, `type = "${CAPTURED}"`);
+    await send("hooli", PLACED, "1041", "1042", "1043");
+    await countOf(name, DeliveryState.FAILED).toBe(3);
+    const page = await openPortal("hooli");
+    await expect.poll(() => rows(page, "Endpoints").count()).toBe(2);
+    await reviewPortal(page, "endpoints");
+    await openSection(page, "Deliveries");
+    await expect.poll(() => rows(page, "Deliveries").count()).toBe(3);
+    await reviewPortal(page, "deliveries");
+    await page.getByRole("link", { name: "1042" }).click();
+    await expectText(page.getByRole("group", { name: "Response body" }), HOSTILE_HTML);
+    await expectText(page.getByRole("group", { name: "Request body" }), "12345678901234567890");
+    await reviewPortal(page, "delivery");
+
+    receiver.respond = () => 200;
+    await button(page, "Retry now").click();
+    await expectText(page, "HTTP 200");
+    await page.getByRole("link", { name: "Production" }).click();
+    await button(page, "Resend failed…").waitFor();
+    await reviewPortal(page, "endpoint");
+    await button(page, "Resend failed…").click();
+    await expectText(page, "We will resend 2 failed deliveries.");
+    await reviewPortal(page, "resend");
+    await button(page, "Resend").click();
+    await countOf(name, DeliveryState.DELIVERED).toBe(3);
+  });
+
+  it("finds its own events, follows them live, and learns where one went", async () => {
+    await using receiver = await startReceiver();
+    await addEndpoint("globex", "Production", receiver.url);
+    await addEndpoint("globex", "Accounting", receiver.url, `type = "${CAPTURED}"`);
+    await send("globex", PLACED, "2041", "2042", "2043");
+    await send("globex", "com.acme.page.viewed", "private");
+    await send("someone-else", PLACED, "foreign");
+    await addEndpoint("globex", "Staging", receiver.url);
+    const page = await openPortal("globex", "events");
+    await expectText(page, "3 events");
+    await reviewPortal(page, "events");
+    await page.getByLabel("Search events").fill("orders/2042");
+    await page.keyboard.press("Enter");
+    await expectText(page, /^1 event$/);
+    await page.getByText("orders/2042").click();
+    await expectText(page, "Delivered to Production");
+    await expectText(page, "The endpoint does not receive this event type.");
+    await expectText(page, "The endpoint was added after this event.");
+    await reviewPortal(page, "event");
+
+    await openSection(page, "Events");
+    await page.getByRole("switch", { name: "Live" }).click();
+    await expectText(page, "Connected");
+    await send("globex", CAPTURED, "2044");
+    await expectText(page, "orders/2044");
+    await reviewPortal(page, "live");
+  });
+});
+
+describe("a link", () => {
+  it("that is read-only offers no change, and survives a reload", async () => {
+    const name = await addEndpoint("viewer", "Production", `${SITE}/hook`);
+    const page = await openPortal("viewer", `endpoint?name=${name}`, true);
+    await expectText(page, "Read-only");
+    await page.reload();
+    await expectText(page, "No deliveries yet");
+    const controls = await page.getByRole("main").locator("button, a").allInnerTexts();
+    expect(controls.join()).not.toMatch(/Send|Edit|Pause|Resend/);
+    await reviewPortal(page, "read-only");
+  });
+
+  it("that has stopped working says so, tells the page around it, and leads back to the operator", async () => {
+    const { portalUrl, token } = await operator.tenants.createTenantToken({ parent: "tenants/leaver" });
+    const page = await suite.visit(`${SITE}/?frame=${encodeURIComponent(portalUrl)}`, SITE);
+    await expectText(page.frameLocator("iframe"), "No endpoints yet");
+    await operator.tenants.deleteTenantToken({ name: token!.name });
+    await expect.poll(() => page.title(), { timeout: 70_000 }).toBe("weir.portal.expired");
+    await page.goto(portalUrl);
+    await expectText(page, "This link has expired");
+    await reviewPortal(page, "expired");
+    await page.getByRole("link", { name: "Back to Acme" }).click();
+    await page.waitForURL(`${SITE}/settings`);
+  });
+});
+
+it("an operator finds a tenant, its subscription and its events, and opens its portal", async () => {
+  await using receiver = await startReceiver();
+  const name = await addEndpoint("stark", "Production", receiver.url);
+  await send("stark", PLACED, "3041");
+  await send("wayne", PLACED, "3042");
+  await countOf(name, DeliveryState.DELIVERED).toBe(1);
+  const page = await suite.open("tenants");
+  await page.getByRole("link", { name: "stark" }).waitFor();
+  await review(page, "tenants");
+  await page.getByRole("link", { name: "stark" }).click();
+  await button(page, "Edit").click();
+  await page.getByLabel("Display name").fill("Stark Industries");
+  await page.getByLabel("Subscriptions", { exact: true }).fill("1");
+  await button(page, "Save changes").click();
+  const opened = page.context().waitForEvent("page");
+  await button(page, "Open portal").click();
+  const portal = await opened;
+  await expectText(portal, "Stark Industries");
+  await expect
+    .poll(() => button(portal, "Add endpoint").getAttribute("aria-description"))
+    .toContain("1 endpoint");
+  await portal.close();
+  await expectText(page, "Opened from the console");
+  await review(page, "tenant");
+
+  await page.getByRole("link", { name: "Subscriptions (1)" }).click();
+  await page.getByRole("link", { name: "stark/production" }).click();
+  await rows(page, "Deliveries").getByRole("link").click();
+  await page.getByRole("link", { name: "3041" }).click();
+  await expectText(page, "Delivered to stark/production");
+  await page.getByRole("main").getByRole("link", { name: "Events", exact: true }).click();
+  await button(page, "Tenant: Any tenant").click();
+  await page.getByLabel("Tenant ID").fill("wayne");
+  await review(page, "tenant-filter");
+  await page.keyboard.press("Enter");
+  await expectText(page, /^1 event$/);
+  await expectText(page, "orders/3042");
+});
