@@ -7,6 +7,7 @@ import { z } from "zod";
 import type { Events } from "./events.ts";
 import { type Route, serve } from "./http.ts";
 import { createTables, newOrderSchema, ORDER_PLACED, placeOrder, shipOrder } from "./orders.ts";
+import { publishEventType, settingsPage } from "./portal.ts";
 import { subscribePull, subscribeWebhook } from "./subscriptions.ts";
 
 const env = z
@@ -22,12 +23,16 @@ const weir = createWeirClient<Events>({ baseUrl: env.WEIR_URL, token: env.WEIR_T
 const pool = new pg.Pool({ connectionString: env.DATABASE_URL });
 pool.on("error", (error) => console.error(`A database connection was lost: ${error.message}`));
 await createTables(pool);
+await publishEventType(weir);
+
+/** A real service takes this from the user's session, and never from a parameter. */
+const CUSTOMER = "tea-room";
 
 // 1. The shop: an order and its event commit together.
 const postOrder: Route = async (body) => {
   const input = newOrderSchema.safeParse(JSON.parse(body));
   if (!input.success) return [400, { error: z.prettifyError(input.error) }];
-  const placed = await placeOrder(pool, input.data);
+  const placed = await placeOrder(pool, CUSTOMER, input.data);
   console.log(`placed   order ${placed.order.id} as ${placed.event}`);
   return [201, placed];
 };
@@ -47,9 +52,13 @@ const postWebhook: Route = async (body, headers) => {
   }
 };
 
+// 3. The customer: they manage webhooks for their own orders in the portal.
+const getSettings: Route = async () => [200, await settingsPage(weir, CUSTOMER)];
+
 const routes = new Map([
-  ["/orders", postOrder],
-  ["/webhook", postWebhook],
+  ["GET /", getSettings],
+  ["POST /orders", postOrder],
+  ["POST /webhook", postWebhook],
 ]);
 const server = await serve(env.PORT, routes);
 const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -59,7 +68,8 @@ await subscribePull(weir, "shop-shipping");
 const stopping = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stopping.abort());
 
-console.log(`The shop is at ${url}. Ctrl-C stops it. It places one order now; to place another:
+console.log(`The shop is at ${url}. Open it to see the customer's portal. Ctrl-C stops it.
+It places one order now; to place another:
 
   curl ${url}/orders -H 'Content-Type: application/json' -d '{"item": "kettle", "quantity": 1}'
 `);
@@ -69,7 +79,7 @@ await fetch(`${url}/orders`, {
   body: JSON.stringify({ item: "teapot", quantity: 2 }),
 });
 
-// 3. The warehouse: it pulls each order as a job. Returning acknowledges the job, and throwing retries it.
+// 4. The warehouse: it pulls each order as a job. Returning acknowledges the job, and throwing retries it.
 await weir.consume(
   "shop-shipping",
   async ({ type, data }) => {

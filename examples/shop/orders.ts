@@ -24,7 +24,11 @@ export async function createTables(pool: pg.Pool): Promise<void> {
 }
 
 /** Inserts the order and records its event. Both commit, or neither does. Weir need not be running. */
-export async function placeOrder(pool: pg.Pool, input: NewOrder): Promise<{ order: Order; event: string }> {
+export async function placeOrder(
+  pool: pg.Pool,
+  customer: string,
+  input: NewOrder,
+): Promise<{ order: Order; event: string }> {
   const order = { id: randomUUID(), ...input };
   const tx = await pool.connect();
   try {
@@ -34,6 +38,7 @@ export async function placeOrder(pool: pg.Pool, input: NewOrder): Promise<{ orde
       type: ORDER_PLACED,
       source: "/shop",
       subject: `orders/${order.id}`,
+      extensions: { tenant: customer },
       data: order,
     });
     await tx.query("commit");

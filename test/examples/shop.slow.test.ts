@@ -2,10 +2,16 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { type Browser } from "playwright-core";
+import { Webhook } from "standardwebhooks";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
+import { button, expectText } from "../console/admin.ts";
+import { openPage, screenshot } from "../console/support.ts";
+import { startReceiver } from "../deliveries/receiver.ts";
 import { environment, type Launcher, startLauncher } from "../dev/launcher.ts";
+import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
 
@@ -19,11 +25,14 @@ const { folder, remove } = createServiceFolder("weir-shop-");
 const env = { ...environment(), WEIR_DEV_DATA_DIR: join(folder, "data"), PORT: "0" };
 
 let launcher: Launcher;
+let browser: Browser | undefined;
+const port = await freePort();
 beforeAll(async () => {
-  launcher = startLauncher(env.WEIR_DEV_DATA_DIR, { ...RELAXED_LIMITS, WEIR_PORT: String(await freePort()) });
+  launcher = startLauncher(env.WEIR_DEV_DATA_DIR, { ...RELAXED_LIMITS, WEIR_PORT: String(port) });
   await launcher.running;
 }, 120_000);
 afterAll(async () => {
+  await browser?.close();
   launcher.kill("SIGTERM");
   await launcher.ended;
   remove();
@@ -79,6 +88,43 @@ test.each(["first", "second"])(
     expect(await shop.interrupt()).toBe(0);
   },
   90_000,
+);
+
+test.skipIf(!HAS_CHROMIUM)(
+  "its customer adds an endpoint in the embedded portal, and gets an order as a verified webhook",
+  async () => {
+    using shop = startShop();
+    await using receiver = await startReceiver();
+    await shop.printed(/^job /m);
+    // Under this name the shop is another site than Weir, so the portal is a third party.
+    const origin = (await shop.printed(/^The shop is at (\S+)\. /m)).replace("127.0.0.1", "localhost");
+    browser = await launchChromium();
+    const page = await openPage(browser, origin, [origin, `http://127.0.0.1:${port}`]);
+    // What a browser does to a frame if it blocks third-party cookies.
+    await page.addInitScript(`for (const name of ["localStorage", "sessionStorage"])
+      Object.defineProperty(window, name, { get() { throw new DOMException("Denied", "SecurityError"); } })`);
+    await page.reload();
+    const portal = page.frameLocator("iframe");
+
+    await button(portal, "Add endpoint").click();
+    await portal.getByLabel("Endpoint URL").fill(receiver.url);
+    await portal.getByLabel("Name", { exact: true }).fill("Till");
+    await button(portal, "Add endpoint").click();
+    const secret = await portal.getByRole("group", { name: "Signing secret" }).textContent();
+    await button(portal, "I have saved it").click();
+    await expectText(portal, "No deliveries yet");
+
+    await button(page, "Order a kettle").click();
+    await portal.getByRole("table", { name: "Deliveries" }).getByText("Delivered").waitFor();
+    await screenshot(page, "portal-embedded");
+    const { body, headers } = receiver.requests[0]!;
+    expect(new Webhook(secret!).verify(body, headers as Record<string, string>)).toMatchObject({
+      tenant: "tea-room",
+      data: { item: "kettle" },
+    });
+    expect(await page.context().cookies()).toEqual([]);
+  },
+  120_000,
 );
 
 test("without a running Weir, it says what to do", () => {
