@@ -35,8 +35,9 @@ await launch().catch(report);
 /** Starts Weir, and stops it when requested or when one of its processes fails. */
 async function launch(): Promise<void> {
   const args = process.argv.slice(2).filter((arg) => arg !== "--relayed");
-  if (args.some((arg) => arg !== "--demo" && arg !== "--opensearch"))
-    throw new Error("Usage: npm start -- [--demo] [--opensearch]");
+  const known = ["--demo", "--opensearch", ...(args.includes("--opensearch") ? ["--move"] : [])];
+  if (args.some((arg) => !known.includes(arg)))
+    throw new Error("Usage: npm start -- [--demo] [--opensearch [--move]]");
   const isDemo = args.includes("--demo");
   const dataFolder = openDataFolder();
   const secret = devSecret(dataFolder);
@@ -77,6 +78,7 @@ async function launch(): Promise<void> {
             cache,
             kafka,
             openSearch,
+            movesEvents: args.includes("--move"),
             external,
             env: { ...variables, WEIR_PORT: String(port), WEIR_WORKERS_PORT: String(workersPort) },
             url,

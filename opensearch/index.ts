@@ -33,6 +33,13 @@ export function createOpenSearchStore(
     logProgress: (source) => postgres.logProgress(source),
     logFloor: (...rest) => postgres.logFloor(...rest),
     retained: async (...rest) => ({ ...(await postgres.retained(...rest)), since: await readRetained(db) }),
-    usage: (signal) => readUsage(reader, signal),
+    async usage(signal) {
+      // A move leaves PostgreSQL's detached partitions where they are.
+      const [own, { detached }] = [await readUsage(reader, signal), await postgres.usage(signal)];
+      return {
+        ...own,
+        detached: { count: own.detached.count + detached.count, bytes: own.detached.bytes + detached.bytes },
+      };
+    },
   };
 }

@@ -1,6 +1,7 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { listIndices } from "#postgres/opensearch/indices.ts";
 import { chooseOpenSearch, describeMismatch, readStoreChoice } from "#postgres/opensearch/installation.ts";
+import { readMove } from "#postgres/opensearch/move.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
@@ -17,20 +18,15 @@ import { createAliasedIndex, readAliases, recordExistingIndices } from "./indice
  */
 export async function setUpOpenSearch(cluster: Cluster, db: Database, log: Logger): Promise<void> {
   const { config } = cluster;
-  const aliases = await readAliases(cluster);
   let installed = await readStoreChoice(db.pool);
-  if (installed === undefined) {
-    if (aliases.size > 0) {
-      throw new OperatorError(
-        `OpenSearch has indices with the prefix ${config.indexPrefix} that this database does not know. Choose another WEIR_OPENSEARCH_INDEX_PREFIX, or delete them.`,
-      );
-    }
-    await assertEnoughNodes(cluster);
+  if (installed === undefined && (await readMove(db.pool)) === undefined) {
+    await assertCanBegin(cluster);
     installed = await chooseOpenSearch(db, config);
   }
   if (installed === undefined) {
     throw new OperatorError(
-      "This installation has stored events in PostgreSQL. Unset WEIR_OPENSEARCH_URL, or use a new database.",
+      `This installation has stored events in PostgreSQL. Unset WEIR_OPENSEARCH_URL, or move them with \`${weirCommand("store move")}\`. ` +
+        `If \`${weirCommand("start")}\` runs it, pass --opensearch --move.`,
     );
   }
   const mismatch = describeMismatch(installed, config);
@@ -51,7 +47,13 @@ export async function setUpOpenSearch(cluster: Cluster, db: Database, log: Logge
   log.info("OpenSearch is ready", { indexPrefix: config.indexPrefix, indices: indices.length });
 }
 
-async function assertEnoughNodes(cluster: Cluster): Promise<void> {
+/** Checks that an installation can begin to use the cluster. It throws like {@link setUpOpenSearch}. */
+export async function assertCanBegin(cluster: Cluster): Promise<void> {
+  if ((await readAliases(cluster)).size > 0) {
+    throw new OperatorError(
+      `OpenSearch has indices with the prefix ${cluster.config.indexPrefix} that this database does not know. Choose another WEIR_OPENSEARCH_INDEX_PREFIX, or delete them.`,
+    );
+  }
   if (cluster.config.replicas === 0) return;
   const health = await cluster.request<{ number_of_data_nodes: number }>({
     method: "GET",

@@ -14,7 +14,8 @@ import { writeEvents } from "./write/write.ts";
 /** Without a retention, indices have their usual length for this many days back. */
 const DEFAULT_RETENTION_DAYS = 480;
 
-function layoutOf({ config }: Cluster, retention: Age | undefined): Layout {
+/** How a cluster's new indices divide time. */
+export function layoutOf({ config }: Cluster, retention: Age | undefined): Layout {
   const retentionDays =
     retention === undefined ? DEFAULT_RETENTION_DAYS : 31 * retention.months + retention.days;
   const indexDays = config.indexDays ?? Math.min(30, Math.max(1, Math.floor(retentionDays / 16)));

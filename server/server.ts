@@ -131,7 +131,11 @@ export async function createServer(process: ServerProcess, features: readonly Fe
   );
 
   return [
-    createStoreWatch(context.adminDatabase, config.opensearch.cluster),
+    createStoreWatch(context.adminDatabase, config.opensearch.cluster, (reason) =>
+      context.log.error("The events have moved. This server accepts new ones, but cannot read any", {
+        reason,
+      }),
+    ),
     topics,
     health.readiness,
     context.progress,

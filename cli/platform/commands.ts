@@ -19,6 +19,10 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
         )
         .option("--demo", "also generate sample events, subscriptions and dead letters")
         .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 21")
+        .option(
+          "--move",
+          "with --opensearch, first move the events that PostgreSQL has, and delete them there",
+        )
         .exitCodes({ 0: "stopped on request", 1: "a process failed or could not start" }),
   ),
   scriptCommand("server", "Run the server: ingest, search and the console", "server/main.ts", (command) =>
@@ -73,7 +77,32 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
         .argument("[month...]", "a month, as YYYY-MM")
         .exitCodes({ 0: "success", 1: "an invalid month, or a failure" }),
   ),
+  ["store", "Move the events from PostgreSQL to OpenSearch", () => Promise.resolve({ define: defineStore })],
 ];
+
+function defineStore(store: WeirCommand): void {
+  const exitCodes = {
+    0: "done, or the plan was shown",
+    1: "not possible in the current state, or a failure",
+  };
+  store
+    .description(`Move an installation's events from PostgreSQL to OpenSearch, while it runs. ${SETTINGS}`)
+    .exitCodes(exitCodes);
+  const add = (name: string, description: string): WeirCommand => {
+    const command = store.command(name);
+    return command
+      .description(description)
+      .option("--yes", "carry out the plan, instead of only showing it")
+      .exitCodes(exitCodes)
+      .handler(() => execScript("store", "workers/store-move/main.ts", [name, ...argumentsOf(command)]));
+  };
+  add(
+    "move",
+    "Copy the events to $WEIR_OPENSEARCH_URL, verify them, and switch. After an interruption, run it again.",
+  ).option("--copy-only", "stop before the switch");
+  add("cancel", "Abandon a move before its switch, and delete the copy in OpenSearch.");
+  add("clean", "Delete the events in PostgreSQL after the switch, which frees their space.");
+}
 
 /** A command that passes the options and arguments that `describe` declares on to a script. */
 function scriptCommand(

@@ -41,6 +41,8 @@ export interface PlatformOptions {
   readonly kafka: KafkaRuntime | undefined;
   /** Set if a local OpenSearch node keeps the events. */
   readonly openSearch: OpenSearchJava | undefined;
+  /** Whether to move the events from PostgreSQL to OpenSearch first. */
+  readonly movesEvents: boolean;
   /** The services that the operator provides. */
   readonly external: readonly ExternalService[];
   /** The environment for the server and workers, without the addresses of the services started here. */
@@ -144,6 +146,16 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
       () => "console ready",
     );
 
+  if (options.movesEvents)
+    await progress.step(
+      async () => {
+        // The move needs the migrations. This applies them, and then fails if there are events to move.
+        await setUp(options, ["workers/setup.ts"], env).catch(() => supervisor.signal.throwIfAborted());
+        for (const command of ["move", "clean"])
+          await setUp(options, ["workers/store-move/main.ts", command, "--yes"], env);
+      },
+      () => "events moved to OpenSearch",
+    );
   await progress.step(
     async () => {
       await setUp(options, ["workers/setup.ts"], env);

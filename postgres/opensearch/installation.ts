@@ -28,7 +28,7 @@ export async function readStoreChoice(db: Pick<Tx, "query">): Promise<StoreChoic
 export function describeMismatch(installed: StoreChoice, configured: StoreChoice): string | undefined {
   if (installed?.indexPrefix === configured?.indexPrefix) return undefined;
   if (installed === undefined)
-    return `This installation keeps its events in PostgreSQL, but WEIR_OPENSEARCH_URL is set. Unset it, or run \`${weirCommand("migrate")}\` with it.`;
+    return `This installation keeps its events in PostgreSQL, but WEIR_OPENSEARCH_URL is set. Unset it, or run \`${weirCommand("migrate")}\` with it, or \`${weirCommand("store move")}\` if there are events.`;
   return configured === undefined
     ? "This installation keeps its events in OpenSearch. Set WEIR_OPENSEARCH_URL."
     : `This installation's indices have another prefix. Set WEIR_OPENSEARCH_INDEX_PREFIX=${installed.indexPrefix}.`;

@@ -8,7 +8,7 @@ import { type Age } from "#core/store/age.ts";
 import { type Logger } from "#runtime/log.ts";
 
 // oxlint-disable-next-line no-restricted-imports -- the migrations create this store's tables
-import { setUpStore } from "../store/index.ts";
+import { areEventsHidden, setUpStore } from "../store/index.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";
@@ -123,7 +123,7 @@ export async function compareSchema(db: Pick<Database, "probes">): Promise<Schem
 
 async function prepareStore({ url, now = new Date(), logger, retention }: MigrateOptions): Promise<void> {
   await using db = openMigrationPool(url, logger);
-  await setUpStore(db, now, logger, retention);
+  if (!(await areEventsHidden(db))) await setUpStore(db, now, logger, retention);
 }
 
 /** Opens a pool for the work that follows the migrations. */

@@ -29,6 +29,8 @@ import { findRejected, rejectionOf } from "./write/rejected-rows.ts";
 // The event store in PostgreSQL. Only this file and joins.ts may be imported from outside the folder.
 
 export { createStoreMaintenance, setUpStore } from "./maintenance/maintenance.ts";
+export * from "./move/read.ts";
+export * from "./move/tables.ts";
 export { SEARCH_SETTINGS } from "./search/search.ts";
 
 /**

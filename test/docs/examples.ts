@@ -237,6 +237,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "doctor --json", before: SETTINGS, replace: { "…": "$WEIR_TOKEN" }, prints: /"ok": ?true/ },
     { has: "/readyz", prints: /"status":"ready"/ },
   ],
+  "docs/opensearch-move.md": [
+    { notRun: "It needs a cluster. test/opensearch/move.slow.test.ts runs the same commands." },
+  ],
   "docs/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operations.md": [{ runBy: "test/deploy/runbook.slow.test.ts" }],
   "sdk/README.md": [

@@ -17,8 +17,7 @@ import { type ErasureOptions, STEP_ITEMS } from "./options.ts";
 export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasure): Promise<void> {
   const { db, store } = options;
   const items = await itemsOf(db, erasure.id, erasure.erasedItem, STEP_ITEMS);
-  // The store wants each key once.
-  const keys = [...new Map(items.map((item) => [`${item.time} ${item.name}`, item])).values()].flatMap(toKey);
+  const keys = keysOf(items);
   const letters = items.flatMap(({ name, time }) => {
     const parsed = parseDeadLetterName(name);
     return parsed.ok ? { ...parsed.value, recordTime: time } : [];
@@ -42,6 +41,11 @@ export function addCounts(counts: ErasureCounts, more: ErasureCounts): ErasureCo
   const before: Readonly<Record<string, number>> = counts;
   const sums = Object.entries(more).map(([name, count]) => [name, (before[name] ?? 0) + count] as const);
   return { ...counts, ...Object.fromEntries(sums) };
+}
+
+/** The distinct keys of the events among these items. */
+export function keysOf(items: readonly ListedItem[]): readonly ErasedKey[] {
+  return [...new Map(items.map((item) => [`${item.time} ${item.name}`, item])).values()].flatMap(toKey);
 }
 
 function toKey({ name, time, erasedAt }: ListedItem): ErasedKey[] {

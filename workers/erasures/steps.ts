@@ -11,6 +11,7 @@ import {
 } from "#postgres/erasures/erasures.ts";
 import { addItems } from "#postgres/erasures/list.ts";
 import { countNotStored, findOldWorker } from "#postgres/erasures/storing.ts";
+import { describeUnerasedCopy } from "#postgres/opensearch/move.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { addCounts, eraseListed } from "./erase.ts";
@@ -51,8 +52,16 @@ export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure)
     case "DEAD_LETTERS":
       return search(options, erasure, findDeadLetters, erasure.isLastPass ? "ENDING" : "STORING");
     case "ENDING":
-      return erasure.isSettled ? advance(options, erasure, ended("COMPLETED")) : wait(options, erasure);
+      return complete(options, erasure);
   }
+}
+
+async function complete(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
+  if (!erasure.isSettled) return wait(options, erasure);
+  const waitingFor = await describeUnerasedCopy(options.db, erasure.id);
+  return waitingFor === undefined
+    ? advance(options, erasure, ended("COMPLETED"))
+    : wait(options, erasure, { waitingFor });
 }
 
 async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {

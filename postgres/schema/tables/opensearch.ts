@@ -33,3 +33,11 @@ export const committedOffsets = schema.table(
   },
   (table) => [primaryKey({ columns: [table.topic, table.partition, table.log] })],
 );
+
+/** Has one row during a move to OpenSearch. */
+export const openSearchMove = schema.table("opensearch_move", {
+  isOnly: boolean("is_only").primaryKey().default(true),
+  indexPrefix: text("index_prefix").notNull(),
+  copied: int8().notNull().default(0n),
+  erasures: int8().array().notNull(),
+});

@@ -6,8 +6,8 @@ import { type Tx } from "../../db/tx.ts";
 // segment, and so sees every row exactly once. Segments are the rows of events.rollup_era, identified by its `era`
 // column. They are unrelated to Kafka's segment files.
 
-/** The columns that hold a position in each segment: one for rollups and one for row groups. */
-export type PositionColumn = "next_offset" | "grouped_offset";
+/** The columns that hold a position in each segment: for rollups, for row groups and for a move to OpenSearch. */
+export type PositionColumn = "next_offset" | "grouped_offset" | "moved_offset";
 
 /** A range of offsets in a segment that has not been processed yet. */
 export interface SegmentRange {
@@ -71,12 +71,12 @@ export async function countPendingOffsets(db: Database, position: PositionColumn
 }
 
 /**
- * SQL: a CTE `segment (topic, partition, from_offset, bound, since, until, summed_at)` of the segments with rows past a
+ * SQL: a CTE `segment (era, topic, partition, from_offset, bound, since, until, summed_at)` of the segments with rows past a
  * position. Takes no locks.
  */
 export function pendingSegments(position: PositionColumn): string {
   return `segment as materialized (
-  select topic, partition, era.${position} as from_offset, coalesce(end_offset, checkpoint.next_offset) as bound, since, until, summed_at
+  select era.era, topic, partition, era.${position} as from_offset, coalesce(end_offset, checkpoint.next_offset) as bound, since, until, summed_at
   from events.rollup_era as era left join consumer.checkpoint using (group_id, topic, partition)
   where era.${position} < coalesce(end_offset, checkpoint.next_offset)
 )`;

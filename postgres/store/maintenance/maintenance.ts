@@ -4,6 +4,7 @@ import { type Logger } from "#runtime/log.ts";
 
 import { type Database } from "../../db/pool.ts";
 import { type Tx } from "../../db/tx.ts";
+import { readMove } from "../../opensearch/move.ts";
 import { listOffsets } from "../log/stored-offsets.ts";
 import { countDetached, listPartitions } from "../partitions/catalog.ts";
 import { countDefaultRows, countPartitionsAhead, ensurePartitions } from "../partitions/partitions.ts";
@@ -49,6 +50,10 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
     prepare: history.prepare,
     retentionTime: (clock) => safeRetentionTime(db, clock),
     async listExpired(cutoff) {
+      if ((await readMove(db.pool)) !== undefined) {
+        log.warn("Retention is suspended while the events are moved to OpenSearch");
+        return [];
+      }
       await history.sweepBefore(cutoff);
       const partitions = await listPartitions(db.pool);
       return partitions.flatMap(({ from, before }) => (before <= cutoff.getTime() ? { from, before } : []));

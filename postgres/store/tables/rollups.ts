@@ -37,6 +37,7 @@ export const logSegments = events.table("rollup_era", {
   partition: integer().notNull(),
   nextOffset: int8("next_offset").notNull(),
   groupedOffset: int8("grouped_offset").notNull().default(0n),
+  movedOffset: int8("moved_offset").notNull().default(0n),
   endOffset: int8("end_offset"),
   since: timestampMicros().notNull(),
   until: timestampMicros()

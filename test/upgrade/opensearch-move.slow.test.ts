@@ -1,0 +1,255 @@
+import { randomBytes, randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { afterAll, beforeAll, expect, inject, test } from "vitest";
+
+import { type Database } from "#postgres/db/pool.ts";
+import { readMove } from "#postgres/opensearch/move.ts";
+import { migrate } from "#postgres/schema/migrate.ts";
+
+import { type Child } from "../../dev/process/child.ts";
+import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
+import { rewind, textOf, until, untilCompleted } from "../erasures/fixture.ts";
+import { runStoreCommand, startStoreCommand } from "../opensearch/store-command.ts";
+import { openDatabase } from "../postgres/fixture.ts";
+import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { createEmptyDatabase } from "../support/database.ts";
+import { silentLogger } from "../support/logger.ts";
+import { createTestCluster, type TestCluster } from "../support/opensearch.ts";
+import { deleteTopics } from "../support/topic.ts";
+import { startWeir, type Weir } from "../support/weir.ts";
+import { checkOutReleased, RELEASES } from "./released.ts";
+
+// Weir 0.2 writes the data, and its server runs throughout. The tests run in order.
+
+const suite = randomUUID().slice(0, 8);
+const env = {
+  WEIR_TOPIC_EVENTS: `test.events.${suite}`,
+  WEIR_TOPIC_EVENTS_PARTITIONS: "3",
+  WEIR_TOPIC_DEAD_LETTERS: `test.dlq.${suite}`,
+  WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1",
+  WEIR_TOPIC_DELIVERY_RESULTS: "off",
+  WEIR_TOPIC_DELIVERY_DEAD_LETTERS: "off",
+  WEIR_TOPIC_DELIVERY_STATE: "off",
+  WEIR_PERSIST_GROUP: `test.persist.${suite}`,
+  WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+  WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
+  WEIR_TIME_REQUIRED: "false",
+};
+const TIMED = { id: "timed", time: new Date(Date.now() - 86_400_000).toISOString(), data: "café" };
+const TIMELESS = { id: "timeless", time: undefined as never };
+const BULK = 3_600;
+const SLOW = 180_000;
+
+const stack = new AsyncDisposableStack();
+let [databaseUrl, cursor] = ["", ""];
+let db: Database;
+let cluster: TestCluster;
+let receiver: Receiver;
+let old: DeliveryFixture;
+let [oldWorker, upgradedWorker]: Child[] = [];
+let [webhook, paused, bulk]: TestSubscription[] = [];
+let upgraded: Weir;
+let [api, moved]: Clients[] = [];
+let before: unknown;
+/** The ids of the events from `/live` that were acknowledged. */
+const live: string[] = [];
+
+const store = (args: string) => runStoreCommand(databaseUrl, cluster, args);
+const clientsOf = async (weir: Weir) => createClients(weir.baseUrl, await weir.token());
+const received = () =>
+  new Set(receiver.requests.map(({ eventId, headers }) => `${eventId} ${String(headers["webhook-id"])}`));
+
+async function sendLive({ ingest }: Clients): Promise<void> {
+  const event = sketch({ source: "/live" });
+  await ingest.createEvent({ event: toMessage(event) });
+  live.push(event.attributes["id"]!);
+}
+
+async function exported({ search }: Clients, filter: string) {
+  return (await Array.fromAsync(search.exportEvents({ filter }))).flatMap(({ events }) => events);
+}
+
+async function count(table: string): Promise<number> {
+  return (await db.pool.query<{ count: number }>(`select count(*)::int from ${table}`)).rows[0]!.count;
+}
+
+/** Starts an erasure, and returns its name once it waits for a command. */
+async function eraseUntil(clients: Clients, filter: string, command: string): Promise<string> {
+  const { name } = (await clients.erasures.startErasure({ filter, reason: "test", dryRun: false })).erasure!;
+  await expect
+    .poll(async () => (await clients.erasures.getErasure({ name })).erasure!.waitingFor)
+    .toContain(command);
+  return name;
+}
+
+beforeAll(async () => {
+  const released = stack.use(await checkOutReleased(RELEASES["0.2.0"]));
+  databaseUrl = stack.use(await createEmptyDatabase()).url;
+  const brokers = inject("kafkaBrokers");
+  stack.defer(() => deleteTopics(brokers, [env.WEIR_TOPIC_EVENTS, env.WEIR_TOPIC_DEAD_LETTERS]));
+  await released.run("workers/setup.ts", [], {
+    ...env,
+    WEIR_DATABASE_URL: databaseUrl,
+    WEIR_KAFKA_BROKERS: brokers,
+  });
+  db = stack.use(openDatabase(databaseUrl));
+  cluster = stack.use(await createTestCluster());
+  receiver = stack.use(await startReceiver());
+  old = stack.use(await startDeliveryFixture({ root: released.root, databaseUrl, env, workers: false }));
+  oldWorker = await old.weir.startWorker();
+
+  [webhook, paused] = [await old.webhook({ url: receiver.url }), await old.webhook({ url: receiver.url })];
+  bulk = await old.pull({}, { filter: "type = none" });
+  await old.clients.subscriptions.pauseSubscription({ name: paused.name });
+  await webhook.publish(TIMED, TIMELESS);
+  await paused.publish({ id: "pending", data: "kept" });
+  await bulk.publish(
+    ...Array.from({ length: BULK }, (_, at) => ({ id: `n${at}`, subject: `s${at}`, data: `secret${at}.` })),
+  );
+  await until(async () => (await count("delivery.delivery where state = 'DELIVERED'")) === 2);
+  before = await exported(old.clients, `source = "${webhook.source}"`);
+  for await (const { message } of old.clients.tail.tailEvents({
+    start: { case: "fromLatest", value: true },
+  })) {
+    if (message.case === "opened") ({ cursor } = message.value);
+    break;
+  }
+  await sendLive(old.clients);
+}, SLOW);
+afterAll(() => stack.disposeAsync(), SLOW);
+
+test("it asks for the migrations, and then only plans", async () => {
+  await expect(store("move --yes")).rejects.toThrow("migrate");
+  await migrate({ url: databaseUrl, logger: silentLogger });
+  expect(await store("move")).toMatch(/Copy about 3,60\d events[^]*Nothing was changed/);
+  expect(await readMove(db.pool)).toBeUndefined();
+});
+
+test(
+  "it admits no second move, and is killed with documents that it has not recorded",
+  async () => {
+    const blocker = await db.pool.connect();
+    try {
+      // It holds up the commit of a partition's second chunk.
+      await blocker.query(`select pg_advisory_lock(1);
+      create function hold() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock(1); return new; end';
+      create trigger hold before update of moved_offset on events.rollup_era for each row
+        when (old.moved_offset > 0) execute function hold()`);
+      using first = startStoreCommand(databaseUrl, cluster, "move --yes");
+      const blocked =
+        "pg_stat_activity where datname = current_database() and wait_event = 'advisory' and query like '%moved_offset%'";
+      await expect.poll(() => count(blocked)).toBeGreaterThan(0);
+      await expect(store("move --yes")).rejects.toThrow("Another `weir store` command is running");
+      first.kill();
+      await first.ended;
+    } finally {
+      blocker.release(true);
+    }
+    const { copied } = (await readMove(db.pool))!;
+    expect(copied).toBeGreaterThan(0);
+    expect(copied).toBeLessThan(BULK);
+  },
+  SLOW,
+);
+
+test(
+  "an erasure waits for the move, which switches while every version ingests",
+  async () => {
+    await oldWorker!.stop();
+    upgraded = stack.use(await startWeir({ databaseUrl, env }));
+    upgradedWorker = await upgraded.startWorker();
+    api = await clientsOf(upgraded);
+    const firstOfEach = `source = "${bulk!.source}" offset < 10`;
+    const erasure = await eraseUntil(api, firstOfEach, "store move");
+    oldWorker = await old.weir.startWorker({ WEIR_WORKER_ROLES: "persist" });
+
+    using second = startStoreCommand(databaseUrl, cluster, "move --yes");
+    const move = { hasEnded: false };
+    void second.ended.then(() => (move.hasEnded = true));
+    while (!move.hasEnded) await sendLive(old.clients).then(() => sendLive(api!));
+    expect(await second.ended).toMatchObject({
+      code: 0,
+      output: expect.stringMatching(/are copied already[^]*Verified[^]*OpenSearch keeps the events/),
+    });
+
+    expect(await upgradedWorker.exited).toMatchObject({ code: 1 });
+    await expect.poll(() => textOf(upgraded.log())).toContain("The events have moved");
+    for (const clients of [old.clients, api]) {
+      await sendLive(clients);
+      expect(await rejectionOf(clients.search.searchEvents({}))).toMatchObject({
+        reason: "DATABASE_UNAVAILABLE",
+      });
+    }
+    await expect
+      .poll(() => readFileSync(oldWorker!.logFile, "utf8"))
+      .toContain("keeps its events in OpenSearch");
+    await oldWorker.stop();
+
+    await migrate({ url: databaseUrl, logger: silentLogger });
+    moved = await clientsOf(
+      stack.use(await startWeir({ databaseUrl, env: { ...env, ...cluster.env }, workers: true })),
+    );
+    await untilCompleted(moved, erasure);
+    const erased = await exported(moved, firstOfEach);
+    expect(erased.length).toBeGreaterThan(20);
+    expect(textOf(erased)).not.toContain("secret");
+  },
+  SLOW,
+);
+
+test("every event is there, and a tail continues from its cursor", async () => {
+  expect(await exported(moved!, `source = "${webhook!.source}"`)).toEqual(before);
+  expect(await exported(moved!, `source = "${bulk!.source}"`)).toHaveLength(BULK);
+  const request = { filter: 'source = "/live"', start: { case: "cursor", value: cursor } } as const;
+  const tailed: string[] = [];
+  for await (const { message } of moved!.tail.tailEvents(request)) {
+    if (message.case === "batch")
+      tailed.push(...message.value.events.map(({ cloudEvent }) => cloudEvent!.id));
+    if (tailed.length >= live.length) break;
+  }
+  expect(tailed.toSorted()).toEqual(live.toSorted());
+});
+
+test(
+  "duplicates and a rewind create no delivery, and a pending one is sent",
+  async () => {
+    // Without its deliveries, only the store can tell that an event is not new.
+    const url = { case: "webhook", value: { url: receiver.url } } as const;
+    const subscription = {
+      filter: `source = "${webhook!.source}" OR source = "${bulk!.source}"`,
+      destination: url,
+    };
+    await moved!.subscriptions.createSubscription({ subscriptionId: "later", subscription });
+    await moved!.subscriptions.resumeSubscription({ name: paused!.name });
+    for (const { data, ...attributes } of [TIMED, { ...TIMELESS, data: undefined }])
+      await moved!.ingest.createEvent({
+        event: toMessage(sketch({ ...attributes, source: webhook!.source }, data)),
+      });
+    await rewind(moved!);
+
+    await expect.poll(() => received().size).toBe(3);
+    expect(String(receiver.requests.at(-1)!.body)).toContain(btoa("kept"));
+    expect(await count("delivery.delivery")).toBe(3);
+    const audit = await Array.fromAsync(moved!.accounting.auditLog({}));
+    const sum = (field: "duplicates" | "unaccounted" | "contradicted") =>
+      audit.reduce((total, each) => total + Number(each[field]), 0);
+    expect([sum("duplicates"), sum("unaccounted"), sum("contradicted")]).toEqual([2, 0, 0]);
+  },
+  SLOW,
+);
+
+test(
+  "an erasure after the switch completes only when PostgreSQL's copy is deleted",
+  async () => {
+    const erasure = await eraseUntil(moved!, "id = timed", "store clean");
+    expect(await store("clean")).toContain("Nothing was changed");
+    expect(await count("events.moved_event")).toBeGreaterThan(BULK);
+    await store("clean --yes");
+    await untilCompleted(moved!, erasure);
+    expect([await count("events.event"), await count("events.row_group")]).toEqual([0, 0]);
+    expect(await exported(moved!, `source = "${bulk!.source}"`)).toHaveLength(BULK);
+  },
+  SLOW,
+);
