@@ -22,7 +22,7 @@ import { shuttingDown } from "./http/serving.ts";
 import { openOutboxes, type Outboxes } from "./outbox/outboxes.ts";
 import { createAdminLimiter, type AdminLimiter } from "./rpc/admin-limiter.ts";
 import { createErrorMapper, type ErrorMapper } from "./rpc/error-mapper.ts";
-import { createSemaphore } from "./semaphore.ts";
+import { createSharedSemaphore } from "./tenants/shares.ts";
 import { createTokenLookup } from "./tenants/token-lookup.ts";
 import { createTenantTokens, type TenantTokens } from "./tenants/tokens.ts";
 import { createViewerOf, type ViewerOf } from "./tenants/viewer.ts";
@@ -139,7 +139,10 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     schema,
     outboxes: openOutboxes(process),
     adminLimiter: createAdminLimiter(
-      createSemaphore({ concurrency: admin.concurrency, queue: admin.queue, waitMs: admin.queueWaitMs }),
+      createSharedSemaphore(
+        { concurrency: admin.concurrency, queue: admin.queue, waitMs: admin.queueWaitMs },
+        config.tenants.tenantsOnly,
+      ),
       schema,
     ),
     schemaRunner: resources.use(createSchemaRunner()),

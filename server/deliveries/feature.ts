@@ -5,7 +5,7 @@ import { openPool, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createRecoveryMethods } from "../recoveries/methods.ts";
 import { createAdminLimiter } from "../rpc/admin-limiter.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createPullWaiters } from "./pull-waiters.ts";
 import { createPullMethods, pullCapacityReached } from "./pull.ts";
 import { createRecordMethods } from "./records.ts";
@@ -17,7 +17,10 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
   const { config, resources, adminDatabase, schema, stopping } = context;
   const log = context.log.scope("deliveries");
   const pullDatabase = openPool(context, "pull", { settings: QUEUE_SETTINGS, probes: adminDatabase.probes });
-  const pulls = createSemaphore({ ...PULL_QUEUE, concurrency: serverPools(config).pull.poolSize });
+  const pulls = createSharedSemaphore(
+    { ...PULL_QUEUE, concurrency: serverPools(config).pull.poolSize },
+    config.tenants.tenantsOnly,
+  );
   const service = {
     ...createRecordMethods(context, context.storeOn(adminDatabase)),
     // A dry run searches while it holds a connection of the admin pool, so it needs another pool for that.

@@ -2,7 +2,7 @@ import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { type ServerContext, shareReadPool } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
 
@@ -10,7 +10,8 @@ import { createSearchService } from "./service.ts";
 export function searchFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, schema, readDatabase: database } = context;
   const { concurrency, queue, queueWaitMs, exports, exportStatementTimeoutMs } = config.search;
-  const semaphore = createSemaphore({ concurrency, queue, waitMs: queueWaitMs });
+  const { tenantsOnly } = config.tenants;
+  const semaphore = createSharedSemaphore({ concurrency, queue, waitMs: queueWaitMs }, tenantsOnly);
   context.resources.use(telemetry.observe("weir.search.waiting", () => [[{}, semaphore.waiting]]));
   const exportDatabase = shareReadPool(context, "export", exportStatementTimeoutMs);
   const store = context.storeOn(database);
@@ -21,7 +22,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     schema,
     semaphore,
     // No queue: an export that finds no permit is rejected at once.
-    exportSemaphore: createSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }),
+    exportSemaphore: createSharedSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }, tenantsOnly),
     budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,

@@ -25,6 +25,7 @@ import { type SearchQuery, readQuery } from "./query.ts";
 import { createReadRunner } from "./reads.ts";
 import { readSummaries, summarize, type SummaryKind } from "./summaries.ts";
 import { type Semaphore } from "../semaphore.ts";
+import { chargeToTenant } from "../tenants/shares.ts";
 import { type Viewer, type ViewerOf } from "../tenants/viewer.ts";
 import { fromMicros, shownTo, toEventMessage, toMicros, viewOf, withPreview } from "../rpc/mappers.ts";
 
@@ -68,6 +69,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const budgetMs = request.allowPartial ? options.budgetMs : undefined;
       using work = abortable(context.signal);
       const { signal } = work;
+      if (query.visibility.tenant !== undefined) chargeToTenant(signal, query.visibility.tenant);
       const page = runRead(
         { method: "search", signal, advice: timeoutAdvice(store.adviceFor(query), request) },
         async () => {

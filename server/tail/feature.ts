@@ -23,6 +23,7 @@ export function tailFeature(context: ServerContext): FeatureParts {
   resources.use(telemetry.observe("weir.tail.ring.size", () => [[{}, reader.ring.bytes]]));
   const service = createTailService({
     ...config.tail,
+    tenantsOnly: config.tenants.tenantsOnly,
     store,
     schema,
     reader,

@@ -17,7 +17,7 @@ import { tailCapacityReached } from "./errors.ts";
 import { readTailRequest } from "./request.ts";
 import { findStart } from "./start.ts";
 import { createCatchUp } from "./catch-up.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSharedSemaphore } from "../tenants/shares.ts";
 
 /** Dependencies of TailService. */
 export interface TailServiceOptions {
@@ -34,6 +34,8 @@ export interface TailServiceOptions {
   readonly streams: number;
   /** The limit on tails reading from the database at once. */
   readonly reads: number;
+  /** Whether the server has no calls of the operator, for whom some reads are otherwise kept free. */
+  readonly tenantsOnly: boolean;
   readonly telemetry: Telemetry;
 }
 
@@ -44,7 +46,10 @@ const ADVICE = "Request fewer events, or narrow the filter with a more selective
 /** Implements weir.v1.TailService with the shared reader for new events and the database for older ones. */
 export function createTailService(options: TailServiceOptions): ServiceImpl<typeof TailService> {
   const { reader, schema, topic, streams, reads } = options;
-  const semaphore = createSemaphore({ concurrency: reads, queue: streams, waitMs: PERMIT_WAIT_MS });
+  const semaphore = createSharedSemaphore(
+    { concurrency: reads, queue: streams, waitMs: PERMIT_WAIT_MS },
+    options.tenantsOnly,
+  );
   const plainCursorOf = createCursorOf(topic);
   const catchUp = createCatchUp({ ...options, semaphore });
   return {

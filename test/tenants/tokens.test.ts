@@ -1,6 +1,7 @@
 import { gzipSync } from "node:zlib";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
+import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Clients, createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
@@ -198,6 +199,27 @@ describe("a tenant", () => {
     expect(first.tenants).toMatchObject([{ name: "tenants/PAGED-a", tokenCount: 1 }, { name: "tenants/c7" }]);
     expect(second).toMatchObject({ tenants: [{ name: "tenants/paged-b" }], nextPageToken: "" });
   });
+});
+
+test("tenants cannot take the last of the permits for exports", async () => {
+  const tenants = await Promise.all(
+    ["a", "b", "c", "d"].map((id) => createTenantClients(weir, `export-${id}`)),
+  );
+  const start = ({ search }: Clients) => search.exportEvents({})[Symbol.asyncIterator]().next();
+  const blocker = new pg.Client({ connectionString: weir.databaseUrl });
+  await blocker.connect();
+  let exports: Promise<unknown>[];
+  try {
+    await blocker.query("begin; lock table events.event");
+    exports = tenants.map(start);
+    expect((await rejectionOf(Promise.race(exports))).reason).toBe("STREAM_CAPACITY");
+    exports.push(start(operator));
+  } finally {
+    await blocker.end();
+  }
+  const results = await Promise.allSettled(exports);
+  expect(results.filter(({ status }) => status === "fulfilled")).toHaveLength(4);
+  expect(results.at(-1)!.status).toBe("fulfilled");
 });
 
 test("a server for the public internet serves tenants, and nothing of the operator's", async () => {

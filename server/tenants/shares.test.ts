@@ -1,0 +1,52 @@
+import { expect, test } from "vitest";
+
+import { type Semaphore } from "../semaphore.ts";
+import { chargeToTenant, createSharedSemaphore } from "./shares.ts";
+
+function callOf(tenant?: string): AbortController {
+  const call = new AbortController();
+  if (tenant !== undefined) chargeToTenant(call.signal, tenant);
+  return call;
+}
+
+/** Takes permits until one is refused. */
+async function takeAll(semaphore: Semaphore, tenant?: string): Promise<Disposable[]> {
+  const permit = await semaphore.acquire(callOf(tenant).signal);
+  return permit === undefined ? [] : [permit, ...(await takeAll(semaphore, tenant))];
+}
+
+test.each([
+  [8, false, [4, 2, 0, 2]],
+  [3, false, [2, 0, 0, 1]],
+  [1, false, [1, 0, 0, 0]],
+  [8, true, [4, 4, 0, 0]],
+])(
+  "of %i permits (only tenants: %s), three tenants and then the operator get %j",
+  async (concurrency, tenantsOnly, expected) => {
+    const semaphore = createSharedSemaphore({ concurrency, queue: 0, waitMs: 0 }, tenantsOnly);
+    // The second round finds everything released, including what a refused call had already taken.
+    for (const _ of [1, 2]) {
+      const held: Disposable[][] = [];
+      for (const tenant of ["a", "b", "c", undefined]) held.push(await takeAll(semaphore, tenant));
+      expect(held.map(({ length }) => length)).toEqual(expected);
+      for (const permit of held.flat()) permit[Symbol.dispose]();
+    }
+  },
+);
+
+test("a tenant that waits fills no queue but its own, and an aborted wait holds nothing", async () => {
+  const semaphore = createSharedSemaphore({ concurrency: 2, queue: 1, waitMs: 60_000 }, false);
+  const first = await semaphore.acquire(callOf("a").signal);
+  using _ = await semaphore.acquire(callOf().signal);
+  const impatient = callOf("a");
+  const aborted = semaphore.acquire(impatient.signal);
+  expect(await semaphore.acquire(callOf("a").signal)).toBeUndefined();
+  const ofOperator = semaphore.acquire(callOf().signal);
+  expect(semaphore.waiting).toBe(2);
+
+  impatient.abort(new Error("gone"));
+  await expect(aborted).rejects.toThrow("gone");
+  first![Symbol.dispose]();
+  (await ofOperator)![Symbol.dispose]();
+  expect(await semaphore.acquire(callOf("a").signal)).toBeDefined();
+});
