@@ -1,6 +1,7 @@
 import { type DeliveryState, EVENT_ERASED } from "#core/deliveries/delivery.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type EventWriter } from "#core/store/writer.ts";
+import { tenantOf } from "#core/tenants/tenant.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
@@ -58,6 +59,9 @@ const COMMIT_MARGIN_MICROS = 1_000_000n;
 interface Row extends Omit<EventRow, "topic"> {
   readonly key: number;
   readonly revision: number | null;
+  /** The subscription's tenant, and the type for which its delivery was created. Both are null for the operator. */
+  readonly owner: string | null;
+  readonly event_type: string | null;
   readonly next_due_ms: number | null;
   readonly read_at: string;
   readonly delivery: string | null;
@@ -82,16 +86,17 @@ interface Row extends Omit<EventRow, "topic"> {
 
 // The subqueries around the parameters hide the lengths of the arrays, so that PostgreSQL keeps one plan for all calls.
 const READ = `
-select key, revision, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
+select key, revision, owner, event_type, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
   due.id as delivery, position, ${microsSql("due_at")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
   ${microsSql("due.occurred_at")} as event_time,
   due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, fits, event.*
 from (
-  select key, revision, next_due_ms, front.*,
+  select key, revision, owner, next_due_ms, front.*,
     sum(case when is_blocked then 0 else data_size end) over (rows unbounded preceding) - data_size < ${MAX_READ_BYTES} as fits
   from (
     select *,
       (select revision from delivery.subscription where key = wanted.key),
+      (select tenant from delivery.subscription where key = wanted.key) as owner,
       (select date_part('epoch', due_at - statement_timestamp()) * 1000 from delivery.delivery
         where subscription = key and due_at > statement_timestamp() order by due_at limit 1) as next_due_ms
     from unnest((select $1::int4[]), (select $2::int4[]), (select $3::timestamptz[]), (select $4::int8[]))
@@ -100,7 +105,7 @@ from (
   ) as queue
   left join lateral (
     select id, position, due_at, queued_at, order_key, coalesce_key, occurred_at, source, event_id, state, attempt_count,
-      schedule_start, data_size, ${IS_BLOCKED} as is_blocked, ${IS_PRIVATE} as is_private
+      schedule_start, data_size, event_type, ${IS_BLOCKED} as is_blocked, ${IS_PRIVATE} as is_private
     from delivery.delivery
     where subscription = key and (due_at, position) >= (queue.time, queue.place) and due_at <= statement_timestamp()
       and leased_at is null and id not in (select unnest((select $5::int8[])))
@@ -190,7 +195,7 @@ function toBatch(
     };
     const stored = row.topic === null ? fetched.get(row) : toStoredEvent(row as EventRow);
     if (row.is_private) orphans.push(endWithoutAttempt(delivery, TYPE_NOT_PUBLIC));
-    else if (stored === undefined)
+    else if (stored === undefined || isReplaced(row, stored))
       orphans.push(endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EVENT_REMOVED" }));
     else if (stored.eraseTime !== undefined) orphans.push(endWithoutAttempt(delivery, EVENT_ERASED));
     else
@@ -213,6 +218,11 @@ function toBatch(
     next: cutOff === undefined ? settled : earlier(cutOff, settled),
     revision: revision ?? undefined,
   };
+}
+
+/** Once an event has expired, its source, id and time can be stored again, for another tenant or with a private type. */
+function isReplaced({ owner, event_type: type }: Row, { event }: StoredEvent): boolean {
+  return owner !== null && (tenantOf(event) !== owner || event.type !== type);
 }
 
 function positionOf(row: Row, offset = 0n): QueuePosition {

@@ -2,6 +2,7 @@ import { occurredAt } from "#core/event-time.ts";
 import { type CloudEvent, type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type EventKey } from "#core/store/lookup.ts";
 import { type EventWriter, type FullKey } from "#core/store/writer.ts";
+import { isVisible, type Visibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
@@ -31,6 +32,8 @@ interface Row {
 }
 
 const KEYS = "unnest($1::uuid[], $2::timestamptz[]) with ordinality as wanted (event_hash, occurred_at, nth)";
+/** How many held events with one name a look-up considers. */
+const MAX_NAMESAKES = 100;
 const LOCK = "hashtext('weir.held-events')";
 
 // An expired event can be sent again with other content, and deliveries then read that one from the store.
@@ -71,17 +74,19 @@ export async function fetchHeld(
   return keys.map((_, index) => found.get(index));
 }
 
-/** Returns the held event that a key selects. Without a time, it is the oldest with the name. */
+/** Returns the held event that a key selects. Without a time, it is the oldest visible one with the name. */
 export async function findHeld(
   db: Database,
   key: EventKey,
+  visibility: Visibility,
   signal: AbortSignal,
 ): Promise<StoredEvent | undefined> {
-  const text = `select envelope, data from delivery.held_event
-    where event_hash = $1 and ($2::timestamptz is null or occurred_at = $2) order by occurred_at limit 1`;
+  const text = `select envelope, null as data from delivery.held_event
+    where event_hash = $1 and ($2::timestamptz is null or occurred_at = $2) order by occurred_at limit ${MAX_NAMESAKES}`;
   const values = [eventHash(key), key.time === undefined ? null : encodeTimestamptz(key.time)];
-  const [row] = await read<Row>(db, { name: "held-events.find", text, values }, signal);
-  return row && toEvent(row);
+  const rows = await read<Row>(db, { name: "held-events.find", text, values }, signal);
+  const found = rows.map(toEvent).find(({ event }) => isVisible(event, visibility));
+  return found && (await fetchHeld(db.pool, [keyOf(found)]))[0];
 }
 
 /** Counts the held events. */

@@ -1,4 +1,5 @@
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { hasExpired } from "#postgres/retention/expired-ranges.ts";
@@ -36,7 +37,7 @@ export async function findExpiry(
     if (await hasExpired(db, position, logSince, signal)) positions.add(positionKey(position));
   }
   const isStored = [...facts.stored.values()].some(({ eventTime }) => eventTime === target.time);
-  const held = isStored ? undefined : await findHeld(db, target, signal);
+  const held = isStored ? undefined : await findHeld(db, target, ALL_EVENTS, signal);
   if (held !== undefined) positions.add(positionKey(held.position));
   return { held, positions };
 }

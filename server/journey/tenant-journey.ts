@@ -1,7 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { occurredAt } from "#core/event-time.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
-import { isVisible, type TenantVisibility } from "#core/tenants/visibility.ts";
+import { type TenantVisibility } from "#core/tenants/visibility.ts";
 import { type GetEventJourneyResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { deliveriesOf } from "#postgres/journey/deliveries.ts";
@@ -51,8 +51,8 @@ async function heldJourney(
   visibility: TenantVisibility,
   signal: AbortSignal,
 ): ReturnType<typeof tenantJourney> {
-  const held = await findHeld(database, key, signal);
-  if (held === undefined || !isVisible(held.event, visibility)) return undefined;
+  const held = await findHeld(database, key, visibility, signal);
+  if (held === undefined) return undefined;
   const deliveries = await deliveriesOf(database, { ...key, time: occurredAt(held) }, visibility, signal);
   const view = viewOf(held);
   return {

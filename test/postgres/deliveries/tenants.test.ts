@@ -7,6 +7,7 @@ import { readDue } from "#postgres/deliveries/due.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
 import { changeRecipients } from "#postgres/deliveries/recipients.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
+import { findHeld, holdEvents } from "#postgres/retention/held-events.ts";
 import { createEventStore } from "#postgres/store/index.ts";
 
 import { persistBatch } from "../../support/persist.ts";
@@ -45,14 +46,18 @@ const deliveriesOf = async (key: number) =>
     )
   ).map(({ text }) => text);
 
-/** Stores events in a partition of their own. Each is an id, a tenant and a type. */
-async function store(...sketches: (readonly [string, string | undefined, string])[]) {
+type Sketch = readonly [id: string, tenant: string | undefined, type: string];
+
+const store = (...sketches: Sketch[]) => storeAs(`/${randomUUID()}`, Date.now(), ...sketches);
+
+/** Stores events in a partition of their own. */
+async function storeAs(source: string, timeMs: number, ...sketches: Sketch[]) {
   const topic = randomUUID();
   const claim = await takeOver(suite.db, { group: "persist", topic, partition: 0, owner: "a" });
-  const time = new Date().toISOString();
+  const time = new Date(timeMs).toISOString();
   const events = sketches.map(([id, tenant, type], at) => {
     const extensions = new Map(tenant === undefined ? [] : [["tenant", tenant]]);
-    return sketchEvent({ topic, source: `/${topic}`, id, type, extensions, offset: BigInt(at), time });
+    return sketchEvent({ topic, source, id, type, extensions, offset: BigInt(at), time });
   });
   await persistBatch(suite.db, claim, {
     events,
@@ -123,6 +128,54 @@ it("making a type private stops tenants' deliveries of it at once, and cancels t
   expect([await deliveriesOf(key), await deliveriesOf(operators)]).toEqual([
     ["a TYPE_NOT_PUBLIC", "b"],
     ["a"],
+  ]);
+});
+
+it("an event that takes the identity of an expired one is not sent to a tenant that may not see it", async () => {
+  await setPublic("reused", true);
+  const [key, now] = [await subscribe("initech/all"), Date.now()];
+  await storeAs("/reused", now, ...["a", "b", "c"].map((id) => [id, "initech", "reused"] as const));
+  await query("delete from events.event where source = '/reused'");
+  await storeAs(
+    "/reused",
+    now,
+    ["a", "hooli", "reused"],
+    ["b", "initech", "secret"],
+    ["c", "initech", "reused"],
+  );
+
+  const [due] = await readDue(suite.db.pool, createEventStore(suite.db), [
+    { key, limit: 10, from: FRONT, skip: [] },
+  ]);
+  expect(due).toMatchObject({
+    ready: [{ eventId: "c" }],
+    orphans: ["a", "b"].map((eventId) => ({
+      delivery: { eventId },
+      transition: { failureReason: "EVENT_REMOVED" },
+    })),
+  });
+});
+
+it("a tenant finds its held event by name, although another tenant has an older one", async () => {
+  const [source, now] = ["/held", Date.now()];
+  await storeAs(source, now - 1, ["a", "older", "held"]);
+  await storeAs(source, now, ["a", "newer", "held"]);
+  const keys = [now - 1, now].map((ms) => ({ source, eventId: "a", occurredAt: BigInt(ms) * 1_000n }));
+  await transaction(suite.db, (tx) => holdEvents(tx, createEventStore(suite.db), keys));
+
+  const find = async (tenant: string) => {
+    const held = await findHeld(
+      suite.db,
+      { source, id: "a" },
+      { tenant, publicTypes: new Set(["held"]) },
+      NEVER,
+    );
+    return held?.event.extensions.get("tenant");
+  };
+  expect([await find("older"), await find("newer"), await find("other")]).toEqual([
+    "older",
+    "newer",
+    undefined,
   ]);
 });
 
