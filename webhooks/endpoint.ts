@@ -11,6 +11,8 @@ import { createSigner } from "./signing.ts";
 
 export interface EndpointOptions {
   readonly client: HttpClient;
+  /** Whose webhook it is; undefined for the operator's. A tenant is not sent the producer's trace context. */
+  readonly tenant: string | undefined;
   readonly destination: WebhookDestination;
   readonly secrets: WebhookSecrets;
   readonly retryStatuses: readonly number[];
@@ -36,13 +38,14 @@ export type Endpoint = (webhookId: string, event: OutgoingEvent) => Sending;
 
 export function createEndpoint({
   client,
+  tenant,
   destination,
   secrets,
   retryStatuses,
   origin,
 }: EndpointOptions): Endpoint {
   const encoder = createEncoder(destination);
-  const request = requesterFor(client, destination, secrets);
+  const request = requesterFor(client, destination, secrets, tenant);
   const keys = secrets.keys.map(({ secret, expiresAt = Infinity }) => ({
     sign: createSigner(secret),
     expiresAt,
@@ -67,7 +70,8 @@ export function createEndpoint({
       "webhook-signature",
       signatures.join(" "),
     );
-    if (event.traceParent !== undefined) headers.push("traceparent", event.traceParent);
+    if (event.traceParent !== undefined && tenant === undefined)
+      headers.push("traceparent", event.traceParent);
     if (destination.handshake) headers.push("webhook-request-origin", origin);
 
     const { result, abort } = request({ method: "POST", headers, body });

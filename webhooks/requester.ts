@@ -14,24 +14,36 @@ export type Requester = (request: Pick<HttpRequest, "method" | "headers" | "body
 
 /** As many as the operator can have subscriptions. */
 const MAX_KEPT = 5_000;
+/** Every edit can add one, with a TLS context of a megabyte or more, so a tenant's older ones make way for its newer. */
+export const MAX_KEPT_PER_TENANT = 25;
+
+interface Kept {
+  readonly requester: Requester;
+  readonly tenant: string | undefined;
+}
 
 /** By a hash of their settings, the least recently used first. */
-const keptByClient = new WeakMap<HttpClient, Map<string, Requester>>();
+const keptByClient = new WeakMap<HttpClient, Map<string, Kept>>();
 
-/** Webhooks with the same settings get the same requester, so access tokens and TLS connections outlast the caller. */
+/** One owner's webhooks with the same settings get the same requester, so access tokens and TLS connections outlast the caller. */
 export function requesterFor(
   client: HttpClient,
   destination: WebhookDestination,
   credentials: WebhookCredentials,
+  tenant: string | undefined,
 ): Requester {
   const { url, timeoutMs, oauth, tls } = destination;
   if (oauth === undefined && tls === undefined) return createRequester(client, destination, credentials);
-  const kept = keptByClient.get(client) ?? new Map<string, Requester>();
+  const kept = keptByClient.get(client) ?? new Map<string, Kept>();
   keptByClient.set(client, kept);
-  const key = hash("sha256", JSON.stringify([url, timeoutMs, oauth, tls, credentials]));
-  const requester = kept.get(key) ?? createRequester(client, destination, credentials);
-  kept.delete(key);
-  kept.set(key, requester);
+  const key = hash("sha256", JSON.stringify([tenant, url, timeoutMs, oauth, tls, credentials]));
+  const requester = kept.get(key)?.requester ?? createRequester(client, destination, credentials);
+  const isNew = !kept.delete(key);
+  kept.set(key, { requester, tenant });
+  if (isNew && tenant !== undefined) {
+    const own = [...kept].filter(([, each]) => each.tenant === tenant);
+    if (own.length > MAX_KEPT_PER_TENANT) kept.delete(own[0]![0]);
+  }
   if (kept.size > MAX_KEPT) kept.delete(kept.keys().next().value!);
   return requester;
 }

@@ -32,7 +32,7 @@ export function createPreviewWebhook(
       headers: {
         ...Object.fromEntries(headers),
         "user-agent": USER_AGENT,
-        ...(sample.traceParent !== undefined && { traceparent: sample.traceParent }),
+        ...(sample.traceParent !== undefined && owner === undefined && { traceparent: sample.traceParent }),
         ...Object.fromEntries(hidden.map((name) => [name.toLowerCase(), ""])),
       },
       body: Buffer.from(body).toString(),

@@ -101,7 +101,7 @@ export function createWebhookSetup({ outboundFor, keyring, origin }: Webhooks): 
   ): Promise<number | undefined> {
     if (before && hasHandshake(before.destination) && isSameUrl(before.destination, destination))
       return before.destination.allowedPerMinute;
-    const request = requesterFor(outboundFor(id).client, destination, credentials);
+    const request = requesterFor(outboundFor(id).client, destination, credentials, ownerOf(id));
     const consent = await limited(id, signal, () =>
       requestConsent((options) => abortOn(signal, request(options)), origin),
     );
@@ -161,6 +161,7 @@ export function createWebhookSetup({ outboundFor, keyring, origin }: Webhooks): 
         destination,
         secrets: { ...credentials, keys },
         client: outboundFor(subscription.id).client,
+        tenant: ownerOf(subscription.id),
         origin,
         retryStatuses: retriedStatuses(subscription.retry),
       });

@@ -13,6 +13,7 @@ import { startReceiver } from "../deliveries/receiver.ts";
 import { openPool } from "../faults/query.ts";
 import { type Clients, createClients } from "../server/clients.ts";
 import { startTokenEndpoint } from "../webhooks/servers.ts";
+import { sketch, toMessage } from "../server/events.ts";
 import { createSubscriber, type Init, PULL } from "./subscriber.ts";
 
 const [PUBLIC, PRIVATE] = ["com.example.public", "com.example.private"];
@@ -74,6 +75,22 @@ describe("a tenant's webhook", () => {
     await a.subscriptions.testSubscription({ name: a.main, eventType: PUBLIC });
     const sent = receiver.requests.at(-1)!;
     expect(new Webhook(secret).verify(sent.body, sent.headers as never)).toMatchObject({ tenant: a.id });
+  });
+
+  test("does not get the producer's trace context, nor does its preview", async () => {
+    const a = await newTenant();
+    await using receiver = await startReceiver();
+    await a.subscribe(webhook({ url: receiver.url }));
+    const traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+    const event = toMessage(sketch({ type: PUBLIC, tenant: a.id }));
+    const { receipt } = await operator.ingest.createEvent({ event }, { headers: { traceparent } });
+    await expect.poll(() => receiver.requests, SLOWLY).toHaveLength(1);
+
+    const preview = async ({ subscriptions }: Clients) =>
+      (await subscriptions.previewWebhook({ event: receipt!.name })).headers;
+    expect(await preview(operator)).toMatchObject({ traceparent });
+    expect(await preview(a)).not.toHaveProperty("traceparent");
+    expect(receiver.requests[0]!.headers).not.toHaveProperty("traceparent");
   });
 
   test("is named with its tenant in notices, counts attempts, and stays out of the gauges", async () => {

@@ -5,11 +5,12 @@ import { createServer } from "node:http";
 import { connect } from "node:net";
 import { expect, test } from "vitest";
 
+import { ownerOf } from "#core/subscriptions/name.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { createAddressPolicy } from "#webhooks/address-policy.ts";
 import { createHttpClient, type HttpClient } from "#webhooks/http-client.ts";
 import { createWebhooks } from "#webhooks/index.ts";
-import { requesterFor } from "#webhooks/requester.ts";
+import { MAX_KEPT_PER_TENANT, requesterFor } from "#webhooks/requester.ts";
 import { createDnsResolver } from "#webhooks/resolvers.ts";
 
 import { startReceiver } from "../deliveries/receiver.ts";
@@ -34,6 +35,7 @@ test("a tenant gets neither the networks of the operator, nor its open connectio
       webhooks.outboundFor(id).client,
       { url: receiver.url, timeoutMs: 30_000, oauth } as WebhookDestination,
       { headers: {}, clientSecret: "secret" },
+      ownerOf(id),
     )({ method: "POST", headers: [] }).result;
   const oauth = { tokenUrl: issuer.url, clientId: "shop", scope: "" };
   expect([(await send("orders")).status, (await send("orders", oauth)).status]).toEqual([200, 200]);
@@ -44,6 +46,23 @@ test("a tenant gets neither the networks of the operator, nor its open connectio
     `The request to the token URL failed: ${refusal}`,
   );
   expect([receiver.requests.length, issuer.requests.length]).toEqual([2, 1]);
+});
+
+test("a tenant's edits push only its own requesters out of the cache", async () => {
+  await using client = createHttpClient({ policy: createAddressPolicy([], "tenant"), resolver });
+  const edit = (tenant: string, timeoutMs: number) =>
+    requesterFor(
+      client,
+      { url: "https://hook.test/", timeoutMs, tls: {} } as WebhookDestination,
+      { headers: {} },
+      tenant,
+    );
+  const [neighbours, first, second] = [edit("neighbour", 1), edit("busy", 1), edit("busy", 2)];
+  for (let timeoutMs = 3; timeoutMs <= MAX_KEPT_PER_TENANT + 1; timeoutMs += 1) edit("busy", timeoutMs);
+
+  expect(edit("neighbour", 1)).toBe(neighbours);
+  expect(edit("busy", 2)).toBe(second);
+  expect(edit("busy", 1)).not.toBe(first);
 });
 
 test("a tenant cannot tell a name in a private network from one that does not exist", async () => {

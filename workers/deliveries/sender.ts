@@ -85,6 +85,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       ),
       post: createEndpoint({
         client: outboundFor(subscription.id).client,
+        tenant: subscription.tenant ?? undefined,
         destination,
         secrets,
         retryStatuses: retriedStatuses(subscription.retry),
