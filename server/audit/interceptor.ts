@@ -58,6 +58,7 @@ const AUDITED: readonly string[] = [
   "events.erase",
 ] satisfies Scope[];
 const MAX_REQUEST_CHARACTERS = 64 * 1024;
+/** Of a longer request, and of any name or tenant's request: the log may be kept forever, and customers write to it. */
 const SHOWN_CHARACTERS = 4 * 1024;
 
 type Handler = (request: Message, context: HandlerContext) => unknown;
@@ -148,7 +149,7 @@ function describe(
   tenant: string | undefined,
 ): { readonly resource: string; readonly dryRun: boolean; readonly detail: Record<string, JsonValue> } {
   const fields = request as CommonFields;
-  const resource = resourceOf(fields);
+  const resource = resourceOf(fields).slice(0, SHOWN_CHARACTERS);
   const redacted = clone(method.input, request);
   redact(reflect(method.input, redacted));
   const json = toReadable(method, redacted);
@@ -162,7 +163,7 @@ function describe(
     dryRun:
       fields.validateOnly === true || (method.input.field["dryRun"] !== undefined && fields.dryRun !== false),
     detail:
-      text.length <= MAX_REQUEST_CHARACTERS
+      text.length <= (tenant === undefined ? MAX_REQUEST_CHARACTERS : SHOWN_CHARACTERS)
         ? { request: json }
         : { requestBegins: text.slice(0, SHOWN_CHARACTERS), requestCharacters: text.length },
   };

@@ -188,6 +188,14 @@ describe("a tenant", () => {
     );
   });
 
+  test("cannot write much to the audit log with one call", async () => {
+    const { subscriptions } = await createTenantClients(weir, "wordy");
+    await rejectionOf(subscriptions.pauseSubscription({ name: "x".repeat(60_000) }));
+    const text = `select length(resource) + length(detail::text) as size from admin.audit_entry
+      where principal like 'tenants/wordy/%'`;
+    expect(await sql(weir, text)).toEqual([{ size: expect.toSatisfy((size: number) => size < 10_000) }]);
+  });
+
   test("is found by its id or display name, in pages", async () => {
     await operator.tenants.updateTenant({ tenant: { name: "tenants/c7", displayName: "Paged Ltd" } });
     await createTenantClients(weir, "paged-b");
