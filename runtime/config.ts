@@ -50,6 +50,16 @@ export function loadConfig<G extends keyof Config>(
   return Object.fromEntries(entries) as Pick<Config, G>;
 }
 
+/** Leaves out the groups that this environment has no use for: a server for tenants only verifies no JSON Web Tokens. */
+export function groupsInUse<G extends keyof Config>(
+  groups: readonly G[],
+  env: Environment = process.env,
+): readonly G[] {
+  const { tenantsOnly } = SETTINGS.tenants.settings;
+  const isTenantsOnly = tenantsOnly.schema.safeParse(settingText(tenantsOnly, env)).data === true;
+  return groups.filter((group) => !(isTenantsOnly && group === "jwt"));
+}
+
 /** Returns what this process exports over OTLP, according to its tracing settings and the OTEL_ variables. */
 export function loadExportConfig(tracing: Config["tracing"]): ExportConfig {
   return resolveExportConfig(tracing, process.env);

@@ -1,4 +1,4 @@
-import { ConfigError, loadConfig, settingText } from "./config.ts";
+import { ConfigError, groupsInUse, loadConfig, settingText } from "./config.ts";
 import { SETTINGS } from "./settings.ts";
 import { type AnyGroup, type Setting } from "./settings/setting.ts";
 
@@ -51,7 +51,7 @@ function shown(value: string): string {
 /** Returns a heading and one line for each problem with the current settings, or nothing if they are valid. */
 export function settingsProblems(): readonly string[] {
   try {
-    loadConfig(Object.keys(SETTINGS) as (keyof typeof SETTINGS)[]);
+    loadConfig(groupsInUse(Object.keys(SETTINGS) as (keyof typeof SETTINGS)[]));
     return [];
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;

@@ -15,6 +15,7 @@ import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { findOwnLimits } from "#postgres/tenants/tenants.ts";
 import { findTokens } from "#postgres/tenants/tokens.ts";
+import { type Config } from "#runtime/config.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 import { createSchemaRunner, type SchemaRunner } from "./event-types/schema-runner.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
@@ -51,8 +52,10 @@ export const SETTINGS = [
   "outbox",
 ] as const;
 
-/** The settings, logger, telemetry and lifecycle of the server process. */
-export type ServerProcess = ProcessContext<(typeof SETTINGS)[number]>;
+/** The settings, logger, telemetry and lifecycle of the server process. One for tenants only has no `jwt`. */
+export type ServerProcess = ProcessContext<Exclude<(typeof SETTINGS)[number], "jwt">> & {
+  readonly config: Partial<Pick<Config, "jwt">>;
+};
 
 /** What more than one feature needs. Anything that a single feature uses is created in its own `feature.ts`. */
 export interface ServerContext extends ServerProcess {

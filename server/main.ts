@@ -1,4 +1,5 @@
 import cluster from "node:cluster";
+import { groupsInUse } from "#runtime/config.ts";
 import { runProcess } from "#runtime/process.ts";
 import { accountingFeature } from "./accounting/feature.ts";
 import { auditFeature } from "./audit/feature.ts";
@@ -42,7 +43,7 @@ const FEATURES: readonly Feature[] = [
 
 await runProcess({
   name: "server",
-  needs: SETTINGS,
+  needs: groupsInUse(SETTINGS),
   async start(process) {
     const { processes, metricsPort } = process.config.http;
     if (processes > 1 && metricsPort !== undefined && cluster.isPrimary) {

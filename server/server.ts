@@ -24,19 +24,17 @@ import { createTopicSetup } from "./topic-setup.ts";
  */
 export async function createServer(process: ServerProcess, features: readonly Feature[]): Promise<Service[]> {
   const { config, log, telemetry, tracer, resources } = process;
-  const { http, jwt } = config;
+  const { http } = config;
   const { tenantsOnly } = config.tenants;
+  const jwt = tenantsOnly ? undefined : config.jwt;
 
   // First, so that an unusable token key fails the start before any client is created.
-  const keys = tenantsOnly
-    ? undefined
-    : createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: log.scope("tokens") });
+  const keys =
+    jwt && createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: log.scope("tokens") });
 
   const context = await createServerContext(process);
   const authorize = createAuthorize(
-    context.tenantTokens.authenticateOr(
-      keys === undefined ? rejectOthers : createJwtAuthenticate({ ...jwt, keys }),
-    ),
+    context.tenantTokens.authenticateOr(jwt && keys ? createJwtAuthenticate({ ...jwt, keys }) : rejectOthers),
   );
   const tenantLimiter = createTenantLimiter(config.search.queueWaitMs);
   const topics = createTopicSetup({

@@ -4,9 +4,9 @@ import { type FeatureParts } from "../feature.ts";
 import { openBuiltFiles } from "../web-apps/files.ts";
 import { createWebAppRoutes, redirectTo, type WebApp } from "../web-apps/routes.ts";
 
-/** Serves the web console and its sign-in configuration, unless WEIR_CONSOLE turns it off. */
+/** Serves the web console and its sign-in configuration, unless WEIR_CONSOLE or WEIR_TENANTS_ONLY turns it off. */
 export function consoleFeature({ config: { console: settings, jwt } }: ServerContext): FeatureParts {
-  if (!settings.enabled) return {};
+  if (!settings.enabled || jwt === undefined) return {};
   const { oidcIssuer: issuer, oidcClientId: clientId, oidcAudience: audience = null } = settings;
   const scope = settings.oidcScope ?? defaultScope(jwt.scopeClaims);
   const app: WebApp = {

@@ -1,7 +1,14 @@
 import { existsSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 
-import { type Config, ConfigError, loadConfig, loadExportConfig, unknownVariables } from "#runtime/config.ts";
+import {
+  type Config,
+  ConfigError,
+  groupsInUse,
+  loadConfig,
+  loadExportConfig,
+  unknownVariables,
+} from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { SETTINGS } from "#runtime/settings.ts";
 
@@ -12,7 +19,7 @@ export function checkSettings(): Finding[] {
   const remedy = "Correct or remove the variable.";
   const unknown = unknownVariables().map((message): Finding => ({ check, status: "note", message, remedy }));
   try {
-    const { tracing } = loadConfig(Object.keys(SETTINGS) as (keyof Config)[]);
+    const { tracing } = loadConfig(groupsInUse(Object.keys(SETTINGS) as (keyof Config)[]));
     const ignored = loadExportConfig(tracing).warnings.map((message): Finding => ({
       check,
       status: "note",

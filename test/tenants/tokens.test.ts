@@ -231,13 +231,14 @@ test("tenants cannot take the last of the permits for exports", async () => {
 });
 
 test("a server for the public internet serves tenants, and nothing of the operator's", async () => {
-  await using server = await startWeir({ databaseUrl: weir.databaseUrl, env: { WEIR_TENANTS_ONLY: "true" } });
+  const env = { WEIR_TENANTS_ONLY: "true", WEIR_JWT_ALGORITHM: "", WEIR_JWT_SECRET: "" };
+  await using server = await startWeir({ databaseUrl: weir.databaseUrl, env });
   const { token } = await createTenantClients(weir, "public");
   const statusOf = async (path: string, method = "GET") =>
     (await fetch(server.baseUrl + path, { method, redirect: "manual" })).status;
 
   await createClients(server.baseUrl, token).tenants.getCurrentTenant({});
-  const { search } = createClients(server.baseUrl, await server.token());
+  const { search } = createClients(server.baseUrl, await weir.token());
   expect((await rejectionOf(search.searchEvents({}))).message).toContain("accepts only tenant tokens");
   expect(await (await fetch(`${server.baseUrl}/readyz`)).json()).toEqual({ status: "ready" });
   for (const path of ["/", "/console/", "/console/config.json", "/metrics", "/v1/events"])
