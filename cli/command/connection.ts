@@ -32,6 +32,11 @@ export function urlOf(options: ConnectionOptions): string {
   return options.url ?? process.env["WEIR_URL"] ?? DEFAULT_URL;
 }
 
+/** Whether the command calls with a tenant's token. Throws a UsageError if the token is missing or malformed. */
+export function isTenant(options: ConnectionOptions): boolean {
+  return tokenOf(options).startsWith("weir_tt_");
+}
+
 /** Returns the database URL from the argument or WEIR_OUTBOX_URL. Throws a UsageError, which never shows the URL. */
 export function outboxUrlOf(argument: string | undefined): string {
   const url = argument ?? process.env["WEIR_OUTBOX_URL"] ?? "";

@@ -6,7 +6,7 @@ import {
 } from "../../sdk/event-types.ts";
 import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { connect, type ConnectionOptions, isTenant } from "../command/connection.ts";
 import { excerpt, table } from "../command/layout.ts";
 import { createHandle, EXIT_CODES, limitOption, readPages, withPlanOptions } from "../command/subcommand.ts";
 import { escapeControls } from "../output/control-characters.ts";
@@ -100,7 +100,7 @@ export function define(command: WeirCommand): void {
 }
 
 async function list(
-  { client, options, print }: Context<{ readonly limit: number }>,
+  { client, options, print }: Context<ConnectionOptions & { readonly limit: number }>,
   query = "",
 ): Promise<void> {
   const { items, hasMore } = await readPages(options.limit, async (page) => {
@@ -109,7 +109,7 @@ async function list(
   });
   const rows = items.map((each) => [
     each.type,
-    formatCount(Number(each.recentCount)),
+    isTenant(options) ? "-" : formatCount(Number(each.recentCount)),
     labelsOf(each),
     excerpt(each.description.split("\n")[0]!),
   ]);

@@ -3,7 +3,7 @@ import { InvalidArgumentError } from "commander";
 import { createWeirClient, formatEventName, type LogPosition, weirErrorOf } from "../../sdk/index.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { connect, type ConnectionOptions, isTenant } from "../command/connection.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { type Timestamp } from "../command/time.ts";
 import { openOutput } from "../output/output.ts";
@@ -69,7 +69,7 @@ async function where(options: Options, nameOrSource: string, id?: string): Promi
     const weirError = weirErrorOf(error);
     if (weirError === undefined || !hasCode(weirError, Code.NotFound)) throw error;
     process.stderr.write(`${weirError.message}\n`);
-    if (at === undefined)
+    if (at === undefined && !isTenant(options))
       process.stderr.write(
         "To look in Kafka, add --at TOPIC/PARTITION/OFFSET with the position from the event's receipt.\n",
       );

@@ -1,10 +1,11 @@
 import { type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { connect, type ConnectionOptions, isTenant } from "../command/connection.ts";
 import { Code, hasCode, networkErrorMessage } from "../command/failure.ts";
 import { jsonLine } from "../command/json.ts";
 import { table } from "../command/layout.ts";
+import { UsageError } from "../command/usage-error.ts";
 import { openOutput } from "../output/output.ts";
 import { listSubscriptions } from "../subscriptions/list.ts";
 import {
@@ -42,6 +43,10 @@ export function define(command: WeirCommand): void {
 }
 
 async function status(options: Options): Promise<number> {
+  if (isTenant(options))
+    throw new UsageError(
+      "This command needs the operator's token. To check a tenant token, run `weir tenants whoami`.",
+    );
   const { url, client } = connect(options, createWeirClient);
   let readiness: Readiness;
   try {
