@@ -375,6 +375,8 @@ describe("secrets", () => {
         "WEIR_KAFKA_KEY_PASSWORD",
         "WEIR_KAFKA_OAUTH_CLIENT_SECRET",
         "WEIR_KAFKA_PASSWORD",
+        "WEIR_OPENSEARCH_PASSWORD",
+        "WEIR_OPENSEARCH_URL",
         "WEIR_OUTBOXES",
         "WEIR_READ_DATABASE_URL",
         "WEIR_SECRET_KEYS",
