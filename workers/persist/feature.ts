@@ -8,7 +8,7 @@ import { type Role } from "../role.ts";
 import { createPersist } from "./persist.ts";
 import { createPersistRole } from "./role.ts";
 
-/** The persist role: consumes the events topic and stores it in PostgreSQL. */
+/** The persist role: consumes the events topic and stores it. */
 export function persistFeature(context: WorkerContext): Role {
   const { config, telemetry, tracer, workerId, db, store, kafka, admin, producer } = context;
   const [events, deadLetters] = topicTable(config.topics);
@@ -46,6 +46,7 @@ export function persistFeature(context: WorkerContext): Role {
     worker: workerId,
     createConsumer,
     persist,
+    usesOpenSearch: config.opensearch.cluster !== undefined,
     group,
     topic: events.name,
     admin,

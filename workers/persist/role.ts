@@ -19,16 +19,18 @@ export interface PersistRoleOptions
     Pick<GroupMemberOptions, "url" | "worker" | "createConsumer"> {
   /** The handler that the consumers pass records to. */
   readonly persist: Persist;
+  /** Makes OpenSearch one of the likely causes of a stall. */
+  readonly usesOpenSearch?: boolean;
 }
 
 /** How often log end offsets are fetched for the lag metrics. */
 const LAG_INTERVAL_MS = 5_000;
 const STALL_INTERVAL_MS = 1_000;
 
-/** Stores the events topic in PostgreSQL whenever the group's desired state is RUNNING. */
+/** Stores the events topic whenever the group's desired state is RUNNING. */
 export function createPersistRole(options: PersistRoleOptions): Role {
   const { persist, group, topic, worker, telemetry, log } = options;
-  const stalls = createStallDetector(persist, log);
+  const stalls = createStallDetector(persist, log, options.usesOpenSearch ?? false);
   const leftGroup = createWakeup();
   const member = createGroupMember({
     ...options,

@@ -11,7 +11,7 @@ afterEach(() => void vi.useRealTimers());
 /** A detector for one partition, and a function that shows it an open transaction and lets one interval pass. */
 function setUp() {
   const persist = { progress: [] as Progress[], inFlight: [] };
-  const detector = createStallDetector(persist, {} as Logger);
+  const detector = createStallDetector(persist, {} as Logger, false);
   const storeUpTo = (nextOffset: bigint): void => {
     persist.progress = [{ topic: "events", partition: 0, state: "assigned", nextOffset }];
   };
@@ -39,3 +39,13 @@ test("a transaction that is open at two checks is a stall until the partition ad
   storeUpTo(4n);
   expect(detector.unhealthyReason).toBeUndefined();
 });
+
+test.each([true, false])(
+  "a slow batch names OpenSearch only if it keeps the events: %s",
+  (usesOpenSearch) => {
+    const inFlight = [{ topic: "events", partition: 0, from: 3n, since: Date.now() }];
+    const detector = createStallDetector({ progress: [], inFlight }, {} as Logger, usesOpenSearch);
+    vi.advanceTimersByTime(10_000);
+    expect(detector.unhealthyReason!.includes("OpenSearch")).toBe(usesOpenSearch);
+  },
+);

@@ -13,7 +13,7 @@ export interface StallDetector {
   readonly unhealthyReason: string | undefined;
 }
 
-/** How long a wait for PostgreSQL or the dead-letter topic, including retries, may take before it is reported. */
+/** How long a wait for a database or the dead-letter topic, including retries, may take before it is reported. */
 const SLOW_MS = 8_000;
 /** How long another producer's open transaction must be seen to block a partition before it is reported. */
 const HELD_MS = 4_000;
@@ -32,12 +32,15 @@ interface Held {
 export function createStallDetector(
   persist: Pick<Persist, "progress" | "inFlight">,
   log: Logger,
+  usesOpenSearch: boolean,
 ): StallDetector {
   let held: readonly Held[] = [];
   const logged = new Set<string>();
 
   function slow(): string[] {
-    return persist.inFlight.filter(({ since }) => Date.now() - since >= SLOW_MS).map(describeSlow);
+    return persist.inFlight
+      .filter(({ since }) => Date.now() - since >= SLOW_MS)
+      .map((each) => describeSlow(each, usesOpenSearch));
   }
 
   function heldBack(): string[] {
@@ -73,12 +76,13 @@ export function createStallDetector(
   };
 }
 
-function describeSlow({ topic, partition, from, since }: InFlight): string {
+function describeSlow({ topic, partition, from, since }: InFlight, usesOpenSearch: boolean): string {
+  const others = usesOpenSearch ? "OpenSearch or the dead-letter topic" : "the dead-letter topic";
   const what =
     from === undefined
       ? `${topic} partition ${partition} has been waiting to be taken over`
       : `${topic} partition ${partition}: records from offset ${from} on have been waiting to be stored`;
-  return `${what} since ${timeOf(since)}: PostgreSQL is slow or blocked by a lock, or the dead-letter topic is not responding`;
+  return `${what} since ${timeOf(since)}: PostgreSQL is slow or blocked by a lock, or ${others} is not responding`;
 }
 
 function describeHeld({ topic, partition, offset, since }: Held): string {
