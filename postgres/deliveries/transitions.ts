@@ -43,6 +43,8 @@ export interface DeliveryUpdate {
   readonly delivery: QueuedDelivery;
   readonly transition: Transition;
   readonly attempt?: Attempt | undefined;
+  /** True if the caller has the event, and it is not one of Weir's own. */
+  readonly isUserEvent?: boolean;
 }
 
 const MAX_TEXT_BYTES = 4_096;

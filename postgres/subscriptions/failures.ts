@@ -107,6 +107,7 @@ async function findOwnFailures(tx: Tx, queues: readonly QueueUpdates[]): Promise
   const ids = queues
     .flatMap(({ updates }) => updates)
     .filter(({ delivery, transition }) => transition.state === "FAILED" && delivery.source === WEIR_SOURCE)
+    .filter(({ isUserEvent }) => !isUserEvent)
     .map(({ delivery }) => delivery.id);
   if (ids.length === 0) return new Set();
   const { rows } = await tx.query<{ id: string }>({ text: OF_OWN_EVENTS, values: [ids, WEIR_PRINCIPAL] });

@@ -3,6 +3,7 @@ import { afterAttempt } from "#core/deliveries/delivery.ts";
 import { retriedStatuses } from "#core/deliveries/http-outcome.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
+import { isOwnEvent } from "#core/own-events.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { type HealthReport, type SentUpdate } from "#postgres/deliveries/dispatch.ts";
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
@@ -121,7 +122,14 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       // Without the event, so that its payload is not kept until the update is recorded.
       const { id, position, orderKey, source, eventId, state, attemptCount, scheduleStart } = delivery;
       const queued = { id, position, orderKey, source, eventId, state, attemptCount, scheduleStart };
-      events.onUpdate({ delivery: queued, attempt, transition, revision: subscription.revision });
+      const isUserEvent = !isOwnEvent(stored);
+      events.onUpdate({
+        delivery: queued,
+        attempt,
+        transition,
+        isUserEvent,
+        revision: subscription.revision,
+      });
     }
     lanes[lane].release(holder, slots);
     events.onChange();
