@@ -51,6 +51,10 @@ export function indexDefinition({ shards, replicas }: Pick<OpenSearchConfig, "sh
       number_of_shards: shards,
       number_of_replicas: replicas,
       "write.wait_for_active_shards": Math.min(2, replicas + 1),
+      // A cluster or a template can have other defaults. With segment replication, a replica lags behind a refresh, so
+      // a tail would pass over events.
+      "replication.type": "DOCUMENT",
+      "translog.durability": "request",
       codec: "best_compression",
       // Readers refresh when they need to. This only limits how much they find to do.
       refresh_interval: "10s",

@@ -5,6 +5,7 @@ import { type AddressInfo } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
 
 import { openCluster } from "#opensearch/cluster.ts";
+import { createAliasedIndex } from "#opensearch/indices.ts";
 import { setUpOpenSearch } from "#opensearch/setup.ts";
 import { createOpenSearchWriter } from "#opensearch/writer.ts";
 import { readStoreChoice } from "#postgres/opensearch/installation.ts";
@@ -118,4 +119,20 @@ test("requests go to the node that responds", async () => {
   const { urls } = await startGateway(/^/);
   // Its certificate is not trusted, so it never does.
   await expect(setUp({ urls: [...urls, ...suite.cluster.config.urls] })).resolves.toBeUndefined();
+});
+
+test("a template cannot make replicas lag behind a refresh, or a write return before it is on disk", async () => {
+  await using cluster = await createTestCluster();
+  const { indexPrefix } = cluster.config;
+  const path = `/_index_template/${indexPrefix}`;
+  const settings = { "replication.type": "SEGMENT", "translog.durability": "async" };
+  const body = { index_patterns: [`${indexPrefix}-*`], template: { settings } };
+  await cluster.request({ method: "PUT", path, body });
+  await using _ = { [Symbol.asyncDispose]: () => cluster.request<void>({ method: "DELETE", path }) };
+  const alias = `${indexPrefix}-events-2026.01.01-2026.01.01`;
+  await createAliasedIndex(cluster, alias);
+  const indices = await cluster.request<object>({ method: "GET", path: `/${alias}/_settings` });
+  expect(Object.values(indices)).toMatchObject([
+    { settings: { index: { replication: { type: "DOCUMENT" }, translog: { durability: "request" } } } },
+  ]);
 });
