@@ -2,11 +2,12 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
-import { cloudEvent, createWeirClient } from "../../sdk/index.ts";
+import { type CloudEvent, cloudEvent, createWeirClient } from "../../sdk/index.ts";
 import { createCustomerWebhooks, SECRET_KEY } from "../deliveries/customers.ts";
 import { createClients } from "../server/clients.ts";
 import { createRandom } from "../server/fuzz/random.ts";
 import { createKiller, type Killer, type KillOptions, pause, runTogether, watchProgress } from "./kills.ts";
+import { type EventName } from "./ledger.ts";
 import { type Part, type Platform } from "./platform.ts";
 import { queryOnce } from "./query.ts";
 import {
@@ -28,6 +29,12 @@ export interface DeliverOptions extends KillOptions<Part> {
   readonly events: number;
   /** How many more webhooks share the events between them, one each. */
   readonly customers: number;
+  /** What to publish for each index, in place of one event from now. See {@link createEvent}. */
+  readonly eventsAt?: (index: number) => readonly CloudEvent[];
+  /** The share of the events that is stored. If given, the kills interrupt storing rather than delivery. */
+  readonly storedShare?: () => Promise<number>;
+  /** How long the run may go without a delivery. */
+  readonly stallMs?: number;
 }
 
 export interface DeliverResult {
@@ -100,7 +107,7 @@ export async function tortureDelivery(target: Target, options: DeliverOptions): 
     receiver.secret = await subscribe(target, id, plan, receiver.url);
     receivers.set(id, receiver);
   }
-  const { events, customers } = options;
+  const { events, customers, storedShare, stallMs } = options;
   const pathOf = (index: number): string => `/hook?${index % customers}`;
   const everything = { events, matches: () => true, payload: payloadOf, pathOf };
   const shared = stack.use(await startCheckingReceiver(everything, createRandom(options.seed)));
@@ -114,17 +121,22 @@ export async function tortureDelivery(target: Target, options: DeliverOptions): 
   const progress = (): number => total("accepted") / total("expected");
 
   const failed = new AbortController();
-  using _watching = watchProgress(() => `${total("accepted")} of ${total("expected")} deliveries`, failed);
+  using _watching = watchProgress(
+    () => `${total("accepted")} of ${total("expected")} deliveries`,
+    failed,
+    stallMs,
+  );
   // Storing resumes only after a killed worker's Kafka session has expired. The lead keeps delivery busy until then.
-  const killer = createKiller(options, 2, failed.signal);
+  const killer = createKiller(options, storedShare === undefined ? 2 : 0, failed.signal);
   const killed = await runTogether(
-    killer.run({ progress, killAndRestart: (part) => target.killAndRestart(part) }),
+    killer.run({ progress: storedShare ?? progress, killAndRestart: (part) => target.killAndRestart(part) }),
     publish(target, options, killer, failed),
     failed,
   );
+  const isBusy = async (): Promise<boolean> =>
+    progress() < 1 || ((await storedShare?.()) ?? 1) < 1 || (await hasUnfinished(target));
   // A stall ends this wait too, and the result then shows what is missing.
-  while (!failed.signal.aborted && (progress() < 1 || (await hasUnfinished(target))))
-    await pause(failed.signal, 200).catch(() => {});
+  while (!failed.signal.aborted && (await isBusy())) await pause(failed.signal, 200).catch(() => {});
 
   const rows = await queryOnce<{ id: string; state: string; count: number }>(
     target.databaseUrl,
@@ -164,7 +176,7 @@ async function subscribe(target: Target, subscriptionId: string, plan: Plan, url
 
 async function publish(
   { baseUrl, token }: Target,
-  { events, customers }: DeliverOptions,
+  { events, customers, eventsAt = (index) => [createEvent(index, customers, new Date())] }: DeliverOptions,
   killer: Killer<Part>,
   failed: AbortController,
 ): Promise<void> {
@@ -172,22 +184,39 @@ async function publish(
   await using publisher = weir.publisher({ timeoutMs: 600_000, signal: failed.signal });
   for (let index = 0; index < events; index++) {
     await killer.admit(index / events);
-    await publisher.ready();
-    const event = cloudEvent({
-      id: String(index),
-      source: SOURCE,
-      type: typeOf(index),
-      subject: subjectOf(index),
-      time: new Date(),
-      datacontenttype: "text/plain",
-      data: payloadOf(index),
-      extensions: { tenant: tenantOf(index), customer: `${CUSTOMERS}-${index % customers}` },
-    });
-    publisher
-      .publish(event)
-      .catch((cause: unknown) => failed.abort(new Error(`Event ${index} was not acknowledged.`, { cause })));
+    for (const event of eventsAt(index)) {
+      await publisher.ready();
+      publisher
+        .publish(event)
+        .catch((cause: unknown) =>
+          failed.abort(new Error(`Event ${index} was not acknowledged.`, { cause })),
+        );
+    }
   }
   await publisher.flush();
+}
+
+/** The name of the event with this index. */
+export function deliveredName(index: number): EventName {
+  return { source: SOURCE, id: String(index) };
+}
+
+/** The event that the receivers expect for this index. Those with an index of 1 modulo 5 must keep their partition key. */
+export function createEvent(
+  index: number,
+  customers: number,
+  time: Date,
+  extensions: Readonly<Record<string, string>> = {},
+): CloudEvent {
+  return cloudEvent({
+    ...deliveredName(index),
+    type: typeOf(index),
+    subject: subjectOf(index),
+    time,
+    datacontenttype: "text/plain",
+    data: payloadOf(index),
+    extensions: { tenant: tenantOf(index), customer: `${CUSTOMERS}-${index % customers}`, ...extensions },
+  });
 }
 
 async function hasUnfinished({ databaseUrl }: Target): Promise<boolean> {

@@ -86,12 +86,16 @@ export async function pause(signal: AbortSignal, ms: number = POLL_MS): Promise<
   signal.throwIfAborted();
 }
 
-/** Aborts `failed` if `progress` is the same at two checks 90 seconds apart, which is longer than any backoff. */
-export function watchProgress(progress: () => unknown, failed: AbortController): Disposable {
+/** Aborts `failed` if `progress` is the same at two checks. By default they are further apart than any backoff. */
+export function watchProgress(
+  progress: () => unknown,
+  failed: AbortController,
+  everyMs: number = 90_000,
+): Disposable {
   let last = progress();
   return setInterval(() => {
     const now = progress();
     if (now === last) failed.abort(new Error(`The run has stalled at ${String(now)}.`));
     last = now;
-  }, 90_000);
+  }, everyMs);
 }

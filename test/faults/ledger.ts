@@ -23,14 +23,14 @@ export interface EventName {
 
 /**
  * Records a payload hash and the acknowledgement of every sent event, and checks that no row is lost, duplicated,
- * altered or invented. It reads the table directly, so that a bug in Weir's readers cannot hide a problem. Events are
- * identified by index and take 18 bytes each, so a million is cheap.
+ * altered or invented. Read the rows from the store directly, so that a bug in Weir's readers cannot hide a problem.
+ * Events are identified by index and take 18 bytes each, so a million is cheap.
  */
 export interface Ledger {
   sent(index: number, payload: Uint8Array): void;
   acknowledged(index: number): void;
   readonly acknowledgedCount: number;
-  compare(databaseUrl: string): Promise<Verdict>;
+  compare(stored: AsyncIterable<Row>): Promise<Verdict>;
 }
 
 const HASH_BYTES = 16;
@@ -41,17 +41,17 @@ export function nameOf(index: number): EventName {
   return { source: `/faults/${index % SOURCES}`, id: `event-${index}` };
 }
 
-/** The inverse of `nameOf`. Undefined for a name that it cannot have produced. */
-export function indexOf({ source, id }: EventName): number | undefined {
-  const index = Number(/^event-(\d+)$/.exec(id)?.[1] ?? Number.NaN);
-  const name = nameOf(index);
+/** The inverse of `naming`, whose ids end with the index. Undefined for a name that it cannot have produced. */
+export function indexOf({ source, id }: EventName, naming: typeof nameOf = nameOf): number | undefined {
+  const index = Number(/\d+$/.exec(id)?.[0] ?? Number.NaN);
+  const name = naming(index);
   return name.source === source && name.id === id ? index : undefined;
 }
 
 const hashOf = (bytes: Uint8Array): Buffer => hash("sha256", bytes, "buffer").subarray(0, HASH_BYTES);
 
 /** Creates an empty ledger for this many events, numbered from 0. */
-export function createLedger(events: number): Ledger {
+export function createLedger(events: number, naming: typeof nameOf = nameOf): Ledger {
   const hashes = Buffer.alloc(events * HASH_BYTES);
   const wasSent = new Uint8Array(events);
   const isAcknowledged = new Uint8Array(events);
@@ -68,7 +68,7 @@ export function createLedger(events: number): Ledger {
     get acknowledgedCount() {
       return acknowledgedCount;
     },
-    async compare(databaseUrl) {
+    async compare(stored) {
       const seen = new Uint8Array(events);
       const found: Record<"lost" | "doubled" | "altered" | "invented", string[]> = {
         lost: [],
@@ -80,9 +80,9 @@ export function createLedger(events: number): Ledger {
         if (found[kind].length < MAX_NAMES) found[kind].push(`${source} ${id}`);
       };
       let rows = 0;
-      for await (const row of rowsOf(databaseUrl)) {
+      for await (const row of stored) {
         rows += 1;
-        const index = indexOf(row);
+        const index = indexOf(row, naming);
         if (index === undefined || wasSent[index] !== 1) {
           note("invented", row);
           continue;
@@ -93,7 +93,7 @@ export function createLedger(events: number): Ledger {
         if (!hashOf(row.data ?? new Uint8Array()).equals(sent)) note("altered", row);
       }
       for (let index = 0; index < events; index++) {
-        if (isAcknowledged[index] === 1 && seen[index] === 0) note("lost", nameOf(index));
+        if (isAcknowledged[index] === 1 && seen[index] === 0) note("lost", naming(index));
       }
       return { acknowledged: acknowledgedCount, rows, ...found };
     },
@@ -102,11 +102,13 @@ export function createLedger(events: number): Ledger {
 
 const MAX_NAMES = 20;
 
-interface Row extends EventName {
+/** A stored event. */
+export interface Row extends EventName {
   readonly data: Uint8Array | null;
 }
 
-async function* rowsOf(databaseUrl: string): AsyncGenerator<Row> {
+/** Reads every event in PostgreSQL. */
+export async function* rowsOf(databaseUrl: string): AsyncGenerator<Row> {
   const client = new pg.Client({ connectionString: databaseUrl });
   await client.connect();
   try {

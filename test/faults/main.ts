@@ -4,6 +4,7 @@ import { parseArgs } from "node:util";
 
 import { DELIVER_SETTINGS, tortureDelivery } from "./deliver.ts";
 import { type KillOptions } from "./kills.ts";
+import { OPENSEARCH_PARTS, tortureOpenSearch } from "./opensearch.ts";
 import { OUTBOX_PARTS, tortureOutbox } from "./outbox.ts";
 import { type Part, startPlatform } from "./platform.ts";
 import { torture, type TortureOptions } from "./torture.ts";
@@ -50,6 +51,7 @@ const TORTURES: Readonly<Record<string, Torture>> = {
     },
   },
   outbox: { events: 200_000, kills: 50, parts: OUTBOX_PARTS, run: tortureOutbox },
+  opensearch: { events: 200_000, kills: 30, parts: OPENSEARCH_PARTS, run: tortureOpenSearch },
 };
 
 async function tortureLog(

@@ -13,12 +13,16 @@ import { postgresBinaries } from "../../dev/database/binaries.ts";
 import { postgresOwner } from "../../dev/database/owner.ts";
 import { postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { environment } from "../dev/launcher.ts";
+import { startLocalOpenSearch } from "../support/local-services.ts";
 import { queryOnce } from "./query.ts";
 
 /** The parts that every platform has. */
 export const PARTS = ["server", "worker", "broker", "PostgreSQL"] as const;
+/** The nodes of a platform with the `opensearch` option. */
+export const NODES = ["OpenSearch 1", "OpenSearch 2", "OpenSearch 3"] as const;
 /** A part that can be killed. */
-export type Part = (typeof PARTS)[number] | "application PostgreSQL";
+export type Part = OwnPart | (typeof NODES)[number];
+type OwnPart = (typeof PARTS)[number] | "second worker" | "application PostgreSQL";
 
 /** A dedicated Weir. Its broker, PostgreSQL, server and worker are processes that can be killed and restarted. */
 export interface Platform extends AsyncDisposable {
@@ -26,6 +30,8 @@ export interface Platform extends AsyncDisposable {
   readonly databaseUrl: string;
   /** The application's database, which runs only with the `outbox` option. */
   readonly applicationUrl: string;
+  /** The URLs of the OpenSearch nodes, which run only with the `opensearch` option. */
+  readonly nodeUrls: readonly string[];
   /** `host:port` of the broker. */
   readonly brokers: string;
   readonly token: string;
@@ -34,7 +40,7 @@ export interface Platform extends AsyncDisposable {
   /** Stops the worker and starts one with these additional settings. Resolves once it is serving. */
   restartWorker(env: Readonly<Record<string, string>>): Promise<void>;
   /** The process id of a part. */
-  pid(part: Part): number;
+  pid(part: OwnPart): number;
 }
 
 export interface PlatformOptions {
@@ -42,6 +48,9 @@ export interface PlatformOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** Whether to start a second PostgreSQL for an application, and relay its outbox. */
   readonly outbox?: boolean;
+  /** Whether to store events in an OpenSearch cluster of three nodes, with a shard for each and one replica. */
+  readonly opensearch?: boolean;
+  readonly secondWorker?: boolean;
   /** Additional settings for each PostgreSQL. */
   readonly postgresSettings?: Readonly<Record<string, string>>;
 }
@@ -53,7 +62,14 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
   await using stack = new AsyncDisposableStack();
   const folder = mkdtempSync(join(tmpdir(), "weir-faults-"));
   stack.defer(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
-  const [port, workersPort, kafkaPort, controllerPort, postgresPort, applicationPort] = [
+  const user = postgresOwner();
+  if (user !== undefined) chmodSync(folder, 0o711);
+  const cluster =
+    options.opensearch === true ? await startLocalOpenSearch(folder, { size: NODES.length }) : undefined;
+  stack.defer(() => cluster?.stop());
+  const nodeUrls = cluster?.nodes.map(({ url }) => url) ?? [];
+  const [port, workersPort, secondPort, kafkaPort, controllerPort, postgresPort, applicationPort] = [
+    await freePort(),
     await freePort(),
     await freePort(),
     await freePort(),
@@ -62,7 +78,6 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     await freePort(),
   ];
   const cache = cacheFolder();
-  const user = postgresOwner();
   const password = randomBytes(16).toString("hex");
   const secret = randomBytes(32).toString("hex");
   const jars = await fetchKafkaJars(cache, { say: () => {} });
@@ -83,6 +98,7 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
     WEIR_STOP_DELAY: "0s",
     ...(options.outbox === true && { WEIR_OUTBOXES: `shop=${applicationUrl}` }),
+    ...(cluster && { WEIR_OPENSEARCH_URL: nodeUrls.join(), WEIR_OPENSEARCH_SHARDS: String(NODES.length) }),
     ...options.env,
   };
   let workerEnv = {};
@@ -109,22 +125,27 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
       user,
       settings: options.postgresSettings ?? {},
     });
-  const start: Record<Part, () => Promise<Child>> = {
+  const start: Record<OwnPart, () => Promise<Child>> = {
     server: async () => served(await node("server", "server/main.ts"), port),
     worker: async () => served(await node("worker", "workers/main.ts", workerEnv), workersPort),
+    "second worker": async () =>
+      served(
+        await node("second-worker", "workers/main.ts", { WEIR_WORKERS_PORT: String(secondPort) }),
+        secondPort,
+      ),
     broker: () =>
       startKafka({ jars, dataDir: join(folder, "kafka"), logDir: folder, port: kafkaPort, controllerPort }),
     PostgreSQL: () => postgres("postgres", postgresPort),
     "application PostgreSQL": () => postgres("application", applicationPort),
   };
-  if (user !== undefined) chmodSync(folder, 0o711);
 
-  const running = new Map<Part, Child>();
-  const begin = async (part: Part): Promise<void> => {
+  const running = new Map<OwnPart, Child>();
+  const begin = async (part: OwnPart): Promise<void> => {
     running.set(part, await start[part]());
   };
   const stopAll = async (): Promise<void> => {
-    for (const part of [...PARTS, "application PostgreSQL"] as const) await running.get(part)?.stop();
+    for (const part of ["second worker", ...PARTS, "application PostgreSQL"] as const)
+      await running.get(part)?.stop();
   };
   stack.defer(stopAll);
   await Promise.all([begin("broker"), begin("PostgreSQL")]);
@@ -136,12 +157,14 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
   const exit = await setup.exited;
   if (exit.code !== 0) throw new Error(describeExit(setup));
   await Promise.all([begin("server"), begin("worker")]);
+  if (options.secondWorker === true) await begin("second worker");
 
   const owned = stack.move();
   return {
     baseUrl: `http://127.0.0.1:${port}`,
     databaseUrl,
     applicationUrl,
+    nodeUrls,
     brokers: env.WEIR_KAFKA_BROKERS,
     token: await new SignJWT({
       scope: "events.write events.read admin.read subscriptions.read subscriptions.write",
@@ -152,6 +175,11 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
       .setExpirationTime("2h")
       .sign(Buffer.from(secret)),
     async killAndRestart(part) {
+      if (isNode(part)) {
+        const member = cluster!.nodes[NODES.indexOf(part)]!;
+        await member.kill();
+        return await member.start();
+      }
       const child = running.get(part);
       child?.kill();
       await child?.exited;
@@ -173,6 +201,10 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     pid: (part) => running.get(part)!.pid,
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
+}
+
+function isNode(part: Part): part is (typeof NODES)[number] {
+  return NODES.some((each) => each === part);
 }
 
 async function respondsOk(url: string): Promise<boolean> {

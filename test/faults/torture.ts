@@ -7,7 +7,7 @@ import { createRandom } from "../server/fuzz/random.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 import { silentLogger } from "../support/logger.ts";
 import { createKiller, type KillOptions, runTogether } from "./kills.ts";
-import { createLedger, type Ledger, nameOf, type Verdict } from "./ledger.ts";
+import { createLedger, type Ledger, nameOf, rowsOf, type Verdict } from "./ledger.ts";
 import { startPlatform, type Part, type Platform } from "./platform.ts";
 import { createPoison, type PoisonVerdict } from "./poison.ts";
 import { openTails, openWriter, type TailsVerdict } from "./tails.ts";
@@ -41,12 +41,19 @@ export interface TortureResult extends Verdict {
   readonly settlingSeconds: number;
   readonly poison: PoisonVerdict;
   readonly tails: TailsVerdict;
-  /** The log audit's counts, summed over all partitions. */
-  readonly audit: Readonly<Record<AuditCount, number>>;
+  readonly audit: Audit;
 }
 
-const AUDIT_COUNTS = ["stored", "duplicates", "deadLetters", "skipped", "unaccounted"] as const;
-type AuditCount = (typeof AUDIT_COUNTS)[number];
+const AUDIT_COUNTS = [
+  "stored",
+  "duplicates",
+  "deadLetters",
+  "skipped",
+  "unaccounted",
+  "contradicted",
+] as const;
+/** The log audit's counts, summed over all partitions. */
+export type Audit = Readonly<Record<(typeof AUDIT_COUNTS)[number], number>>;
 
 /**
  * Sends events while parts of the platform are killed, and retries each until it is acknowledged. Then waits until the
@@ -84,7 +91,7 @@ export async function torture(options: TortureOptions): Promise<TortureResult> {
   options.say(`all are stored after ${(stored - sent) / 1000} s more`);
   const seen = await tails.end(giveUp + options.tails * options.events);
   options.say(`the tails have ended after ${(Date.now() - stored) / 1000} s more`);
-  const verdict = await ledger.compare(platform.databaseUrl);
+  const verdict = await ledger.compare(rowsOf(platform.databaseUrl));
   return {
     ...verdict,
     tails: seen,
@@ -97,9 +104,10 @@ export async function torture(options: TortureOptions): Promise<TortureResult> {
   };
 }
 
-async function auditLog({ baseUrl, token }: Platform): Promise<Record<AuditCount, number>> {
+/** Audits the whole log. */
+export async function auditLog({ baseUrl, token }: Platform): Promise<Audit> {
   const admin = createWeirAdminClient({ baseUrl, token, timeoutMs: 600_000 });
-  const sum = { stored: 0, duplicates: 0, deadLetters: 0, skipped: 0, unaccounted: 0 };
+  const sum = { stored: 0, duplicates: 0, deadLetters: 0, skipped: 0, unaccounted: 0, contradicted: 0 };
   for await (const partition of admin.accounting.auditLog({}))
     for (const name of AUDIT_COUNTS) sum[name] += Number(partition[name]);
   return sum;
