@@ -7,9 +7,8 @@ import { requestBytes } from "../ingest/requests.ts";
 import { runClient } from "../support/child-task.ts";
 import { peakMebibytes } from "../support/process-usage.ts";
 import { cpuSince, type Installation } from "../support/installation.ts";
+import { BATCH_EVENTS, type Load } from "./load.ts";
 
-/** The events in one request. */
-export const BATCH_EVENTS = 256;
 const BATCH_CONNECTIONS = 4;
 const SINGLE_CONNECTIONS = 32;
 const BATCH = { path: "/v1/events:batchCreate", contentType: "application/cloudevents-batch+json" } as const;
@@ -22,19 +21,11 @@ const UNSUMMARISED = `select (${STORED}) - coalesce(sum(least(next_offset, group
 const SUMMARISED_WITHIN = 2_048;
 const MAX_WAIT_MS = 600_000;
 
-/** The request bodies of a run. */
-export interface Load {
-  /** Stored before the clock starts, so that the code is compiled and the tables have statistics. */
-  readonly warmUp: readonly Uint8Array[];
-  readonly batches: readonly Uint8Array[];
-  readonly single: Uint8Array;
-}
-
 /** What storing a load took. */
 export interface Stored {
   /** Events per second, from the first request until the last event can be searched. */
   readonly searchable: number;
-  /** Events per second, until the rollups and row groups have caught up as well. */
+  /** Events per second, until the store's background work has caught up as well. */
   readonly summarised: number;
   /** CPU microseconds per event, by process. */
   readonly cpu: Readonly<Record<string, number>>;
@@ -43,8 +34,31 @@ export interface Stored {
   readonly bytesPerEvent: number;
 }
 
+/** What differs between the stores. */
+export interface Store {
+  /** Makes the stored events searchable. */
+  refresh(): Promise<void>;
+  /** Whether the background work that storing causes is done. */
+  isSettled(): Promise<boolean>;
+  /** The number of events, and the bytes that the store has outside PostgreSQL. */
+  size(): Promise<{ readonly events: number; readonly bytes: number }>;
+}
+
+/** The default store. */
+export function postgresStore(weir: Installation): Store {
+  return {
+    refresh: async () => {},
+    isSettled: async () => (await weir.count(UNSUMMARISED)) < SUMMARISED_WITHIN,
+    size: async () => ({ events: await weir.count("select count(*) from events.event"), bytes: 0 }),
+  };
+}
+
 /** Sends the load as fast as it is accepted, and waits until all of it is stored. */
-export async function measureStoring(weir: Installation, load: Load): Promise<Stored> {
+export async function measureStoring(
+  weir: Installation,
+  load: Omit<Load, "single">,
+  store: Store = postgresStore(weir),
+): Promise<Stored> {
   const before = (await weir.count(STORED)) + load.warmUp.length * BATCH_EVENTS;
   const events = load.batches.length * BATCH_EVENTS;
   await send(weir, load.warmUp);
@@ -54,14 +68,15 @@ export async function measureStoring(weir: Installation, load: Load): Promise<St
   const rate = (): number => (events * 1000) / (performance.now() - began);
   await send(weir, load.batches);
   await until(async () => (await weir.count(STORED)) === before + events);
+  await store.refresh();
   const searchable = rate();
-  await until(async () => (await weir.count(UNSUMMARISED)) < SUMMARISED_WITHIN);
+  await until(() => store.isSettled());
   const summarised = rate();
   const cpu = Object.entries(cpuSince(weir, cpuBefore)).map(([name, seconds]): [string, number] => [
     name,
     (seconds * 1e6) / events,
   ]);
-  const rows = await weir.count("select count(*) from events.event");
+  const { events: rows, bytes } = await store.size();
   if (rows !== before + events)
     throw new Error(`${before + events} events were sent, but ${rows} are stored.`);
   return {
@@ -69,7 +84,7 @@ export async function measureStoring(weir: Installation, load: Load): Promise<St
     summarised,
     cpu: Object.fromEntries(cpu),
     memory: { server: peakMebibytes(weir.server.pid), workers: peakMebibytes(weir.workers.pid) },
-    bytesPerEvent: (await weir.count("select pg_database_size(current_database())")) / rows,
+    bytesPerEvent: (bytes + (await weir.count("select pg_database_size(current_database())"))) / rows,
   };
 }
 

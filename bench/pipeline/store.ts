@@ -9,8 +9,8 @@ import { positive } from "../support/options.ts";
 import { percentile } from "../support/statistics.ts";
 import { compareVersions, type Version, VERSION_OPTIONS } from "../support/versions.ts";
 import { openBroker } from "../support/weir.ts";
-import { BATCH_EVENTS, measureStoring } from "./measure.ts";
-import { createLoad } from "./run.ts";
+import { BATCH_EVENTS, createLoad } from "./load.ts";
+import { measureStoring } from "./measure.ts";
 
 // `npm run bench -- store`: stores events and then searches them over RPC, for this checkout and another commit.
 // Both keep running, and take many short turns, because the speed of a shared machine changes within a minute.

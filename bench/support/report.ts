@@ -30,6 +30,13 @@ export function describeRatio({ median, min, max }: Spread): string {
   return `${middle} % (${low}–${high})`;
 }
 
+/** "server 70, workers 1,390". */
+export function listRounded(parts: Readonly<Record<string, number>>): string {
+  return Object.entries(parts)
+    .map(([name, value]) => `${name} ${Math.round(value).toLocaleString("en")}`)
+    .join(", ");
+}
+
 /** Prints one row of the results. */
 export function printRow(row: Row): void {
   const lines = [

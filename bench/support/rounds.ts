@@ -1,4 +1,4 @@
-import { describeSpread } from "./report.ts";
+import { describeRatio, describeSpread, printRow } from "./report.ts";
 import { type Spread, spreadOf } from "./statistics.ts";
 
 /**
@@ -24,6 +24,37 @@ export async function alternate<Name extends string, Result>(
 /** The ratios of two contenders, round by round. */
 export function ratiosOf(ours: readonly number[], theirs: readonly number[]): Spread {
   return spreadOf(ours.map((value, round) => value / theirs[round]!));
+}
+
+/** A bound on a ratio. */
+export type Target = { readonly atLeast: number } | { readonly atMost: number };
+
+/** Two contenders' values, round by round. */
+export interface Compared {
+  readonly what: string;
+  readonly unit: string;
+  readonly target: Target;
+  readonly ours: readonly number[];
+  readonly theirs: readonly number[];
+  /** Follows their value, such as "on PostgreSQL". */
+  readonly whose: string;
+}
+
+/** Prints both contenders' values, and whether the median of their ratios meets the target. */
+export function printRatio({ what, unit, target, ours, theirs, whose }: Compared): void {
+  const ratio = ratiosOf(ours, theirs);
+  const [sign, bound, isMet] =
+    "atLeast" in target
+      ? ["≥", target.atLeast, ratio.median >= target.atLeast]
+      : ["≤", target.atMost, ratio.median <= target.atMost];
+  printRow({
+    what,
+    measured: `${describeSpread(spreadOf(ours), 1)} ${unit}`,
+    baseline: `${describeSpread(spreadOf(theirs), 1)} ${unit} ${whose}`,
+    ratio: describeRatio(ratio),
+    target: `${sign} ${Math.round(bound * 100)} %`,
+    isMet,
+  });
 }
 
 /** "12,300 (11,900–12,800) events/s". */

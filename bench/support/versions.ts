@@ -4,9 +4,7 @@ import { pathToFileURL } from "node:url";
 
 import { checkOutReleased, RELEASES } from "../../test/upgrade/released.ts";
 import { choose, positive } from "./options.ts";
-import { describeRatio, describeSpread, printRow } from "./report.ts";
-import { ratiosOf } from "./rounds.ts";
-import { spreadOf } from "./statistics.ts";
+import { printRatio, type Target } from "./rounds.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 
@@ -33,12 +31,7 @@ export interface Comparison<Result> {
   readonly current: readonly Result[];
   readonly released: readonly Result[];
   /** Prints one value of the results, and the ratio of current to released. Prints nothing unless both were run. */
-  print(
-    what: string,
-    unit: string,
-    target: { readonly atLeast: number } | { readonly atMost: number },
-    valueOf: (result: Result) => number,
-  ): void;
+  print(what: string, unit: string, target: Target, valueOf: (result: Result) => number): void;
 }
 
 /** Measures this checkout and another commit once per round, taking turns to go first, and prints each result's lines. */
@@ -63,19 +56,7 @@ export async function compareVersions<Result>(
     print(what, unit, target, valueOf) {
       if (names.length < 2) return;
       const [ours, theirs] = [results.current.map(valueOf), results.released.map(valueOf)];
-      const ratio = ratiosOf(ours, theirs);
-      const [sign, bound, isMet] =
-        "atLeast" in target
-          ? ["≥", target.atLeast, ratio.median >= target.atLeast]
-          : ["≤", target.atMost, ratio.median <= target.atMost];
-      printRow({
-        what,
-        measured: `${describeSpread(spreadOf(ours), 1)} ${unit}`,
-        baseline: `${describeSpread(spreadOf(theirs), 1)} ${unit} at ${flags.against}`,
-        ratio: describeRatio(ratio),
-        target: `${sign} ${Math.round(bound * 100)} %`,
-        isMet,
-      });
+      printRatio({ what, unit, target, ours, theirs, whose: `at ${flags.against}` });
     },
   };
 }
