@@ -113,7 +113,8 @@ export async function commitBatches(
     const inserted = outcomes.flatMap(({ written, adopted = [] }) => [...adopted, ...written]);
     await fanOut.create(
       tx,
-      inserted.filter(({ eraseTime }) => eraseTime === undefined),
+      // Batches that adopt each other's events insert the same deliveries, and would deadlock in different orders.
+      inserted.filter(({ eraseTime }) => eraseTime === undefined).toSorted(inLogOrder),
     );
     return results;
   };
@@ -142,6 +143,10 @@ export async function skipRange(
 export function isReread({ highWater = 0n, skippedTo = 0n }: Claim, batch: Batch): boolean {
   const from = firstOffset(batch);
   return from < highWater || from < skippedTo;
+}
+
+function inLogOrder({ position: a }: StoredEvent, { position: b }: StoredEvent): number {
+  return a.partition - b.partition || Number(a.offset - b.offset);
 }
 
 function firstOffset({ events, deadLetters, skips, nextOffset }: Batch): bigint {

@@ -85,12 +85,11 @@ async function persist(events: readonly StoredEvent[], claim?: Claim) {
 const claimOf = (topic: string, partition: number) =>
   takeOver(suite.db, { group: "g", topic, partition, owner: "test" });
 
-test("a fenced worker's event gets its delivery from a duplicate, although its own offset is skipped", async () => {
-  const source = `/${randomUUID()}`;
-  const [first, second] = records({ source });
+/** Subscribes to a source. The result lists the event ids of its deliveries, in the order of the queue. */
+async function subscribeTo(source: string): Promise<() => Promise<readonly string[]>> {
   await createSubscription(
     suite.db,
-    { id: "all", restriction: { tenant: undefined } },
+    { id: `s-${randomUUID()}`, restriction: { tenant: undefined } },
     {
       description: "",
       filter: `source = "${source}"`,
@@ -99,18 +98,35 @@ test("a fenced worker's event gets its delivery from a duplicate, although its o
       destination: { kind: "pull", leaseMs: 1_000, coalesce: false },
       secrets: null,
     },
-    1,
+    10,
   );
-  const deliveries = async () =>
-    (await suite.db.pool.query("select from delivery.delivery where source = $1", [source])).rowCount;
+  const text = "select event_id from delivery.delivery where source = $1 order by position";
+  return async () =>
+    (await suite.db.pool.query<{ event_id: string }>(text, [source])).rows.map((row) => row.event_id);
+}
+
+test("a fenced worker's event gets its delivery from a duplicate, although its own offset is skipped", async () => {
+  const source = `/${randomUUID()}`;
+  const [first, second] = records({ source });
+  const deliveries = await subscribeTo(source);
   const { topic } = first.position;
   const [fenced, successor] = [await claimOf(topic, 0), await claimOf(topic, 0)];
   expect(await persist([first], fenced)).toEqual({ outcome: "fenced" });
   expect(await skipRange(suite.db, successor, { from: 0n, to: 6n, kind: "RESTART" })).toBe(6n);
-  expect(await deliveries()).toBe(0);
+  expect(await deliveries()).toEqual([]);
 
   expect(await persist([second])).toMatchObject({ written: 0, duplicates: 1 });
-  expect(await deliveries()).toBe(1);
+  expect(await deliveries()).toEqual([first.event.id]);
+});
+
+test("deliveries of own and adopted events are created in the order of the log, so that batches cannot deadlock", async () => {
+  const common = { source: `/${randomUUID()}`, topic: randomUUID(), time: new Date().toISOString() };
+  const at = (id: string, partition: number, offset: bigint) =>
+    sketchEvent({ ...common, id, partition, offset });
+  const deliveries = await subscribeTo(common.source);
+  await begin(at("a", 0, 0n), at("b", 0, 1n), at("d", 2, 0n));
+  await persist([at("d", 1, 0n), at("c", 1, 1n), at("b", 1, 2n), at("a", 1, 3n)]);
+  expect(await deliveries()).toEqual(["a", "b", "c", "d"]);
 });
 
 test("a skip leaves out the offsets that are committed", async () => {
