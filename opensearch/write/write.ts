@@ -5,7 +5,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { type Duplicate, type EventBatch, type Written } from "#core/store/writer.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { areCommitted, commitOffsets } from "#postgres/opensearch/committed-offsets.ts";
+import { areCommitted, commitOffsets, isAnyCommitted } from "#postgres/opensearch/committed-offsets.ts";
 import { databaseTime, type IndexRow, listIndices } from "#postgres/opensearch/indices.ts";
 import { lockTimelessKeys } from "#postgres/persist/timeless-keys.ts";
 
@@ -40,13 +40,6 @@ export async function writeEvents(
   const firsts = new Map<string, Write>();
   for (const write of offered.flat()) if (!firsts.has(write.id)) firsts.set(write.id, write);
   const holders = await claimKeys(cluster, db, [...firsts.values()]);
-  // A new document from a committed offset replaces one that the cluster has lost. Its deliveries exist already.
-  const read = offered.filter((_, index) => batches[index]!.range !== undefined).flat();
-  for (const { id, document } of await filterCommitted(db, read)) {
-    const holder = holders.get(id)!;
-    if (isSameRecord(holder, document)) holders.set(id, { ...holder, isCommitted: true });
-  }
-  const outcomes = outcomesOf(offered, holders);
   const ranges = batches
     .flatMap(({ events, logSince, range }) =>
       (range === undefined ? events.map(rangeOf) : [range]).map((each) => ({
@@ -55,6 +48,14 @@ export async function writeEvents(
       })),
     )
     .filter(({ from, to }) => from < to);
+  // A new document from a committed offset replaces one that the cluster has lost. Its deliveries exist already.
+  const read = offered.filter((_, index) => batches[index]!.range !== undefined).flat();
+  const isReread = read.length > 0 && (await isAnyCommitted(db.pool, ranges));
+  for (const { id, document } of isReread ? await filterCommitted(db, read) : []) {
+    const holder = holders.get(id)!;
+    if (isSameRecord(holder, document)) holders.set(id, { ...holder, isCommitted: true });
+  }
+  const outcomes = outcomesOf(offered, holders);
   return async (tx) => {
     // From here on retention waits for the transaction, which has locked a checkpoint.
     const listed = ended.length === 0 ? [] : await listIndices(tx);

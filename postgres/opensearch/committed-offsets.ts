@@ -53,6 +53,24 @@ export async function areCommitted(
   return positions.map((_, index) => committed.has(index));
 }
 
+const OVERLAPS = `
+select from unnest($1::text[], $2::int4[], $3::int8[], $4::int8[], $5::int8[]) as wanted (topic, partition, log, first, next)
+join events.committed_offsets using (topic, partition, log)
+where offsets && int8range(first, next) limit 1`;
+
+/** Whether any offset of these ranges is committed. It costs far less than asking for each. */
+export async function isAnyCommitted(
+  db: Pick<Tx, "query">,
+  ranges: readonly (PartitionLog & OffsetRange)[],
+): Promise<boolean> {
+  const { rows } = await db.query({
+    name: "opensearch.overlaps",
+    text: OVERLAPS,
+    values: [...columnsOf(ranges), ranges.map(({ from }) => from), ranges.map(({ to }) => to)],
+  });
+  return rows.length > 0;
+}
+
 /** SQL: the committed offsets within a range, as an int8multirange or null. The arguments are SQL expressions. */
 export function committedWithin(range: Readonly<Record<keyof PartitionRange, string>>): string {
   const since = `greatest(${range.logSince}::timestamptz, 'epoch')`;
