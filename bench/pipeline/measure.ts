@@ -61,6 +61,9 @@ export async function measureStoring(
 ): Promise<Stored> {
   const before = (await weir.count(STORED)) + load.warmUp.length * BATCH_EVENTS;
   const events = load.batches.length * BATCH_EVENTS;
+  // Asking costs PostgreSQL CPU time, so a longer run asks less often.
+  const until = (condition: () => Promise<boolean>): Promise<void> =>
+    poll(condition, Math.max(25, events / 500));
   await send(weir, load.warmUp);
   await until(async () => (await weir.count(STORED)) === before);
   const cpuBefore = weir.cpuSeconds();
@@ -139,10 +142,10 @@ async function send({ port, token }: Installation, bodies: readonly Uint8Array[]
   await pool.close();
 }
 
-async function until(condition: () => Promise<boolean>): Promise<void> {
+async function poll(condition: () => Promise<boolean>, everyMs: number): Promise<void> {
   const deadline = Date.now() + MAX_WAIT_MS;
   while (!(await condition())) {
     if (Date.now() > deadline) throw new Error("The workers did not catch up within ten minutes.");
-    await sleep(25);
+    await sleep(everyMs);
   }
 }
