@@ -73,20 +73,36 @@ export async function findNeeded(
 const PURGE = `
 with ${BY_EVENT}, purged as (
   delete from delivery.delivery where id = any(array(
-    select id from delivery.delivery where id = any(array(select id from page)) and not ${IS_OPEN} for update skip locked))
+    select id from delivery.delivery
+    where id = any(array(select id from page where $3::int8 is null or id <= $3)) and not ${IS_OPEN} for update skip locked))
   returning id
 ), attempts as (delete from delivery.attempt where delivery = any(array(table purged)))
 table last`;
 
+/** Selects deliveries by their event's time. */
+interface Purge {
+  /** Default: from the earliest. */
+  readonly from?: Date;
+  /** In microseconds since 1970. */
+  readonly before: bigint;
+  /** Deliveries with a higher id stay. */
+  readonly lastId?: string;
+}
+
 /**
- * Deletes the delivered, coalesced and cancelled deliveries of events before a time, in microseconds since 1970. Those
- * events must have been removed, or a recovery would take them for undelivered.
+ * Deletes delivered, coalesced and cancelled deliveries. Their events must have been removed, or a recovery would take
+ * them for undelivered.
  */
-export async function purgeFinished(db: Database, before: bigint, signal: AbortSignal): Promise<void> {
-  for (let { key } = fromTime("-infinity"); !signal.aborted;) {
+export async function purgeFinished(
+  db: Database,
+  { from, before, lastId }: Purge,
+  signal: AbortSignal,
+): Promise<void> {
+  for (let { key } = fromTime(from?.toISOString() ?? "-infinity"); !signal.aborted;) {
     const { rows } = await db.pool.query<{ cursor: readonly string[] }>(PURGE, [
       key,
       encodeTimestamptz(before),
+      lastId ?? null,
     ]);
     if (rows[0] === undefined) return;
     key = rows[0].cursor;

@@ -69,7 +69,7 @@ export async function expireEvents(expiry: Expiry): Promise<void> {
   const before = BigInt(cutoff.getTime()) * 1_000n;
   const after = { occurredAt: EARLIEST_TIME, source: "", eventId: "" };
   const [oldest] = await transaction(db, (tx) => events.listKeys(tx, { after, before }, 1));
-  await purgeFinished(db, oldest?.occurredAt ?? before, signal);
+  await purgeFinished(db, { before: oldest?.occurredAt ?? before }, signal);
   await releaseHeld(db, signal);
   await forgetExpired(db, log, signal);
   if (failures.length > 0) throw failures[0];
@@ -85,9 +85,15 @@ async function expirePeriod(expiry: Expiry, period: TimeSpan): Promise<void> {
   };
   const first = await pass(expiry, period, alone, undefined);
   const second = await pass(expiry, period, alone, first);
-  const settle = async (tx: Tx): Promise<void> =>
-    void (await pass(expiry, period, (work) => work(tx), second));
+  let last: Progress | undefined;
+  const settle = async (tx: Tx): Promise<void> => {
+    last = await pass(expiry, period, (work) => work(tx), second);
+  };
   await store.remove(period, { drop, settle }, signal);
+  if (last === undefined) return;
+  // The purge at the end of the run stops at the oldest event, which may be one that has just arrived late.
+  const [from, before] = [new Date(period.from), BigInt(period.before) * 1_000n];
+  await purgeFinished(db, { from, before, lastId: last.lastDelivery }, signal);
 }
 
 /** Records the offsets and holds the needed events of everything that was stored in a period since `since`. */

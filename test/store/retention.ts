@@ -219,6 +219,25 @@ export function testRetention(subject: StoreUnderTest): void {
     expect(await held(events.slice(2))).toEqual([undefined, undefined, undefined]);
   });
 
+  test("events that arrive late during a run keep only their own finished deliveries", async () => {
+    const { maintenance } = subject;
+    await subscribe();
+    async function deliver(events: readonly StoredEvent[]): Promise<void> {
+      await commit(events);
+      const text = "update delivery.delivery set state = 'DELIVERED' where source = $1";
+      await subject.db.pool.query(text, [`/${topic}`]);
+    }
+    await deliver([at(0, 200, { id: "expired" })]);
+    const remove: typeof maintenance.remove = async (period, ...rest) => {
+      await maintenance.remove(period, ...rest);
+      const time = daysAgo(200).getTime();
+      if (period.from <= time && time < period.before) await deliver([at(1, 200, { id: "late" })]);
+    };
+    await run({ store: { ...maintenance, remove } });
+    expect(await stored()).toEqual([1n]);
+    expect(await deliveries()).toEqual(["late"]);
+  });
+
   test("an event that arrives just before its period is removed is held and accounted for", async () => {
     const { maintenance } = subject;
     await subscribe();
