@@ -102,6 +102,18 @@ export async function findItems(
   });
 }
 
+/** Returns the time of the oldest item with a name, if the list has one. */
+export async function findErasedTime(
+  db: Database,
+  name: string,
+  signal: AbortSignal,
+): Promise<bigint | undefined> {
+  // Ordering by an expression keeps the planner from walking the index of times.
+  const text = `select ${microsSql("time")} as micros from admin.erased_item where name_hash = $1 order by 1 limit 1`;
+  const [row] = await read<{ micros: string }>(db, { text, values: [hashOf(name)] }, signal);
+  return row && BigInt(row.micros);
+}
+
 /** Returns those of the times that the list has. It costs far less than looking up names. */
 async function findTimes(db: Database, times: readonly bigint[]): Promise<ReadonlySet<bigint>> {
   if (times.length === 0) return new Set();

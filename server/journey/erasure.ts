@@ -1,10 +1,11 @@
 import { deadLetterItem, type ErasedItem, eventItem } from "#core/erasures/erasure.ts";
+import { formatEventName } from "#core/event-name.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findItems } from "#postgres/erasures/list.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { type Facts } from "./facts.ts";
+import { type Facts, type JourneyTarget } from "./facts.ts";
 import { type Station } from "./stations.ts";
 
 /**
@@ -14,6 +15,7 @@ import { type Station } from "./stations.ts";
  */
 export async function findErasure(
   db: Database,
+  { source, id, time }: JourneyTarget,
   { stored, deadLetters }: Facts,
   logged: StoredEvent | undefined,
   signal: AbortSignal,
@@ -21,8 +23,9 @@ export async function findErasure(
   const [row] = stored.values();
   if (row !== undefined && row.event.eraseTime === undefined) return undefined;
   const event = row?.event ?? logged;
+  const named = time === undefined ? [] : [{ name: formatEventName(source, id), time, isTimeless: false }];
   const items = [
-    ...(event === undefined ? [] : [eventItem(event)]),
+    ...(event === undefined ? named : [eventItem(event)]),
     ...Array.from(deadLetters.values(), ({ deadLetter, recordTime }) =>
       deadLetterItem({ ...deadLetter, recordTime }),
     ),

@@ -12,6 +12,7 @@ import {
   type GetEventJourneyResponseSchema,
   type InFlightSchema,
 } from "#gen/weir/v1/search_pb.ts";
+import { findErasedTime } from "#postgres/erasures/list.ts";
 import { deliveriesOf, type DeliveryFacts } from "#postgres/journey/deliveries.ts";
 import { matchesStoredName, MAX_ROWS, skipAt } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
@@ -147,7 +148,10 @@ async function lookUp(
     candidates,
     signal,
   );
-  const time = known ?? (expiry.held && occurredAt(expiry.held));
+  let time = known ?? (expiry.held && occurredAt(expiry.held));
+  // The list of erased events outlives the event and its held copy.
+  if (time === undefined && position === undefined && recorded.entries.length === 0)
+    time = await findErasedTime(database, formatEventName(target.source, target.id), signal);
   const delivered =
     time === undefined
       ? undefined
@@ -257,7 +261,7 @@ async function buildResponse(
   ];
   const deliveries = delivered?.time === eventTime ? delivered?.facts : undefined;
   if (deliveries !== undefined) stations.push(...deliveryStations(deliveries, showsText));
-  const erased = await findErasure(database, own, logged, signal);
+  const erased = await findErasure(database, { ...target, time: eventTime }, own, logged, signal);
   if (erased !== undefined) stations.push(erasedStation(erased));
   // A recorded replay proves that its record exists. A position from the caller must be confirmed by Kafka.
   const waiting = open.filter(
@@ -282,8 +286,8 @@ async function buildResponse(
     eventTime,
     recorded.entries.flatMap((entry) => entry.eventTime ?? []),
   );
-  // What retention has removed is not shown, even if Kafka still has it.
-  const kept = held ?? (expired.length === 0 ? logged : undefined);
+  // What retention has removed is not shown, even if Kafka still has it or a duplicate of it.
+  const kept = held ?? (expired.length === 0 && own.duplicates.size === 0 ? logged : undefined);
   const event = eventMessage(own, kept && erased ? toErased(kept, Number(erased.erasedAt / 1_000n)) : kept);
   return {
     stations,

@@ -234,6 +234,14 @@ describe("a marker that is erased", () => {
     expect(partitions.map(({ unaccounted }) => unaccounted)).toEqual([0n, 0n, 0n]);
   });
 
+  test("the journey of an expired event that was held says when it was erased", async () => {
+    const { stations } = await clients.search.getEventJourney({ name: formatEventName(pull.source, "held") });
+    expect(stations.map(({ station }) => station)).toContainEqual({
+      case: "erased",
+      value: expect.objectContaining({ principal: "alice" }) as unknown,
+    });
+  });
+
   test("its tenant learns when it was erased, but not by whom", async () => {
     const eventType = { name: "eventTypes/com.example.tested", public: true };
     await clients.eventTypes.updateEventType({ eventType });

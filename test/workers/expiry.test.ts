@@ -22,13 +22,15 @@ test("with a retention of one day, old events expire and stay accounted for, and
   const cli = async (...args: string[]) => runInProcess([...args, "--url", weir.baseUrl, "--token", token]);
   const hook = await fixture.webhook({ url: receiver.url });
   const nameOf = (id: string): string => `events/${encodeURIComponent(hook.source)}:${id}`;
+  const now = Date.now();
   async function publish(id: string, daysAgo: number) {
-    const time = new Date(Date.now() - daysAgo * 86_400_000).toISOString();
+    const time = new Date(now - daysAgo * 86_400_000).toISOString();
     const event = toMessage(sketch({ source: hook.source, id, time, tenant: "acme" }, `{"id": "${id}"}`));
     return (await clients.ingest.createEvent({ event, waitFor: Stage.STORED })).receipt!.position!;
   }
 
   const position = await publish("delivered", 70);
+  const duplicate = await publish("delivered", 70);
   await publish("recent", 0);
   for (const id of ["delivered", "recent"]) await hook.until(id, "DELIVERED");
   receiver.respond = () => 400;
@@ -44,13 +46,19 @@ test("with a retention of one day, old events expire and stay accounted for, and
   const { oldestEventTime } = await clients.accounting.getStorage({});
   expect(Number(oldestEventTime!.seconds)).toBeGreaterThan(Date.now() / 1_000 - 86_400);
 
-  const unnamed = await rejectionOf(clients.search.getEventJourney({ name: nameOf("delivered") }));
+  const ofDuplicate = await clients.search.getEventJourney({
+    name: nameOf("delivered"),
+    position: duplicate,
+  });
+  expect(ofDuplicate.event).toBeUndefined();
+  const unnamed = await rejectionOf(clients.search.getEventJourney({ name: nameOf("unknown") }));
   expect(unnamed.message).toContain("It may have expired");
   const journey = await clients.search.getEventJourney({ name: nameOf("delivered"), position });
   expect(journey.event).toBeUndefined();
   expect(journey).toMatchObject({
     stations: [
       { station: { case: "accepted" } },
+      { position: duplicate, station: { case: "duplicate" } },
       { position, station: { case: "expired", value: { held: false } } },
     ],
     unknown: [],
