@@ -3,7 +3,8 @@ import { formatEventName, parseEventName } from "../event-name.ts";
 import { occurredAt } from "../event-time.ts";
 import { type EventSummary, type StoredEvent } from "../event.ts";
 import { createEvaluator } from "../filter/evaluate.ts";
-import { examine } from "../filter/examine.ts";
+import { examine, type ExaminedEvent } from "../filter/examine.ts";
+import { type FullText, fullTextOf } from "../filter/full-text.ts";
 import { type Filter } from "../filter/tree.ts";
 import { type LogOffsets } from "../tail/cursor.ts";
 
@@ -91,5 +92,24 @@ export function isCovered(
 /** Whether an erasure has to erase this event. */
 export function isMatch(query: ErasureQuery, stored: StoredEvent): boolean {
   if (stored.eraseTime !== undefined || !isCovered(query, stored)) return false;
-  return createEvaluator(query.filter)(examine(stored), query.now);
+  return createEvaluator(query.filter)(withoutCollisions(examine(stored), query.filter), query.now);
+}
+
+/** The words of a filter that a search compares only by their hash, so that it can find an event that lacks them. */
+export function hashedWords(filter: Filter): readonly FullText[] {
+  if (filter.kind === "and" || filter.kind === "or") return filter.of.flatMap(hashedWords);
+  if (filter.kind === "not") return hashedWords(filter.of);
+  return filter.kind === "text" ? [fullTextOf(filter.text)].filter(({ isPlainWord }) => isPlainWord) : [];
+}
+
+function withoutCollisions(event: ExaminedEvent, filter: Filter): ExaminedEvent {
+  const words = hashedWords(filter);
+  if (words.length === 0) return event;
+  // Only its terms tell which words an unsearchable payload has.
+  if (event.stored.event.data !== undefined && !event.isSearchable()) return event;
+  const absent = words.flatMap(({ folded, terms }) => (event.foldedTexts().includes(folded) ? [] : terms));
+  return examine(
+    event.stored,
+    [...event.terms()].filter((term) => !absent.includes(term)),
+  );
 }

@@ -10,6 +10,7 @@ import { formatEventName } from "#core/event-name.ts";
 import { type Erasure } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Summary } from "#gen/weir/v1/search_pb.ts";
+import { announceJob } from "#postgres/db/jobs.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { holdEvents } from "#postgres/retention/held-events.ts";
@@ -25,7 +26,7 @@ import { openDatabase } from "../postgres/fixture.ts";
 import { type Clients, rejectionOf } from "../server/clients.ts";
 import { publish } from "../server/dead-letters/poison.ts";
 import { createTenantClients } from "../support/tenants.ts";
-import { erase, rewind, textOf, until } from "./fixture.ts";
+import { erase, rewind, textOf, until, untilCompleted } from "./fixture.ts";
 
 const pgDump = findPgDump();
 const MARKER = `marker${randomUUID().replaceAll("-", "")}`;
@@ -286,6 +287,28 @@ describe("a marker that is erased", () => {
     }
     expect(await clients.deadLetters.getDeadLetterDepth({})).toMatchObject({ total: 1n, unresolved: 1n });
   });
+});
+
+test("a word erases no event that only has a word with the same hash", async () => {
+  const pull = await fixture.pull();
+  const [word, other] = ["javfyis", "jcglixa"];
+  for (const text of [word, other])
+    await pull.publish({ id: String(text === word), ...JSON_TYPE, data: JSON.stringify({ text }) });
+  expect((await clients.search.searchEvents({ filter: word })).events).toHaveLength(2);
+  expect((await erase(clients, word)).counts).toMatchObject({ events: 1n });
+  expect(textOf(await getEvent(pull.source, "false"))).toContain(other);
+});
+
+test("it counts a partition that was detached while it ran", async () => {
+  await db.pool.query("create table events.event_2001_01 ()");
+  onTestFinished(async () => void (await db.pool.query("drop table events.event_2001_01")));
+  const { rows } = await db.pool.query<{
+    id: string;
+  }>(`insert into admin.erasure (phase, reason, outboxes, started_by, started_at)
+    values ('ENDING', '', '{}', 'alice', now()) returning id`);
+  await announceJob(db.pool);
+  const { counts } = await untilCompleted(clients, `erasures/${rows[0]!.id}`);
+  expect(counts).toMatchObject({ detachedPartitions: 1n });
 });
 
 test("the list is honoured when events are stored anew, and can be exported and applied again", async () => {

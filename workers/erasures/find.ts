@@ -2,14 +2,19 @@ import {
   type ErasureCounts,
   type ErasureQuery,
   eventItem,
+  hashedWords,
   isCovered,
+  isMatch,
   type Item,
 } from "#core/erasures/erasure.ts";
+import { occurredAt } from "#core/event-time.ts";
+import { type EventSummary } from "#core/event.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
 import { judgeDeadLetters } from "#kafka/erasures/dead-letters.ts";
 import { selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { matchHeldEvents } from "#postgres/erasures/held-events.ts";
+import { withinStep } from "#postgres/recoveries/events.ts";
 
 import { type ErasureOptions, STEP_ITEMS } from "./options.ts";
 
@@ -30,9 +35,9 @@ export type Find = (options: ErasureOptions, query: ErasureQuery, cursor: Cursor
 const STEP_MS = 2_000;
 
 /** Searches the event store. */
-export const findEvents: Find = async ({ store }, query, cursor) => {
+export const findEvents: Find = async (options, query, cursor) => {
   const [time = "", partition, offset = "", hint] = cursor ?? [];
-  const { events, next } = await store.page({
+  const { events, next } = await options.store.page({
     filter: query.filter,
     now: query.now,
     visibility: ALL_EVENTS,
@@ -45,9 +50,9 @@ export const findEvents: Find = async ({ store }, query, cursor) => {
     budgetMs: STEP_MS,
     size: STEP_ITEMS,
   });
-  const items = events
-    .filter((each) => each.eraseTime === undefined && isCovered(query, each))
-    .map(eventItem);
+  const found = events.filter((each) => each.eraseTime === undefined && isCovered(query, each));
+  const items =
+    hashedWords(query.filter).length === 0 ? found.map(eventItem) : await confirm(options, query, found);
   return {
     items,
     counts: { events: items.length },
@@ -55,6 +60,26 @@ export const findEvents: Find = async ({ store }, query, cursor) => {
       next && [next.after.occurredAt, next.after.partition, next.after.offset, next.hint ?? 0].map(String),
   };
 };
+
+/** Reads what a search has found, and returns the items of the events that do match. */
+async function confirm(
+  { db, store }: ErasureOptions,
+  query: ErasureQuery,
+  found: readonly EventSummary[],
+): Promise<readonly Item[]> {
+  const items: Item[] = [];
+  for (let rest = found; rest.length > 0;) {
+    const keys = withinStep(rest).map((each) => ({
+      occurredAt: occurredAt(each),
+      source: each.event.source,
+      eventId: each.event.id,
+    }));
+    for (const stored of await store.fetch(db.pool, keys))
+      if (stored !== undefined && isMatch(query, stored)) items.push(eventItem(stored));
+    rest = rest.slice(keys.length);
+  }
+  return items;
+}
 
 /** Searches the expired events that are held for a delivery. */
 export const findHeldEvents: Find = async ({ db }, query, cursor) => {

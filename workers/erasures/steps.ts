@@ -59,9 +59,11 @@ export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure)
 async function complete(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
   if (!erasure.isSettled) return wait(options, erasure);
   const waitingFor = await describeUnerasedCopy(options.db, erasure.id);
-  return waitingFor === undefined
-    ? advance(options, erasure, ended("COMPLETED"))
-    : wait(options, erasure, { waitingFor });
+  if (waitingFor !== undefined) return wait(options, erasure, { waitingFor });
+  // Counted last, because retention may detach a partition before the erasure has reached it.
+  const { detached } = await options.store.usage();
+  const counts = { ...erasure.counts, detachedPartitions: detached.count };
+  return advance(options, erasure, { ...ended("COMPLETED"), counts });
 }
 
 async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
@@ -80,11 +82,10 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
       `If their number does not fall, see ${weirCommand("status")}.`;
     return wait(options, erasure, { counts, waitingFor });
   }
-  const { detached } = await options.store.usage();
   return advance(options, erasure, {
     phase: erasure.filter === null ? "ENDING" : "EVENTS",
     isLastPass,
-    counts: { ...counts, unexaminedDeadLetters: 0, detachedPartitions: detached.count },
+    counts: { ...counts, unexaminedDeadLetters: 0 },
     // What was listed before may have been stored, or have got deliveries, since it was erased.
     erasedItem: 0n,
   });
