@@ -60,7 +60,7 @@ export function createSampleFinder(
     const type = valueOf(parseEventTypeName(name, "event_type"));
     const description = await withPermit(signal, () => findDescription(database, type, signal));
     if (description?.example && (tenant === undefined || description.public))
-      return madeUp(type, description.example, tenant);
+      return madeUp(type, description.example, tenant, "example");
     const message = `The event type ${quote(type)} has no example${tenant === undefined ? ". Add one, or name" : ", or is not public. Name"} a stored event instead.`;
     throw toConnectError({ code: Code.NotFound, reason: "EVENT_TYPE_NOT_FOUND", message });
   }
@@ -83,7 +83,7 @@ export function createSampleFinder(
   };
 }
 
-function madeUp(type: string, json: string, tenant: string | undefined, subject?: string): OutgoingEvent {
+function madeUp(type: string, json: string, tenant: string | undefined, subject: string): OutgoingEvent {
   return {
     event: {
       id: randomUUID(),

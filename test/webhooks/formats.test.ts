@@ -103,7 +103,9 @@ describe("a preview and a test", () => {
     await api().testSubscription({ name: hook.name, eventType: "order/placed" });
     const { body } = await api().previewWebhook({ eventType: name });
     for (const text of [body, String(receiver.requests[0]!.body)])
-      expect(text).toMatch(/"type":"order\/placed".*"data":\{"amount": 12345678901234567890\}/);
+      expect(text).toMatch(
+        /"type":"order\/placed".*"subject":"example".*"data":\{"amount": 12345678901234567890\}/,
+      );
   });
 
   it("need events.read for an event, and say which event is not found", async () => {
