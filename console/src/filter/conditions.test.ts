@@ -25,3 +25,10 @@ test("a problem covers the token that caused it", () => {
     { from: 8, to: 11, message: 'Unknown field "typ". Did you mean type?' },
   ]);
 });
+
+test("a tenant is offered only the fields that it may use", () => {
+  expect(problemsOf("total > 100")[0]?.message).toContain("partition");
+  expect(problemsOf("total > 100", "acme")[0]?.message).toMatch(/Available fields: (?!.*partition)/);
+  expect(problemsOf("offset > 1", "acme")).toHaveLength(1);
+  expect(problemsOf('"orders/1" data.total > 100', "acme")).toEqual([]);
+});

@@ -1,4 +1,5 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
+import { allowedFieldsOf } from "#core/filter/field.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 
@@ -67,9 +68,9 @@ export interface Problem {
   readonly message: string;
 }
 
-/** Checks a filter with the server's own parser. */
-export function problemsOf(text: string): Problem[] {
-  const parsed = parseFilter(text);
+/** Checks a filter with the server's own parser. A tenant's filter may use fewer fields. */
+export function problemsOf(text: string, tenant?: string): Problem[] {
+  const parsed = parseFilter(text, allowedFieldsOf(tenant));
   if (parsed.ok) return [];
   return parsed.violations.map(({ description, metadata }) => {
     const from = Math.min(Number(metadata?.["position"] ?? 0), text.trimEnd().length - 1);

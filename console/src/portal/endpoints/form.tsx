@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { useMutation } from "@tanstack/react-query";
-import { useState } from "react";
+import { use, useState } from "react";
 import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
@@ -28,6 +28,7 @@ import { TextField } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { toast } from "../../ui/toast.tsx";
+import { AccountContext } from "../account.tsx";
 import { useCatalogue } from "../queries.ts";
 import { RequestView, withExamples } from "../request.tsx";
 import { VerifyCode } from "../verify.tsx";
@@ -97,7 +98,7 @@ function Form({ types, type, back, ...props }: FormProps) {
   if (patterns.length === 0) problems.set("types", "Choose at least one event type.");
   else if (problemsOf(filterOf(patterns)).length > 0)
     problems.set("types", "These are too many single types for one endpoint. Choose whole groups instead.");
-  const [conditionProblem] = problemsOf(condition);
+  const [conditionProblem] = problemsOf(condition, use(AccountContext).name);
   if (conditionProblem !== undefined) problems.set("filter", conditionProblem.message);
 
   const isChat = draft.format === WebhookFormat.TEMPLATE;

@@ -2,7 +2,7 @@ import "../../admin/admin.css";
 import "../../events/events.css";
 
 import { Radio, RotateCw } from "lucide-react";
-import { useEffect, useMemo } from "react";
+import { use, useEffect, useMemo } from "react";
 import { Link } from "wouter";
 
 import { ListSearch } from "../../admin/list-search.tsx";
@@ -17,6 +17,7 @@ import { Button } from "../../ui/button.tsx";
 import { EmptyState, Notice } from "../../ui/feedback.tsx";
 import { Select } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
+import { AccountContext } from "../account.tsx";
 import { useCatalogue } from "../queries.ts";
 
 const COLUMNS = ["type", "subject", "payload"];
@@ -29,7 +30,7 @@ export default function EventsPage() {
   const [text] = useUrlState("filter");
   // Anything without a comparison is searched as it is, so that an ID needs no quotes.
   const typed = text === "" || /[=<>]|:\*|^".*"$/.test(text) ? text : quote(text);
-  const [problem] = problemsOf(typed);
+  const [problem] = problemsOf(typed, use(AccountContext).name);
   const view = useMemo<View>(
     () => ({
       ...viewOf(params),
