@@ -85,7 +85,6 @@ async function launch(): Promise<void> {
             workersUrl,
             ports,
             logsInfo: ["debug", "info"].includes(listen.logLevel),
-            hasConsole: config.console.enabled,
             supervisor,
             progress,
             journal,

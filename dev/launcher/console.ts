@@ -26,7 +26,7 @@ export async function buildConsole(options: Pick<ToolOptions, "journal" | "signa
       try {
         await runTool(process.execPath, ["node_modules/vite/bin/vite.js", "build", "console"], {
           ...options,
-          failure: "The console could not be built. To start without it, set WEIR_CONSOLE=false",
+          failure: "The console and the portal could not be built",
           cwd: root,
           env: { ...process.env, NODE_ENV: "production" },
         });

@@ -55,8 +55,6 @@ export interface PlatformOptions {
   readonly ports: PlatformPorts;
   /** Whether the log level includes the "Started" message. */
   readonly logsInfo: boolean;
-  /** Whether the server serves the console, which a clone must then build. */
-  readonly hasConsole: boolean;
   readonly supervisor: Supervisor;
   readonly progress: Progress;
   readonly journal: Journal;
@@ -140,7 +138,8 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     );
   }
   await supervisor.start(...services);
-  if (options.hasConsole && IS_CLONE)
+  // The same build has the portal, which is served even if the console is off.
+  if (IS_CLONE)
     await progress.step(
       () => buildConsole({ journal: options.journal, signal: supervisor.signal }),
       () => "console ready",
