@@ -26,10 +26,10 @@ test("the migration marks exactly the rows indexed with a final sigma as incompl
     // Binary payloads have no terms.
     { data: data("λόγος"), datacontenttype: "image/png" },
   ].map((sketch, offset) => sketchEvent({ ...sketch, offset: BigInt(offset) }));
-  // insertEvents writes a column that a later migration adds.
-  await db.pool.query("alter table events.event add column shape bigint");
+  // insertEvents writes columns that later migrations add.
+  await db.pool.query("alter table events.event add column shape bigint, add column erased_at timestamptz");
   await transaction(db, (tx) => insertEvents(tx, events));
-  await db.pool.query("alter table events.event drop column shape");
+  await db.pool.query("alter table events.event drop column shape, drop column erased_at");
   await migrate({ url: database.url, logger: silentLogger });
   const { rows } = await db.pool.query<{ offset: string }>(
     `select "offset" from events.event where terms @> $1::int4[] order by 1`,
