@@ -103,7 +103,7 @@ function NoAccess({ isExpired }: { readonly isExpired: boolean }) {
   return (
     <Card title={title}>
       <EmptyState icon={isExpired ? Clock : Link2Off} title={title} action={back}>
-        Open the webhook settings in your account again. Your endpoints keep receiving events in the meantime.
+        Open the webhook settings in your account again. An expired link does not affect your endpoints.
       </EmptyState>
     </Card>
   );
