@@ -100,6 +100,8 @@ test("the search migration backfills the payload form and terms of existing even
     expect(rows.map(({ terms }) => terms)).toEqual(
       events.map(({ event }, index) => (index % 2 === 0 ? [...termsOf(event)] : [INCOMPLETE_TERM])),
     );
+    // getEvent reads a column that a later migration adds.
+    await db.pool.query("alter table events.event add column erased_at timestamptz");
     for (const { event } of events)
       expect((await getEvent(db, { source: event.source, id: event.id }, ALL_EVENTS))?.event.event).toEqual(
         event,
