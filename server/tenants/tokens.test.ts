@@ -25,7 +25,7 @@ afterEach(() => void vi.useRealTimers());
 
 test.each([
   ["another server deletes it", () => Promise.resolve(undefined), "The token is unknown"],
-  ["it cannot be checked", () => Promise.reject(new Error("The database is away")), "The database is away"],
+  ["it cannot be checked", () => Promise.reject(new Error("The database is down")), "The database is down"],
 ])("a token stops working within a minute if %s, also in open calls", async (_, then, message) => {
   vi.useFakeTimers();
   const lookUp = vi.fn<LookUpToken>().mockResolvedValue(FOUND);
