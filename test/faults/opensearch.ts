@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type Cluster } from "#opensearch/cluster.ts";
 
 import { type CloudEvent } from "../../sdk/index.ts";
@@ -34,6 +35,8 @@ export interface OpenSearchResult extends DeliverResult {
   readonly repeats: number;
   readonly primaries: Verdict;
   readonly replicas: Verdict;
+  /** Weir's own events. On a busy machine, requests time out and circuits open. */
+  readonly notices: number;
   readonly audit: Audit;
   /** Each node's percentage of the documents, with their replicas. */
   readonly shares: Readonly<Record<string, number>>;
@@ -106,13 +109,13 @@ export async function tortureOpenSearch(
 
   await using cluster = await createTestCluster({ urls: platform.nodeUrls });
   const stored = await retry(async () => {
+    const audit = await auditLog(platform);
     await untilReplicated(cluster);
-    return {
-      primaries: await ledger.compare(documentsOf(cluster, "_primary")),
-      replicas: await ledger.compare(documentsOf(cluster, "_replica")),
-      audit: await auditLog(platform),
-      shares: await readShares(cluster),
-    };
+    let notices = 0;
+    const primaries = await ledger.compare(documentsOf(cluster, "_primary", () => (notices += 1)));
+    if (audit.stored < primaries.rows + notices) throw new Error("A notice is not in the audit yet.");
+    const replicas = await ledger.compare(documentsOf(cluster, "_replica"));
+    return { primaries, replicas, notices, audit, shares: await readShares(cluster) };
   }, say);
   const { stored: counted, duplicates, ...others } = stored.audit;
   const isWell =
@@ -120,7 +123,7 @@ export async function tortureOpenSearch(
     [stored.primaries, stored.replicas].every(
       ({ rows, lost, altered }) => rows === events && lost.length + altered.length === 0,
     ) &&
-    counted === events &&
+    counted === events + stored.notices &&
     // The publisher's own retries are duplicates too.
     duplicates >= repeats &&
     Object.values(others).every((count) => count === 0);
@@ -175,7 +178,12 @@ interface Page extends Answered {
   readonly hits: { readonly hits: readonly { readonly _source: Record<"attributes" | "text", string> }[] };
 }
 
-async function* documentsOf(cluster: Cluster, preference: "_primary" | "_replica"): AsyncGenerator<Row> {
+/** Yields the documents, apart from Weir's own events. */
+async function* documentsOf(
+  cluster: Cluster,
+  preference: "_primary" | "_replica",
+  onNotice?: () => void,
+): AsyncGenerator<Row> {
   const scroll = "5m";
   let page = await cluster.request<Page>({
     method: "POST",
@@ -187,8 +195,11 @@ async function* documentsOf(cluster: Cluster, preference: "_primary" | "_replica
     const { _scroll_id: id, hits } = page;
     assertComplete(page);
     if (hits.hits.length === 0) return;
-    for (const { _source: source } of hits.hits)
-      yield { ...(JSON.parse(source.attributes) as EventName), data: Buffer.from(source.text) };
+    for (const { _source: source } of hits.hits) {
+      const attributes = JSON.parse(source.attributes) as EventName & { readonly principal: string };
+      if (attributes.principal === WEIR_PRINCIPAL) onNotice?.();
+      else yield { ...attributes, data: Buffer.from(source.text) };
+    }
     page = await cluster.request({
       method: "POST",
       path: "/_search/scroll",
