@@ -25,3 +25,6 @@ export const MAX_TENANT_LIMIT = 10_000;
 export function limitName(limit: string): string {
   return limit.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
+
+/** The most requests in flight to one endpoint of a tenant, and to all of them together in one lane of a worker. */
+export const MAX_TENANT_IN_FLIGHT = 100;

@@ -2,6 +2,7 @@ import { costOf } from "#core/filter/cost.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { MAX_TENANT_IN_FLIGHT } from "#core/tenants/limits.ts";
 import { type Check } from "./webhook-validation.ts";
 
 // What a tenant chooses costs time and memory in workers that everyone shares, so its limits are lower than the operator's.
@@ -10,7 +11,6 @@ import { type Check } from "./webhook-validation.ts";
 const MAX_PAYLOAD_CONDITIONS = 8;
 const MAX_RETRIES = 20;
 const MAX_TIMEOUT_MS = 30_000;
-const MAX_IN_FLIGHT = 100;
 
 /** Checks the limits of a tenant's subscription, whoever writes it. */
 export function checkTenantLimits({ filter, retry, destination }: SubscriptionSpec, check: Check): void {
@@ -22,8 +22,8 @@ export function checkTenantLimits({ filter, retry, destination }: SubscriptionSp
   if (destination.kind !== "webhook") return;
   if (destination.timeoutMs > MAX_TIMEOUT_MS)
     check("webhook.timeout", `Must be at most ${MAX_TIMEOUT_MS / 1_000} s.`);
-  if (destination.maxInFlight > MAX_IN_FLIGHT)
-    check("webhook.max_in_flight", `Must be at most ${MAX_IN_FLIGHT}.`);
+  if (destination.maxInFlight > MAX_TENANT_IN_FLIGHT)
+    check("webhook.max_in_flight", `Must be at most ${MAX_TENANT_IN_FLIGHT}.`);
 }
 
 function payloadConditionsOf(filter: Filter): number {

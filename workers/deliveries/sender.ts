@@ -148,7 +148,10 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       if (state !== "CLOSED" && inFlight.size > 0) return Infinity;
       const now = performance.now();
       const lane = tracker.lane(now);
-      if (inFlight.size < maxInFlight && lanes[lane].isAvailable(holder, events.onChange))
+      if (
+        inFlight.size < maxInFlight &&
+        lanes[lane].isAvailable(holder, events.onChange, inFlight.size === 0)
+      )
         return pacer.waitMs(now);
       tracker.full(now);
       return Infinity;

@@ -20,6 +20,12 @@ it("gives a tenant's second webhook only what its first has released", () => {
   expect([takeAll(pool, "acme"), takeAll(pool, "globex")]).toEqual([5, 16]);
 });
 
+it("gives a tenant 100 slots, and one more for each of its webhooks that has none", () => {
+  const pool = createSlotPool(2_000, 4);
+  expect([takeAll(pool, "acme"), takeAll(pool, 1)]).toEqual([100, 950]);
+  expect(pool.isAvailable("acme", () => {}, true)).toBe(true);
+});
+
 it("wakes a waiting webhook once when slots are released", () => {
   const pool = createSlotPool(2, 0);
   const onFree = vi.fn<() => void>();

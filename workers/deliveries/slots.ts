@@ -1,3 +1,5 @@
+import { MAX_TENANT_IN_FLIGHT } from "#core/tenants/limits.ts";
+
 import { takeFirst } from "./take-first.ts";
 
 /** Who holds slots: a tenant for all its webhooks, by its id, or one of the operator's webhooks, by its key. */
@@ -8,8 +10,11 @@ export interface SlotPool {
   /**
    * Whether a holder may take more slots. If not, `onFree` is called once, when slots are released and it is among the
    * longest waiting. A holder may have only as many slots as remain free, so a few stuck endpoints cannot take them all.
+   *
+   * @param isIdle the webhook has no request in flight. It may then exceed its tenant's limit, so that a tenant's stuck
+   * endpoints do not stop its others.
    */
-  isAvailable(holder: Holder, onFree: () => void): boolean;
+  isAvailable(holder: Holder, onFree: () => void, isIdle?: boolean): boolean;
   acquire(holder: Holder, slots: number): void;
   release(holder: Holder, slots: number): void;
   readonly used: number;
@@ -35,9 +40,10 @@ export function createSlotPool(capacity: number, reserved: number): SlotPool {
     get used() {
       return used;
     },
-    isAvailable(holder, onFree) {
+    isAvailable(holder, onFree, isIdle = false) {
       const held = heldBy.get(holder) ?? 0;
-      if (held < reserved || held < capacity - used) return true;
+      const isAtLimit = typeof holder === "string" && held >= MAX_TENANT_IN_FLIGHT && !isIdle;
+      if (!isAtLimit && (held < reserved || held < capacity - used)) return true;
       waiting.add(onFree);
       return false;
     },
