@@ -1,6 +1,7 @@
 import { defineConfig } from "vitest/config";
 
-const folders = "{core,runtime,kafka,postgres,opensearch,webhooks,server,workers,sdk,cli,console,dev}";
+const folders =
+  "{core,runtime,postgres,event-log,event-store,destinations,server,workers,sdk,cli,console,dev}";
 const UNIT = "test/**/*.unit.test.ts";
 const SLOW = "**/*.slow.test.ts";
 

@@ -1,5 +1,6 @@
 import pg from "pg";
 
+import { DETACHED_USAGE } from "#event-store/postgres/joins.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
@@ -8,7 +9,6 @@ import { certificateRemedy, isPermissionDenied } from "./db/errors.ts";
 import { maxConnections, serverPools, workerPools } from "./db/pools.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
 import { compareHistory, listMigrations } from "./schema/migrate.ts";
-import { DETACHED_USAGE } from "./store/joins.ts";
 
 /** The groups of settings that {@link diagnosePostgres} reads. */
 export type PostgresSettings = Pick<Config, "database" | "search" | "tail" | "admin" | "delivery">;

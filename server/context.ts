@@ -1,22 +1,23 @@
 import { type EventStore } from "#core/store/store.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
-import { loadKafkaClient } from "#kafka/client.ts";
-import { type Admin, type Producer } from "#kafka/ports.ts";
-import { type Topic, topicTable } from "#kafka/admin/topics.ts";
-import { type Cluster, openCluster } from "#opensearch/cluster.ts";
-import { createOpenSearchStore } from "#opensearch/index.ts";
+import { loadKafkaClient } from "#event-log/kafka/client.ts";
+import { type Admin, type Producer } from "#event-log/log.ts";
+import { type Topic, topicTable } from "#event-log/kafka/admin/topics.ts";
+import { type Cluster, openCluster } from "#event-store/opensearch/cluster.ts";
+import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
+import { sessionSettingsOf } from "#event-store/opensearch/catalog/installation.ts";
+// oxlint-disable-next-line no-restricted-imports -- the one place where the server chooses its event store
+import { createEventStore, SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
 import { createPublicTypes, type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
-import { sessionSettingsOf } from "#postgres/opensearch/installation.ts";
-// oxlint-disable-next-line no-restricted-imports -- the one place where the server chooses its event store
-import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { findOwnLimits } from "#postgres/tenants/tenants.ts";
 import { findTokens } from "#postgres/tenants/tokens.ts";
 import { type Config } from "#runtime/config.ts";
 import { type ProcessContext } from "#runtime/process.ts";
+
 import { createSchemaRunner, type SchemaRunner } from "./event-types/schema-runner.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";

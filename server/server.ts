@@ -1,5 +1,6 @@
-import { createStoreWatch } from "#postgres/opensearch/store-watch.ts";
+import { createStoreWatch } from "#event-store/opensearch/catalog/store-watch.ts";
 import { type Service } from "#runtime/service.ts";
+
 import { createAuthorize } from "./auth/auth.ts";
 import { createJwtAuthenticate } from "./auth/jwt.ts";
 import { createTokenKeys } from "./auth/token-keys.ts";

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 
-import { type Admin } from "#kafka/ports.ts";
+import { type Admin } from "#event-log/log.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Admin, KafkaError } from "#kafka/ports.ts";
+
+import { type Admin, KafkaError } from "#event-log/log.ts";
 import {
   describeConfigs,
   describeUnderReplication,
@@ -9,7 +10,7 @@ import {
   logTopicChanges,
   TopicMismatchError,
   type TopicSettings,
-} from "#kafka/admin/topics.ts";
+} from "#event-log/kafka/admin/topics.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 

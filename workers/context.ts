@@ -3,17 +3,17 @@ import { hostname } from "node:os";
 
 import { type EventStore } from "#core/store/store.ts";
 import { type StoreMaintenance } from "#core/store/maintenance.ts";
-import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
-import { type Admin, type Producer } from "#kafka/ports.ts";
-import { topicTable } from "#kafka/admin/topics.ts";
-import { type Cluster, openCluster } from "#opensearch/cluster.ts";
-import { createOpenSearchMaintenance, createOpenSearchStore } from "#opensearch/index.ts";
+import { type KafkaClient, loadKafkaClient } from "#event-log/kafka/client.ts";
+import { type Admin, type Producer } from "#event-log/log.ts";
+import { topicTable } from "#event-log/kafka/admin/topics.ts";
+import { type Cluster, openCluster } from "#event-store/opensearch/cluster.ts";
+import { createOpenSearchMaintenance, createOpenSearchStore } from "#event-store/opensearch/index.ts";
+import { sessionSettingsOf } from "#event-store/opensearch/catalog/installation.ts";
+// oxlint-disable-next-line no-restricted-imports -- the one place where a worker chooses its event store
+import { createEventStore, createStoreMaintenance } from "#event-store/postgres/index.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { observePool, workerPools } from "#postgres/db/pools.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { sessionSettingsOf } from "#postgres/opensearch/installation.ts";
-// oxlint-disable-next-line no-restricted-imports -- the one place where a worker chooses its event store
-import { createEventStore, createStoreMaintenance } from "#postgres/store/index.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
 /** The groups of settings that a worker reads. */

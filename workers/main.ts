@@ -1,7 +1,7 @@
-import { topicTable } from "#kafka/admin/topics.ts";
-import { readHealth } from "#opensearch/health.ts";
+import { topicTable } from "#event-log/kafka/admin/topics.ts";
+import { readHealth } from "#event-store/opensearch/health.ts";
+import { createStoreWatch } from "#event-store/opensearch/catalog/store-watch.ts";
 import { probe } from "#postgres/db/pool.ts";
-import { createStoreWatch } from "#postgres/opensearch/store-watch.ts";
 import { runProcess } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";
 

@@ -1,9 +1,9 @@
-import { type Age } from "#core/store/age.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { type Age } from "#core/store/age.ts";
 import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
-import { isRefusal } from "#kafka/errors.ts";
-import { type Admin } from "#kafka/ports.ts";
+import { isRefusal } from "#event-log/kafka/errors.ts";
+import { type Admin } from "#event-log/log.ts";
 import {
   describeConfigs,
   describeUnderReplication,
@@ -12,11 +12,11 @@ import {
   TopicMismatchError,
   type TopicSettings,
   TopicsMissingError,
-} from "#kafka/admin/topics.ts";
-import { openCluster } from "#opensearch/cluster.ts";
-import { setUpOpenSearch } from "#opensearch/setup.ts";
+} from "#event-log/kafka/admin/topics.ts";
+import { openCluster } from "#event-store/opensearch/cluster.ts";
+import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
+import { describeMismatch, readStoreChoice } from "#event-store/opensearch/catalog/installation.ts";
 import { certificateRemedy, classify } from "#postgres/db/errors.ts";
-import { describeMismatch, readStoreChoice } from "#postgres/opensearch/installation.ts";
 import { migrate, openMigrationPool } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";

@@ -1,4 +1,4 @@
-import { loadKafkaClient } from "#kafka/client.ts";
+import { loadKafkaClient } from "#event-log/kafka/client.ts";
 import { ConfigError, loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 

@@ -7,10 +7,10 @@ import { parseArgs } from "node:util";
 
 import { type AcceptedEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
-import { loadKafkaClient } from "#kafka/client.ts";
-import { type Producer } from "#kafka/ports.ts";
-import { encodeRecord } from "#kafka/record.ts";
-import { ensureTopics, type TopicSettings, topicTable } from "#kafka/admin/topics.ts";
+import { loadKafkaClient } from "#event-log/kafka/client.ts";
+import { type Producer } from "#event-log/log.ts";
+import { encodeRecord } from "#event-log/record.ts";
+import { ensureTopics, type TopicSettings, topicTable } from "#event-log/kafka/admin/topics.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { getRedrive, type Redrive, startRedrive } from "#postgres/dead-letters/redrives.ts";

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { Pool } from "undici";
 
 import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
-import { createSigner, generateSigningKey } from "#webhooks/signing.ts";
+import { createSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
 import { type BossTuning, describeBoss, startBoss } from "../support/pg-boss.ts";
 import { describeRatio, describeSpread, printRow } from "../support/report.ts";

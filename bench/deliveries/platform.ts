@@ -4,7 +4,7 @@ import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { type CloudEvent } from "#core/event.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 
 import { type Platform, startPlatform } from "../../test/faults/platform.ts";
 import { type Clients, createClients } from "../../test/server/clients.ts";

@@ -5,7 +5,7 @@ import { orm } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { writeEvents } from "#postgres/store/write/events.ts";
+import { writeEvents } from "#event-store/postgres/write/events.ts";
 import { subscriptionList, subscriptions } from "#postgres/schema/tables/deliveries.ts";
 import { WORKERS } from "#runtime/settings/workers.ts";
 

@@ -3,12 +3,12 @@ import { type StoredEvent } from "#core/event.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type ApplyList, createListCheck } from "#postgres/erasures/list.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
-import { createEventStore } from "#postgres/store/index.ts";
-import { rollUp } from "#postgres/store/rollups/roll-up.ts";
-import { groupRows } from "#postgres/store/search/row-groups/build.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
+import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 
 import { persistBatch } from "../../test/support/persist.ts";
-import { STEP_ITEMS } from "../../workers/erasures/options.ts";
+import { STEP_ITEMS } from "../../postgres/erasures/list.ts";
 import { createEvents } from "../persist/events.ts";
 import { startServer } from "../persist/store.ts";
 import { describeLoad, describeRatio } from "../support/report.ts";

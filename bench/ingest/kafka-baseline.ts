@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { Producer, ProduceAcks } from "@platformatic/kafka";
 import { Kafka, logLevel } from "kafkajs";
 
-import { type KafkaClientName } from "#kafka/client.ts";
+import { type KafkaClientName } from "#event-log/kafka/client.ts";
 
 import { reply, taskOptions } from "../support/child-task.ts";
 

@@ -1,6 +1,6 @@
 import { parseArgs } from "node:util";
 
-import { type KafkaClientName } from "#kafka/client.ts";
+import { type KafkaClientName } from "#event-log/kafka/client.ts";
 import { KAFKA } from "#runtime/settings/kafka/connection.ts";
 
 import { freePort } from "../../dev/process/ports.ts";

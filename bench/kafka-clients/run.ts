@@ -4,9 +4,9 @@ import { parseArgs } from "node:util";
 
 import { Admin } from "@platformatic/kafka";
 
-import { type KafkaClient, type KafkaClientName, loadKafkaClient } from "#kafka/client.ts";
-import { type ConnectionOptions } from "#kafka/connection.ts";
-import { type OutgoingRecord } from "#kafka/ports.ts";
+import { type KafkaClient, type KafkaClientName, loadKafkaClient } from "#event-log/kafka/client.ts";
+import { type ConnectionOptions } from "#event-log/kafka/connection.ts";
+import { type OutgoingRecord } from "#event-log/log.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 

@@ -1,8 +1,8 @@
 import { randomUUID } from "node:crypto";
 
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
-import { ensureTopics, topicTable } from "#kafka/admin/topics.ts";
-import { encodeRecord } from "#kafka/record.ts";
+import { ensureTopics, topicTable } from "#event-log/kafka/admin/topics.ts";
+import { encodeRecord } from "#event-log/record.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";

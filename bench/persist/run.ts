@@ -3,15 +3,15 @@ import { parseArgs } from "node:util";
 import { type StoredEvent } from "#core/event.ts";
 import { termsOf } from "#core/search/terms.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { COPY_EVENTS, encodeRows } from "#postgres/store/write/event-columns.ts";
+import { COPY_EVENTS, encodeRows } from "#event-store/postgres/write/event-columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { mergeTerms } from "#postgres/store/search/term-index.ts";
+import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { WORKERS } from "#runtime/settings/workers.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { silentLogger } from "../../test/support/logger.ts";
-import { createIndexTerms } from "#postgres/store/maintenance/merge-terms.ts";
+import { createIndexTerms } from "#event-store/postgres/maintenance/merge-terms.ts";
 import { cpuSeconds } from "../support/process-usage.ts";
 import { bytesOf, describeGrowth, sizesOf } from "../support/growth.ts";
 import { createEvents, LOG_PARTITIONS } from "./events.ts";

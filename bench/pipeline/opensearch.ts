@@ -1,4 +1,4 @@
-import { readSizes } from "#opensearch/maintenance/usage.ts";
+import { readSizes } from "#event-store/opensearch/maintenance/usage.ts";
 
 import { createServiceFolder, startLocalOpenSearch } from "../../test/support/local-services.ts";
 import { createTestCluster } from "../../test/support/opensearch.ts";

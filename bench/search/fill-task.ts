@@ -1,4 +1,4 @@
-import { COPY_EVENTS, encodeRows } from "#postgres/store/write/event-columns.ts";
+import { COPY_EVENTS, encodeRows } from "#event-store/postgres/write/event-columns.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 

@@ -4,8 +4,8 @@ import { createDatabase } from "#postgres/db/pool.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { silentLogger } from "../../test/support/logger.ts";
-import { createIndexTerms } from "#postgres/store/maintenance/merge-terms.ts";
-import { createRollUp } from "#postgres/store/maintenance/roll-up.ts";
+import { createIndexTerms } from "#event-store/postgres/maintenance/merge-terms.ts";
+import { createRollUp } from "#event-store/postgres/maintenance/roll-up.ts";
 import { reply, taskOptions } from "../support/child-task.ts";
 import { persistBatch } from "../../test/support/persist.ts";
 import { CHUNK, createChunk, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";

@@ -1,9 +1,9 @@
 import { type EventSearch } from "#core/store/search.ts";
-import { createOpenSearchReader } from "#opensearch/reader.ts";
-import { createOpenSearchWriter } from "#opensearch/writer.ts";
+import { createOpenSearchReader } from "#event-store/opensearch/reader.ts";
+import { createOpenSearchWriter } from "#event-store/opensearch/writer.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createServiceFolder, startLocalOpenSearch } from "../../test/support/local-services.ts";
 import { createTestCluster } from "../../test/support/opensearch.ts";

@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 
 import { type Database } from "#postgres/db/pool.ts";
-import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
+import { createEventStore, SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 
 import { recordStatements } from "../../test/support/recorded-statements.ts";
 import { cpuSeconds } from "../support/process-usage.ts";

@@ -6,12 +6,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 
 import { takeOver } from "#postgres/persist/claims.ts";
-import { encodeRows } from "#postgres/store/write/event-columns.ts";
+import { encodeRows } from "#event-store/postgres/write/event-columns.ts";
 import { migrate, MigrationError } from "#postgres/schema/migrate.ts";
-import { groupRows } from "#postgres/store/search/row-groups/build.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { createDatabase, type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
-import { rollUp } from "#postgres/store/rollups/roll-up.ts";
-import { mergeTerms } from "#postgres/store/search/term-index.ts";
+import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";
+import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { cacheFolder } from "../../dev/broker/jars.ts";
@@ -20,7 +20,7 @@ import { choosePostgresLocation, type PostgresLocation } from "../../dev/databas
 import { POSTGRES_DATABASE, postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { silentLogger } from "../../test/support/logger.ts";
-import { createIndexTerms } from "#postgres/store/maintenance/merge-terms.ts";
+import { createIndexTerms } from "#event-store/postgres/maintenance/merge-terms.ts";
 import { runClient } from "../support/child-task.ts";
 import { cpuSeconds } from "../support/process-usage.ts";
 import { bytesOf, describeGrowth } from "../support/growth.ts";

@@ -3,8 +3,8 @@ import { Worker } from "node:worker_threads";
 
 import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
-import { type Producer, type PublishResult } from "#kafka/ports.ts";
-import { traceProducer } from "#kafka/tracing.ts";
+import { type Producer, type PublishResult } from "#event-log/log.ts";
+import { traceProducer } from "#event-log/tracing.ts";
 import { resolveExportConfig } from "#runtime/export-config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { createTracer } from "#runtime/create-tracer.ts";

@@ -67,7 +67,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   scriptCommand(
     "partition",
     "Move months out of the default table partition",
-    "postgres/store/maintenance/partition-command.ts",
+    "event-store/postgres/maintenance/partition-command.ts",
     (command) =>
       command
         .description(
@@ -94,7 +94,7 @@ function defineStore(store: WeirCommand): void {
       .description(description)
       .option("--yes", "carry out the plan, instead of only showing it")
       .exitCodes(exitCodes)
-      .handler(() => execScript("store", "workers/store-move/main.ts", [name, ...argumentsOf(command)]));
+      .handler(() => execScript("store", "event-store/move/main.ts", [name, ...argumentsOf(command)]));
   };
   add(
     "move",

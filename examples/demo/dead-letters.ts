@@ -1,5 +1,5 @@
-import { topicTable } from "#kafka/admin/topics.ts";
-import { loadKafkaClient } from "#kafka/client.ts";
+import { topicTable } from "#event-log/kafka/admin/topics.ts";
+import { loadKafkaClient } from "#event-log/kafka/client.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";

@@ -1,14 +1,15 @@
 import { type EventLog, type OffsetRange, type PartitionRange } from "#core/store/log.ts";
+import { committedWithin } from "#event-store/opensearch/catalog/committed-offsets.ts";
+import { storedOffsets } from "#event-store/postgres/joins.ts";
+
 import { and, eq, isNotNull, sql } from "../db/drizzle.ts";
 import { INFINITE_MICROS } from "../db/columns.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
-import { committedWithin } from "../opensearch/committed-offsets.ts";
 import { expiredWithin, toMultirange } from "../retention/expired-ranges.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
-import { storedOffsets } from "../store/joins.ts";
 
 /** An offset range of a partition that a consumer group has advanced past. */
 export interface ConsumedRange extends PartitionRange {

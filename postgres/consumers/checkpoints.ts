@@ -1,3 +1,5 @@
+import { lockLog } from "#event-store/postgres/joins.ts";
+
 import { eq, sql } from "../db/drizzle.ts";
 import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "../persist/claims.ts";
 import { type Database } from "../db/pool.ts";
@@ -5,7 +7,6 @@ import { type Orm, orm, ormRead } from "../db/orm.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
 import { skipUnaccounted } from "./skips.ts";
 import { type Tx } from "../db/tx.ts";
-import { lockLog } from "../store/joins.ts";
 
 /** A consumer group's position in a partition. */
 export interface Checkpoint {

@@ -2,13 +2,13 @@ import { type DeliveryState, EVENT_ERASED } from "#core/deliveries/delivery.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { tenantOf } from "#core/tenants/tenant.ts";
+import { USES_POSTGRES } from "#event-store/opensearch/catalog/installation.ts";
+import { eventByKey, type EventRow, toStoredEvent } from "#event-store/postgres/joins.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
-import { USES_POSTGRES } from "../opensearch/installation.ts";
 import { fetchHeld } from "../retention/held-events.ts";
-import { eventByKey, type EventRow, toStoredEvent } from "../store/joins.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { IS_BLOCKED } from "./ordering.ts";
 import { earlier, type QueuePosition } from "./position.ts";

@@ -2,6 +2,8 @@ import { hash } from "node:crypto";
 
 import { toErased } from "#core/erasures/erased.ts";
 import { type ErasedItem, eventItem, type Item, MAX_STALE_MS } from "#core/erasures/erasure.ts";
+import { parseEventName } from "#core/event-name.ts";
+import { type ErasedKey } from "#core/store/writer.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 
@@ -160,4 +162,19 @@ export function createListCheck(db: Database): ApplyList {
       return item === undefined ? each : toErased(each, Number(item.erasedAt / 1_000n));
     });
   };
+}
+
+/** The most events that one step finds or erases. Each may rewrite a summary of thousands of events. */
+export const STEP_ITEMS = 200;
+
+/** The distinct keys of the events among these items. */
+export function keysOf(items: readonly ListedItem[]): readonly ErasedKey[] {
+  return [...new Map(items.map((item) => [`${item.time} ${item.name}`, item])).values()].flatMap(toKey);
+}
+
+function toKey({ name, time, erasedAt }: ListedItem): ErasedKey[] {
+  const parsed = parseEventName(name);
+  if (!parsed.ok) return [];
+  const { source, id } = parsed.value;
+  return [{ occurredAt: time, source, eventId: id, eraseTime: Number(erasedAt / 1_000n) }];
 }

@@ -5,14 +5,13 @@ import { fileURLToPath } from "node:url";
 import pg from "pg";
 
 import { type Age } from "#core/store/age.ts";
+import { areEventsHidden, setUpStore } from "#event-store/postgres/index.ts";
+import { USES_OPENSEARCH } from "#event-store/opensearch/catalog/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
-// oxlint-disable-next-line no-restricted-imports -- the migrations create this store's tables
-import { areEventsHidden, setUpStore } from "../store/index.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";
-import { USES_OPENSEARCH } from "../opensearch/installation.ts";
 
 /** Options for {@link migrate}. */
 export interface MigrateOptions {

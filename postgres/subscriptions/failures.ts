@@ -2,6 +2,7 @@ import { WEIR_SOURCE } from "#core/deliveries/change-events.ts";
 import { describeFailure, type FailureReason, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
+import { eventByKey } from "#event-store/postgres/joins.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { and, eq, sql } from "../db/drizzle.ts";
@@ -13,7 +14,6 @@ import { type LockedQueue, withQueue } from "../deliveries/queue.ts";
 import { type QueueUpdates } from "../deliveries/transitions.ts";
 import { replaceNul, truncateText } from "../persist/record-values.ts";
 import { failureSummaries } from "../schema/tables/deliveries.ts";
-import { eventByKey } from "../store/joins.ts";
 
 // Keeps each subscription's last error, and publishes the events that say that it has a problem or has recovered. Every
 // write holds the subscription's queue lock.

@@ -1,5 +1,5 @@
 import { type OffsetRange } from "#core/store/log.ts";
-import { type Admin } from "#kafka/ports.ts";
+import { type Admin } from "#event-log/log.ts";
 import {
   type OffsetAccounting,
   emptyRanges,

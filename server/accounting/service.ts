@@ -1,11 +1,13 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
+
 import { type EventReader } from "#core/store/store.ts";
+import { type Admin, KafkaError } from "#event-log/log.ts";
 import { type AccountingService, type AuditLogResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
-import { type Admin, KafkaError } from "#kafka/ports.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
+
 import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";

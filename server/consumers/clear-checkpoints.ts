@@ -1,17 +1,19 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
+
 import { formatConsumerName } from "#core/consumers/name.ts";
+import { type Admin, type LogRange } from "#event-log/log.ts";
 import {
   type ClearCheckpointsRequest,
   type ClearCheckpointsResponseSchema,
 } from "#gen/weir/admin/v1/consumer_pb.ts";
-import { type Admin, type LogRange } from "#kafka/ports.ts";
 import { type Checkpoint, clearCheckpoints, listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { lockIfStopped, readControl } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { terminateStalledSessionsDuring } from "#postgres/consumers/stalled-sessions.ts";
 import { transaction } from "#postgres/db/tx.ts";
+
 import { toConnectError } from "../rpc/errors.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";

@@ -1,6 +1,8 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
+
 import { formatConsumerName } from "#core/consumers/name.ts";
 import { type DesiredState as Desired, type MemberState } from "#core/consumers/state.ts";
+import { type GroupMember as JoinedMember } from "#event-log/log.ts";
 import {
   type ConsumerMemberSchema,
   type ConsumerPartitionSchema,
@@ -11,10 +13,10 @@ import {
   RestartStep,
   type SeekSchema,
 } from "#gen/weir/admin/v1/consumer_pb.ts";
-import { type GroupMember as JoinedMember } from "#kafka/ports.ts";
 import { resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import { type GroupMember } from "#postgres/consumers/control.ts";
 import { type Restart, type Seek } from "#postgres/consumers/restarts.ts";
+
 import { fromMicros, toDuration } from "../rpc/mappers.ts";
 import { type GroupSnapshot, type GroupLog } from "./snapshot.ts";
 import { distanceOf } from "./restart-plan.ts";

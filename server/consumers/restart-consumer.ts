@@ -1,15 +1,17 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
+
 import { type Violation } from "#core/reason.ts";
+import { type Admin } from "#event-log/log.ts";
 import {
   type ConsumerSchema,
   type RestartConsumerRequest,
   type RestartConsumerResponseSchema,
 } from "#gen/weir/admin/v1/consumer_pb.ts";
-import { type Admin } from "#kafka/ports.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/consumers/restarts.ts";
+
 import { callerOf } from "../auth/auth.ts";
 import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";

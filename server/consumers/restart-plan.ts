@@ -1,5 +1,5 @@
 import { type Violation, type Result } from "#core/reason.ts";
-import { type LogRange } from "#kafka/ports.ts";
+import { type LogRange } from "#event-log/log.ts";
 import { type Checkpoint } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { type RestartKind, type Seek } from "#postgres/consumers/restarts.ts";

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
+
 import { type Reason } from "#core/reason.ts";
-import { type Admin, KafkaError } from "#kafka/ports.ts";
+import { type Admin, KafkaError } from "#event-log/log.ts";
 import { OtherGroupError } from "#postgres/persist/claims.ts";
 import { listMembers, readControl } from "#postgres/consumers/control.ts";
 import { classify } from "#postgres/db/errors.ts";
@@ -16,6 +17,7 @@ import {
 } from "#postgres/consumers/restarts.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
+
 import { refreshSeeks } from "./restart-plan.ts";
 
 /** Options for {@link createRestartRunner}. */

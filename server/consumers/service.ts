@@ -1,13 +1,15 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+
 import { type DesiredState as Desired, type GroupCommand } from "#core/consumers/state.ts";
+import { type Admin } from "#event-log/log.ts";
 import { type ConsumerAdminService, type ConsumerSchema } from "#gen/weir/admin/v1/consumer_pb.ts";
-import { type Admin } from "#kafka/ports.ts";
 import { listGroups } from "#postgres/consumers/checkpoints.ts";
 import { type CommandResult, commandGroup, type GroupControl } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { stopGroup } from "#postgres/consumers/restarts.ts";
 import { transaction } from "#postgres/db/tx.ts";
+
 import { callerOf } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { createClearCheckpoints } from "./clear-checkpoints.ts";

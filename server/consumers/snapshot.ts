@@ -1,5 +1,5 @@
-import { firstTimestamp } from "#kafka/admin/first-timestamp.ts";
-import { type Admin, type GroupMember as JoinedMember, KafkaError, type LogRange } from "#kafka/ports.ts";
+import { firstTimestamp } from "#event-log/kafka/admin/first-timestamp.ts";
+import { type Admin, type GroupMember as JoinedMember, KafkaError, type LogRange } from "#event-log/log.ts";
 import { type Checkpoint, listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import {
   type GroupControl,
@@ -9,6 +9,7 @@ import {
 } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { lastRestart, type Restart } from "#postgres/consumers/restarts.ts";
+
 import { abortable } from "../http/deadlines.ts";
 
 /** Where a group's state is read from. */

@@ -1,17 +1,18 @@
 import { randomUUID } from "node:crypto";
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+
 import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, type PageTokenQuery } from "#core/search/page-token.ts";
 import { type Violation } from "#core/reason.ts";
 import { planByIndex, type ReplayOwner } from "#core/dead-letters/replay.ts";
+import { type Topic } from "#event-log/kafka/admin/topics.ts";
 import {
   type DeadLetterAdminService,
   type RedriveSchema,
   RedriveState,
   type StartRedriveRequest,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { type Topic } from "#kafka/admin/topics.ts";
 import { selectDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
@@ -23,6 +24,7 @@ import {
   type RedriveOutcome,
   startRedrive,
 } from "#postgres/dead-letters/redrives.ts";
+
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";

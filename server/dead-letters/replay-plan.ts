@@ -8,9 +8,9 @@ import {
   type ReplayOwner,
   type ReplayPlan,
 } from "#core/dead-letters/replay.ts";
-import { type LogStarts, readDeadLetter } from "#kafka/dead-letters/reader.ts";
-import { type Admin } from "#kafka/ports.ts";
-import { type Topic } from "#kafka/admin/topics.ts";
+import { type LogStarts, readDeadLetter } from "#event-log/dead-letters/reader.ts";
+import { type Admin } from "#event-log/log.ts";
+import { type Topic } from "#event-log/kafka/admin/topics.ts";
 import {
   findDeadLetters,
   type IndexedDeadLetter,
@@ -18,6 +18,7 @@ import {
   selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
+
 import { type Selection } from "./selection.ts";
 
 /** Options for planning a replay. */

@@ -1,13 +1,14 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
+
 import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Reason, type Result } from "#core/reason.ts";
 import { planReplay } from "#core/dead-letters/replay.ts";
+import { replayRecord } from "#event-log/dead-letters/reader.ts";
+import { KafkaError, type Producer } from "#event-log/log.ts";
 import { ReplayAction, ReplayOutcome, type ReplayStepSchema } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { replayRecord } from "#kafka/dead-letters/reader.ts";
-import { KafkaError, type Producer } from "#kafka/ports.ts";
 import {
   type IndexedDeadLetter,
   markReplayedStatement,
@@ -17,6 +18,7 @@ import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
 import { supersedeOthers } from "#postgres/dead-letters/resolution.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
+
 import { callerOf } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { abortable } from "../http/deadlines.ts";

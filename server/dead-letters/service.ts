@@ -1,16 +1,18 @@
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
+
 import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
 import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
+import { readDeadLetter } from "#event-log/dead-letters/reader.ts";
+import { type Admin, KafkaError } from "#event-log/log.ts";
 import { type DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { readDeadLetter } from "#kafka/dead-letters/reader.ts";
-import { type Admin, KafkaError } from "#kafka/ports.ts";
 import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 import {
   findDeadLetters,
   type IndexedDeadLetter,
   selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
+
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readSelection, rejectViolations } from "./selection.ts";
 import { type RecordParts, toDeadLetterMessage } from "./mappers.ts";

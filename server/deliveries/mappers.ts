@@ -1,8 +1,10 @@
 import { create } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
+
 import { type Attempt, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
+import { webhookId } from "#destinations/webhook/signing.ts";
 import {
   type Attempt as AttemptMessage,
   AttemptOutcome,
@@ -12,7 +14,7 @@ import {
   DeliveryState,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { type DeliveryView } from "#postgres/deliveries/read.ts";
-import { webhookId } from "#webhooks/signing.ts";
+
 import { hasScope } from "../auth/auth.ts";
 import { fromMicros, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
 

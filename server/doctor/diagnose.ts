@@ -1,4 +1,4 @@
-import { diagnoseKafka, loadKafkaLibraries } from "#kafka/diagnose.ts";
+import { diagnoseKafka, loadKafkaLibraries } from "#event-log/kafka/diagnose.ts";
 import { diagnosePostgres } from "#postgres/diagnose.ts";
 import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
 import { type Config, ConfigError, loadConfig } from "#runtime/config.ts";

@@ -1,7 +1,7 @@
-import { diagnoseOpenSearch } from "#opensearch/diagnose.ts";
+import { diagnoseOpenSearch } from "#event-store/opensearch/diagnose.ts";
+import { listIndices } from "#event-store/opensearch/catalog/indices.ts";
+import { describeMismatch, readStoreChoice } from "#event-store/opensearch/catalog/installation.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
-import { listIndices } from "#postgres/opensearch/indices.ts";
-import { describeMismatch, readStoreChoice } from "#postgres/opensearch/installation.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { silentLogger } from "#runtime/log.ts";

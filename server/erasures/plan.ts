@@ -3,14 +3,15 @@ import { type Continuation } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { type FullKey } from "#core/store/writer.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { type Topic } from "#kafka/admin/topics.ts";
-import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
-import { judgeDeadLetters } from "#kafka/erasures/dead-letters.ts";
-import { type Admin } from "#kafka/ports.ts";
+import { type Topic } from "#event-log/kafka/admin/topics.ts";
+import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
+import { judgeDeadLetters } from "#event-log/dead-letters/erased.ts";
+import { type Admin } from "#event-log/log.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 import { type DeadLetterCursor, selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { matchHeldEvents } from "#postgres/erasures/held-events.ts";
+
 import { toReadError } from "../rpc/read-errors.ts";
 
 /** What counting for an erasure needs. */

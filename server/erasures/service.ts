@@ -1,10 +1,11 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+
 import { type ErasedItem, type ErasureCounts } from "#core/erasures/erasure.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { createViolationCollector } from "#core/violations.ts";
+import { longestRetention, type Topic } from "#event-log/kafka/admin/topics.ts";
 import { type ErasureService, type StartErasureRequest } from "#gen/weir/admin/v1/erasure_pb.ts";
-import { longestRetention, type Topic } from "#kafka/admin/topics.ts";
 import {
   cancelErasure,
   type ErasureRow,
@@ -15,6 +16,7 @@ import {
 } from "#postgres/erasures/erasures.ts";
 import { listItems } from "#postgres/erasures/list.ts";
 import { countNotStored } from "#postgres/erasures/storing.ts";
+
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";

@@ -1,5 +1,5 @@
-import { type Cluster } from "#opensearch/cluster.ts";
-import { type ClusterHealth, readHealth } from "#opensearch/health.ts";
+import { type Cluster } from "#event-store/opensearch/cluster.ts";
+import { type ClusterHealth, readHealth } from "#event-store/opensearch/health.ts";
 import { type Probe } from "#runtime/service.ts";
 
 import { type ServerProcess } from "../context.ts";

@@ -1,4 +1,5 @@
 import { Code } from "@connectrpc/connect";
+
 import { checkAdmission, type Limits } from "#core/cloudevents/admission.ts";
 import { type Decoded } from "#core/cloudevents/attributes.ts";
 import { isCloudEventsMediaType } from "#core/cloudevents/content-mode.ts";
@@ -12,11 +13,12 @@ import {
   type Producer,
   type PublishRejection,
   type PublishResult,
-} from "#kafka/ports.ts";
-import { encodeRecord } from "#kafka/record.ts";
+} from "#event-log/log.ts";
+import { encodeRecord } from "#event-log/record.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type Failure, failureOf } from "../rpc/errors.ts";
 import { type TraceContext } from "#runtime/trace-context.ts";
+
+import { type Failure, failureOf } from "../rpc/errors.ts";
 import { type Acceptance } from "../rpc/mappers.ts";
 
 /** Options of {@link createAdmission}. */

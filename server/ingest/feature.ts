@@ -1,5 +1,6 @@
+import { traceProducer } from "#event-log/tracing.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
-import { traceProducer } from "#kafka/tracing.ts";
+
 import { type ServerContext } from "../context.ts";
 import { createWarningFinder } from "../event-types/warnings.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";

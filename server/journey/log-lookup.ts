@@ -1,8 +1,9 @@
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type Result } from "#core/reason.ts";
 import { REPLAY_OF } from "#core/dead-letters/replay.ts";
-import { type Admin, KafkaError, type LogRange } from "#kafka/ports.ts";
-import { decodeRecord } from "#kafka/record.ts";
+import { type Admin, KafkaError, type LogRange } from "#event-log/log.ts";
+import { decodeRecord } from "#event-log/record.ts";
+
 import { abortable } from "../http/deadlines.ts";
 import { type Semaphore } from "../semaphore.ts";
 

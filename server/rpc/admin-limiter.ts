@@ -1,5 +1,7 @@
 import { Code } from "@connectrpc/connect";
-import { KafkaError } from "#kafka/ports.ts";
+
+import { KafkaError } from "#event-log/log.ts";
+
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toConnectError } from "./errors.ts";
 import { toReadError } from "./read-errors.ts";

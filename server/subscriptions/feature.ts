@@ -1,5 +1,6 @@
+import { createWebhooks } from "#destinations/webhook/index.ts";
 import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
-import { createWebhooks } from "#webhooks/index.ts";
+
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSampleFinder } from "./sample-events.ts";

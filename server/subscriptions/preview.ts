@@ -1,10 +1,12 @@
 import { create } from "@bufbuild/protobuf";
 import { type ServiceImpl } from "@connectrpc/connect";
+
 import { qualifiedId } from "#core/subscriptions/name.ts";
 import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 import { createViolationCollector } from "#core/violations.ts";
+import { USER_AGENT } from "#destinations/webhook/http-client.ts";
 import { type SubscriptionService, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
-import { USER_AGENT } from "#webhooks/http-client.ts";
+
 import { valueOf } from "../rpc/errors.ts";
 import { readOwner } from "./names.ts";
 import { type FindSample } from "./sample-events.ts";

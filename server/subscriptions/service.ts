@@ -1,8 +1,10 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+
 import { formatSubscriptionName, isSubscriptionId, ownerOf, qualifiedId } from "#core/subscriptions/name.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { createViolationCollector } from "#core/violations.ts";
+import { type AddressPolicy, originOf } from "#destinations/webhook/address-policy.ts";
 import {
   type Subscription,
   SubscriptionSchema,
@@ -21,7 +23,7 @@ import {
   resumeSubscription,
   updateSubscription,
 } from "#postgres/subscriptions/store.ts";
-import { type AddressPolicy, originOf } from "#webhooks/address-policy.ts";
+
 import { auditKey } from "../audit/interceptor.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";

@@ -1,18 +1,20 @@
 import { randomUUID } from "node:crypto";
 import { Code } from "@connectrpc/connect";
+
 import { type Attempt } from "#core/deliveries/delivery.ts";
 import { retriedStatuses } from "#core/deliveries/http-outcome.ts";
 import { ownerOf } from "#core/subscriptions/name.ts";
 import { isSameUrl, needsVersion2, type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
+import { createEndpoint } from "#destinations/webhook/endpoint.ts";
+import { requestConsent } from "#destinations/webhook/handshake.ts";
+import { type Webhooks } from "#destinations/webhook/index.ts";
+import { SecretKeyError, type WebhookSecrets } from "#destinations/webhook/keyring.ts";
+import { requesterFor } from "#destinations/webhook/requester.ts";
+import { generateSigningKey, webhookId } from "#destinations/webhook/signing.ts";
 import { type SubscriptionRow } from "#postgres/deliveries/queue.ts";
 import { type SubscriptionValues } from "#postgres/subscriptions/store.ts";
-import { createEndpoint } from "#webhooks/endpoint.ts";
-import { requestConsent } from "#webhooks/handshake.ts";
-import { type Webhooks } from "#webhooks/index.ts";
-import { SecretKeyError, type WebhookSecrets } from "#webhooks/keyring.ts";
-import { requesterFor } from "#webhooks/requester.ts";
-import { generateSigningKey, webhookId } from "#webhooks/signing.ts";
+
 import { onAbort } from "../rpc/call.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createSemaphore } from "../semaphore.ts";

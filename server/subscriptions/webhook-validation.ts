@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+
 import { checkCustomHeader } from "#core/subscriptions/custom-headers.ts";
 import {
   WEBHOOK_FORMATS,
@@ -7,10 +8,11 @@ import {
 } from "#core/subscriptions/subscription.ts";
 import { parseTemplate } from "#core/subscriptions/template.ts";
 import { type ViolationCollector } from "#core/violations.ts";
+import { type AddressPolicy, originOf } from "#destinations/webhook/address-policy.ts";
+import { checkCertificates, checkClientKey } from "#destinations/webhook/certificates.ts";
+import { type WebhookCredentials } from "#destinations/webhook/keyring.ts";
 import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
-import { type AddressPolicy, originOf } from "#webhooks/address-policy.ts";
-import { checkCertificates, checkClientKey } from "#webhooks/certificates.ts";
-import { type WebhookCredentials } from "#webhooks/keyring.ts";
+
 import { type DurationRange, readDuration } from "../rpc/durations.ts";
 
 /** A webhook with its credentials in plain text. */

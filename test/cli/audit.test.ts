@@ -4,7 +4,7 @@ import type { Message } from "kafkajs";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { kafkajs } from "#kafka/kafkajs/library.ts";
+import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { cloudEvent, createWeirClient, weirErrorOf } from "../../sdk/index.ts";

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 
 import { type StoredEvent } from "#core/event.ts";
 import { SearchEventsResponseSchema, SearchService } from "#gen/weir/v1/search_pb.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { cloudEvent } from "../../sdk/index.ts";

@@ -4,7 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { GetEventJourneyResponseSchema } from "#gen/weir/v1/search_pb.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { describeJourney, journeyAsJson } from "../../cli/journey/format.ts";

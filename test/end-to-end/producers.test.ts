@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { Summary } from "#gen/weir/v1/search_pb.ts";
-import { kafkajs } from "#kafka/kafkajs/library.ts";
+import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 
 import { toPlainEvent } from "../../sdk/cloudevents/plain-event.ts";
 import { type Run, startCommand } from "../cli/command.ts";
@@ -53,7 +53,7 @@ async function produce(
   await producer.connect();
   try {
     for (const { headers = {}, value, partition = 0 } of messages) {
-      // kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
+      // event-log/kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
       const message = { headers: Object.entries(headers) as never, key: null, value, partition };
       await producer.send({ topic, messages: [message] });
     }

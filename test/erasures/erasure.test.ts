@@ -14,8 +14,8 @@ import { announceJob } from "#postgres/db/jobs.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { holdEvents } from "#postgres/retention/held-events.ts";
-import { createEventStore } from "#postgres/store/index.ts";
-import { groupRows } from "#postgres/store/search/row-groups/build.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 
 import { runInProcess } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";

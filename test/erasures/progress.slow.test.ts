@@ -4,7 +4,7 @@ import { formatEventName } from "#core/event-name.ts";
 import { ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { type Child } from "../../dev/process/child.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
-import { type Cluster } from "#opensearch/cluster.ts";
+import { type Cluster } from "#event-store/opensearch/cluster.ts";
 
 import { type CloudEvent } from "../../sdk/index.ts";
 import { createTestCluster } from "../support/opensearch.ts";

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import { type OutgoingRecord, type RecordHeader } from "#kafka/ports.ts";
+import { type OutgoingRecord, type RecordHeader } from "#event-log/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 import { silentLogger } from "../support/logger.ts";

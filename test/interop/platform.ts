@@ -10,8 +10,8 @@ import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
 import { asReceived } from "#core/testing/kafka-message.ts";
 import { decodeStructuredJson, encodeStructuredJson } from "#core/cloudevents/structured-json.ts";
 import { encodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
-import { kafkajs } from "#kafka/kafkajs/library.ts";
-import { type ReceivedRecord } from "#kafka/ports.ts";
+import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
+import { type ReceivedRecord } from "#event-log/log.ts";
 
 import {
   attributeOf,
@@ -181,7 +181,7 @@ type RecordToPublish = Extract<Sent, { record: unknown }>["record"];
 
 /** Returns the record's position as "partition/offset". */
 async function publishTo(producer: Producer, topic: string, record: RecordToPublish): Promise<string> {
-  // kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
+  // event-log/kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
   const message = { ...record, partition: 0 } as unknown as ProducerMessage;
   const [metadata] = await producer.send({ topic, messages: [message] });
   return `0/${metadata!.baseOffset}`;

@@ -3,10 +3,10 @@ import { randomUUID } from "node:crypto";
 import type { ProducerConfig, RecordMetadata } from "kafkajs";
 import { inject, vi } from "vitest";
 
-import { type KafkaClient, type KafkaClientName, loadKafkaClient } from "#kafka/client.ts";
-import { type ConnectionOptions } from "#kafka/connection.ts";
-import { kafkajs } from "#kafka/kafkajs/library.ts";
-import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
+import { type KafkaClient, type KafkaClientName, loadKafkaClient } from "#event-log/kafka/client.ts";
+import { type ConnectionOptions } from "#event-log/kafka/connection.ts";
+import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
+import { type Admin, type OutgoingRecord } from "#event-log/log.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 

@@ -7,7 +7,7 @@ import {
   describeConfigsV4,
 } from "@platformatic/kafka";
 
-import { isProtocolError } from "#kafka/platformatic/errors.ts";
+import { isProtocolError } from "#event-log/kafka/platformatic/errors.ts";
 
 import { type OwnBroker } from "./own-broker.ts";
 import { type Publisher } from "./publishers.ts";

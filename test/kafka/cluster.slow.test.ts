@@ -1,12 +1,12 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
-import { type Admin } from "#kafka/ports.ts";
+import { type Admin } from "#event-log/log.ts";
 import {
   ensureTopics,
   findTopics,
   describeUnderReplication,
   type TopicSettings,
-} from "#kafka/admin/topics.ts";
+} from "#event-log/kafka/admin/topics.ts";
 import { loadConfig } from "#runtime/config.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { asReceived } from "#core/testing/kafka-message.ts";
-import { type ConsumerHandler, type OutgoingHeader, type OutgoingRecord } from "#kafka/ports.ts";
+import { type ConsumerHandler, type OutgoingHeader, type OutgoingRecord } from "#event-log/log.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";

@@ -1,12 +1,12 @@
-import { type KafkaClient } from "#kafka/client.ts";
-import { type ConsumerOptions } from "#kafka/consumer/consumer.ts";
+import { type KafkaClient } from "#event-log/kafka/client.ts";
+import { type ConsumerOptions } from "#event-log/kafka/consumer/consumer.ts";
 import {
   type Consumer,
   type ConsumerHandler,
   type LogRange,
   type ReceivedRecord,
   type TopicPartition,
-} from "#kafka/ports.ts";
+} from "#event-log/log.ts";
 
 import { type Broker } from "./broker.ts";
 

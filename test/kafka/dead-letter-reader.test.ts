@@ -2,9 +2,9 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
-import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
-import { type LogStarts, readDeadLetter, type DeadLetterLookup } from "#kafka/dead-letters/reader.ts";
-import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
+import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
+import { type LogStarts, readDeadLetter, type DeadLetterLookup } from "#event-log/dead-letters/reader.ts";
+import { type Admin, type OutgoingRecord } from "#event-log/log.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 

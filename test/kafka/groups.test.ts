@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Consumer as ForeignConsumer } from "@platformatic/kafka";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
-import { MEMBERSHIP } from "#kafka/adapter.ts";
+import { MEMBERSHIP } from "#event-log/kafka/adapter.ts";
 
 import { type Broker, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";

@@ -10,9 +10,9 @@ import {
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { asReceived } from "#core/testing/kafka-message.ts";
-import { type KafkaClientName } from "#kafka/client.ts";
-import { openProduceSession } from "#kafka/platformatic/produce-session.ts";
-import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
+import { type KafkaClientName } from "#event-log/kafka/client.ts";
+import { openProduceSession } from "#event-log/kafka/platformatic/produce-session.ts";
+import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test, vi } from "vitest";
 
-import { type BearerLogin, bearerToken, extensionsOf } from "#kafka/login/bearer.ts";
-import { createTokenCache, type Token } from "#kafka/login/token-cache.ts";
+import { type BearerLogin, bearerToken, extensionsOf } from "#event-log/kafka/login/bearer.ts";
+import { createTokenCache, type Token } from "#event-log/kafka/login/token-cache.ts";
 import { loadConfig } from "#runtime/config.ts";
 
 import { useFakeAwsCredentials } from "./aws-credentials.ts";

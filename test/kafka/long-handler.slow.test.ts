@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { MEMBERSHIP } from "#kafka/adapter.ts";
+import { MEMBERSHIP } from "#event-log/kafka/adapter.ts";
 
 import { brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";

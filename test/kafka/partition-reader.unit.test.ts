@@ -1,8 +1,8 @@
 import { expect, test, vi } from "vitest";
 
 import { silentLogger } from "../support/logger.ts";
-import { createPartitionReader } from "#kafka/consumer/partition-reader.ts";
-import { type ReceivedRecord } from "#kafka/ports.ts";
+import { createPartitionReader } from "#event-log/kafka/consumer/partition-reader.ts";
+import { type ReceivedRecord } from "#event-log/log.ts";
 
 test("a fetch with more records than a function call accepts arguments is delivered in full", async () => {
   const partition = { topic: "t", partition: 0 };

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { type ProducerOptions } from "#kafka/producer/producer.ts";
-import { type Producer, type PublishResult } from "#kafka/ports.ts";
+import { type ProducerOptions } from "#event-log/kafka/producer/producer.ts";
+import { type Producer, type PublishResult } from "#event-log/log.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker, readAll, textRecord } from "./broker.ts";
 

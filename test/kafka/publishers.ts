@@ -1,8 +1,8 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 
-import { type KafkaClientName } from "#kafka/client.ts";
-import { type PublishResult } from "#kafka/ports.ts";
+import { type KafkaClientName } from "#event-log/kafka/client.ts";
+import { type PublishResult } from "#event-log/log.ts";
 
 import { type Broker, readAll, textRecord } from "./broker.ts";
 // Must be `import type`: an inline `type` would still run the worker module here.

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { KafkaError, type OutgoingRecord, type Producer } from "#kafka/ports.ts";
+import { KafkaError, type OutgoingRecord, type Producer } from "#event-log/log.ts";
 
 import { type Broker, CLIENTS, openBroker, textRecord } from "./broker.ts";
 

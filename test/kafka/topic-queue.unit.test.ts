@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 
-import { type ProduceSession } from "#kafka/adapter.ts";
-import { type Producer } from "#kafka/ports.ts";
-import { createProducer, type ProducerOptions } from "#kafka/producer/producer.ts";
+import { type ProduceSession } from "#event-log/kafka/adapter.ts";
+import { type Producer } from "#event-log/log.ts";
+import { createProducer, type ProducerOptions } from "#event-log/kafka/producer/producer.ts";
 
 import { silentLogger } from "../support/logger.ts";
 import { createRecordingLogger } from "./broker.ts";

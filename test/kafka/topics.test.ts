@@ -1,7 +1,12 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { describeConfigs, ensureTopics, longestRetention, type TopicSettings } from "#kafka/admin/topics.ts";
-import { diagnoseKafka } from "#kafka/diagnose.ts";
+import {
+  describeConfigs,
+  ensureTopics,
+  longestRetention,
+  type TopicSettings,
+} from "#event-log/kafka/admin/topics.ts";
+import { diagnoseKafka } from "#event-log/kafka/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 

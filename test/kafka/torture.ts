@@ -1,6 +1,6 @@
 import { parseArgs } from "node:util";
 
-import { type KafkaClientName } from "#kafka/client.ts";
+import { type KafkaClientName } from "#event-log/kafka/client.ts";
 
 import { brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 import { killLeaders, openCluster } from "./cluster-fixture.ts";

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { type Adapter } from "#kafka/adapter.ts";
-import { type KafkaClient } from "#kafka/client.ts";
-import { createConsumer } from "#kafka/consumer/consumer.ts";
-import { adapter as kafkajs } from "#kafka/kafkajs/adapter.ts";
-import { adapter as platformatic } from "#kafka/platformatic/adapter.ts";
+import { type Adapter } from "#event-log/kafka/adapter.ts";
+import { type KafkaClient } from "#event-log/kafka/client.ts";
+import { createConsumer } from "#event-log/kafka/consumer/consumer.ts";
+import { adapter as kafkajs } from "#event-log/kafka/kafkajs/adapter.ts";
+import { adapter as platformatic } from "#event-log/kafka/platformatic/adapter.ts";
 
 import { type Broker, brokerConnection, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";

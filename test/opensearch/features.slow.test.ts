@@ -7,9 +7,9 @@ import { formatEventName } from "#core/event-name.ts";
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { Summary } from "#gen/weir/v1/search_pb.ts";
-import { createOpenSearchMaintenance } from "#opensearch/index.ts";
-import { readSizes } from "#opensearch/maintenance/usage.ts";
-import { setUpOpenSearch } from "#opensearch/setup.ts";
+import { createOpenSearchMaintenance } from "#event-store/opensearch/index.ts";
+import { readSizes } from "#event-store/opensearch/maintenance/usage.ts";
+import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";

@@ -2,16 +2,16 @@ import { expect, onTestFinished, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { type EventReader } from "#core/store/store.ts";
-import { documentId, keyOf } from "#opensearch/document.ts";
-import { createOpenSearchStore } from "#opensearch/index.ts";
-import { readAliases } from "#opensearch/indices.ts";
-import { setUpOpenSearch } from "#opensearch/setup.ts";
+import { documentId, keyOf } from "#event-store/opensearch/document.ts";
+import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
+import { readAliases } from "#event-store/opensearch/indices.ts";
+import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { readStoreChoice, USES_OPENSEARCH } from "#postgres/opensearch/installation.ts";
+import { readStoreChoice, USES_OPENSEARCH } from "#event-store/opensearch/catalog/installation.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
 import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { type EventSketch, openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { silentLogger } from "../support/logger.ts";

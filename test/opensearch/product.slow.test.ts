@@ -2,11 +2,11 @@ import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
-import { readSizes } from "#opensearch/maintenance/usage.ts";
-import { setUpOpenSearch } from "#opensearch/setup.ts";
+import { readSizes } from "#event-store/opensearch/maintenance/usage.ts";
+import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { listIndices } from "#postgres/opensearch/indices.ts";
-import { USES_OPENSEARCH } from "#postgres/opensearch/installation.ts";
+import { listIndices } from "#event-store/opensearch/catalog/indices.ts";
+import { USES_OPENSEARCH } from "#event-store/opensearch/catalog/installation.ts";
 
 import { type Child } from "../../dev/process/child.ts";
 import { checkStore } from "../../server/doctor/store.ts";

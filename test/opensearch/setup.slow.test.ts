@@ -4,11 +4,11 @@ import { createServer } from "node:https";
 import { type AddressInfo } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
 
-import { openCluster } from "#opensearch/cluster.ts";
-import { createAliasedIndex } from "#opensearch/indices.ts";
-import { setUpOpenSearch } from "#opensearch/setup.ts";
-import { createOpenSearchWriter } from "#opensearch/writer.ts";
-import { readStoreChoice } from "#postgres/opensearch/installation.ts";
+import { openCluster } from "#event-store/opensearch/cluster.ts";
+import { createAliasedIndex } from "#event-store/opensearch/indices.ts";
+import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
+import { createOpenSearchWriter } from "#event-store/opensearch/writer.ts";
+import { readStoreChoice } from "#event-store/opensearch/catalog/installation.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";

@@ -1,6 +1,6 @@
 import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { decodeRecord } from "#kafka/record.ts";
+import { decodeRecord } from "#event-log/record.ts";
 import { openOutboxDatabase, type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 

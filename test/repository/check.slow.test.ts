@@ -149,7 +149,19 @@ describe("npm run check", () => {
 
 describe("npm run check, for code and packages,", () => {
   it("rejects an unused file, export or dependency", () => {
-    copyHere(["kafka", "postgres", "server", "workers", "sdk", "cli", "bench", "test", "knip.json"]);
+    copyHere([
+      "event-log",
+      "event-store",
+      "destinations",
+      "postgres",
+      "server",
+      "workers",
+      "sdk",
+      "cli",
+      "bench",
+      "test",
+      "knip.json",
+    ]);
     copyHere(["tsconfig.base.json", "tsconfig.json", "vitest.config.ts"]);
     writeFileSync(join(copy, "core/forgotten.ts"), "export const one = 1;\n");
     appendFileSync(join(copy, "core/cloudevents/admission.ts"), "export const forgotten = 1;\n");

@@ -16,7 +16,9 @@ function tablesNamedIn(pattern: string, exclude: readonly string[] = []): readon
   );
 }
 
-test("no SQL outside postgres/store/ uses the event store's tables", () => {
-  expect(tablesNamedIn("postgres/store/joins.ts")).not.toEqual([]);
-  expect(tablesNamedIn("{postgres,opensearch,server,workers}/**/*.ts", ["postgres/store"])).toEqual([]);
+test("no SQL outside event-store/postgres/ uses the event store's tables", () => {
+  expect(tablesNamedIn("event-store/postgres/joins.ts")).not.toEqual([]);
+  expect(tablesNamedIn("{postgres,event-store,server,workers}/**/*.ts", ["event-store/postgres"])).toEqual(
+    [],
+  );
 });

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { createSigner, generateSigningKey } from "#webhooks/signing.ts";
+import { createSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPackedSdk, readmeSnippets, type ScratchProject } from "./installed.ts";

@@ -9,7 +9,7 @@ import { encodeHttpBinary } from "#core/cloudevents/http-binary.ts";
 import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { type CloudEvent } from "#core/event.ts";
-import { createSigner, generateSigningKey } from "#webhooks/signing.ts";
+import { createSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
 import { type IncomingWebhook, type VerifyOptions, verifyWebhook, WebhookError } from "../../sdk/webhook.ts";
 

@@ -1,7 +1,7 @@
-import { type Cluster } from "#opensearch/cluster.ts";
-import { createOpenSearchMaintenance, createOpenSearchStore } from "#opensearch/index.ts";
-import { refresh } from "#opensearch/refresh.ts";
-import { listIndices } from "#postgres/opensearch/indices.ts";
+import { type Cluster } from "#event-store/opensearch/cluster.ts";
+import { createOpenSearchMaintenance, createOpenSearchStore } from "#event-store/opensearch/index.ts";
+import { refresh } from "#event-store/opensearch/refresh.ts";
+import { listIndices } from "#event-store/opensearch/catalog/indices.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { useOpenSearch } from "../opensearch/fixture.ts";

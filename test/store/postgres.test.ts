@@ -1,7 +1,7 @@
 import { beforeAll } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
-import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
+import { createEventStore, SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 
 import { openDatabase, useDatabase } from "../postgres/fixture.ts";
 import { storeMaintenance } from "../support/persist.ts";

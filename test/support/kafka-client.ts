@@ -1,4 +1,4 @@
-import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
+import { type KafkaClient, loadKafkaClient } from "#event-log/kafka/client.ts";
 import { KAFKA } from "#runtime/settings/kafka/connection.ts";
 
 const { name, schema, default: fallback } = KAFKA.settings.client;

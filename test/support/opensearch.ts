@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import { type Cluster, openCluster } from "#opensearch/cluster.ts";
+import { type Cluster, openCluster } from "#event-store/opensearch/cluster.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 /** A connection to the test run's OpenSearch, with an index prefix of its own. Its indices are deleted on disposal. */

@@ -7,7 +7,7 @@ import { type Claim } from "#postgres/persist/claims.ts";
 import { type Batch, commitBatches, type PersistResult } from "#postgres/persist/commit.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { expireEvents, type Expiry } from "#postgres/retention/expire.ts";
-import { createEventStore, createStoreMaintenance } from "#postgres/store/index.ts";
+import { createEventStore, createStoreMaintenance } from "#event-store/postgres/index.ts";
 import { silentLogger } from "./logger.ts";
 
 /** Commits one batch to PostgreSQL's event store, in a transaction of its own. */

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
-import { kafkajs } from "#kafka/kafkajs/library.ts";
-import { type ReceivedRecord, type RecordHeader } from "#kafka/ports.ts";
+import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
+import { type ReceivedRecord, type RecordHeader } from "#event-log/log.ts";
 
 /** Reads all current records of a topic with a new consumer group, sorted by partition and offset. */
 export async function readTopic(brokers: string, topic: string): Promise<readonly ReceivedRecord[]> {
@@ -31,7 +31,7 @@ async function readRecords(
     await consumer.subscribe({ topic, fromBeginning: true });
     await consumer.run({
       eachMessage: ({ partition, message: { key, value, headers, timestamp, offset } }) => {
-        // kafka/kafkajs/library.ts patches kafkajs to return headers as a list, as on the wire.
+        // event-log/kafka/kafkajs/library.ts patches kafkajs to return headers as a list, as on the wire.
         const content = {
           key,
           value,

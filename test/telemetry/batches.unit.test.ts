@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 
-import { type ConsumerHandler, type ReceivedRecord } from "#kafka/ports.ts";
-import { traceHandler } from "#kafka/tracing.ts";
+import { type ConsumerHandler, type ReceivedRecord } from "#event-log/log.ts";
+import { traceHandler } from "#event-log/tracing.ts";
 import { resolveExportConfig } from "#runtime/export-config.ts";
 import { createTracer } from "#runtime/create-tracer.ts";
 

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { partitionFor } from "#core/partition-key.ts";
 import { type Receipt } from "#gen/weir/v1/event_pb.ts";
 import { CreateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
-import { type ReceivedRecord } from "#kafka/ports.ts";
+import { type ReceivedRecord } from "#event-log/log.ts";
 
 import { createClients, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage, toStructured } from "../server/events.ts";

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
-import { readMove } from "#postgres/opensearch/move.ts";
+import { readMove } from "#event-store/opensearch/catalog/move.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 
 import { type Child } from "../../dev/process/child.ts";

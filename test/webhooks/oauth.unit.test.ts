@@ -1,8 +1,8 @@
 import { afterAll, expect, it, vi } from "vitest";
 
-import { createAddressPolicy } from "#webhooks/address-policy.ts";
-import { createHttpClient } from "#webhooks/http-client.ts";
-import { withOAuth } from "#webhooks/oauth.ts";
+import { createAddressPolicy } from "#destinations/webhook/address-policy.ts";
+import { createHttpClient } from "#destinations/webhook/http-client.ts";
+import { withOAuth } from "#destinations/webhook/oauth.ts";
 
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { startTokenEndpoint } from "./servers.ts";

@@ -7,11 +7,11 @@ import { expect, test } from "vitest";
 
 import { ownerOf } from "#core/subscriptions/name.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
-import { createAddressPolicy } from "#webhooks/address-policy.ts";
-import { createHttpClient, type HttpClient } from "#webhooks/http-client.ts";
-import { createWebhooks } from "#webhooks/index.ts";
-import { MAX_KEPT_PER_TENANT, requesterFor } from "#webhooks/requester.ts";
-import { createDnsResolver } from "#webhooks/resolvers.ts";
+import { createAddressPolicy } from "#destinations/webhook/address-policy.ts";
+import { createHttpClient, type HttpClient } from "#destinations/webhook/http-client.ts";
+import { createWebhooks } from "#destinations/webhook/index.ts";
+import { MAX_KEPT_PER_TENANT, requesterFor } from "#destinations/webhook/requester.ts";
+import { createDnsResolver } from "#destinations/webhook/resolvers.ts";
 
 import { startReceiver } from "../deliveries/receiver.ts";
 import { listen, startTokenEndpoint } from "./servers.ts";

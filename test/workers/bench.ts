@@ -2,13 +2,13 @@ import { randomUUID } from "node:crypto";
 
 import { type AcceptedEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
-import { createDeadLetterWriter } from "#kafka/dead-letters/writer.ts";
-import { kafkajs } from "#kafka/kafkajs/library.ts";
-import { type OutgoingRecord } from "#kafka/ports.ts";
-import { encodeRecord } from "#kafka/record.ts";
-import { topicTable } from "#kafka/admin/topics.ts";
+import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
+import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
+import { type OutgoingRecord } from "#event-log/log.ts";
+import { encodeRecord } from "#event-log/record.ts";
+import { topicTable } from "#event-log/kafka/admin/topics.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 

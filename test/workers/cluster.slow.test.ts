@@ -4,7 +4,7 @@ import pg from "pg";
 import { expect, test, vi } from "vitest";
 
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 import { startWorkerProcess, type WorkerProcess } from "./process.ts";

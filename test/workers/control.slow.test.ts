@@ -10,7 +10,7 @@ import { commandGroup, type GroupMember, listMembers } from "#postgres/consumers
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { lastRestart } from "#postgres/consumers/restarts.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { holdBack } from "../postgres/hold-back.ts";
 import { type Clients, createClients, rejectionOf } from "../server/clients.ts";

@@ -5,8 +5,8 @@ import { expect, test } from "vitest";
 
 import { type DeadLetterReason, decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { asReceived } from "#core/testing/kafka-message.ts";
-import { kafkajs } from "#kafka/kafkajs/library.ts";
-import { type OutgoingRecord, type ReceivedRecord, type RecordHeader } from "#kafka/ports.ts";
+import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
+import { type OutgoingRecord, type ReceivedRecord, type RecordHeader } from "#event-log/log.ts";
 
 import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";

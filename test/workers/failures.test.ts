@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { type OutgoingRecord } from "#kafka/ports.ts";
+import { type OutgoingRecord } from "#event-log/log.ts";
 
 import { type RecordingLogger } from "../kafka/broker.ts";
 import { readTopic } from "../support/topic.ts";

@@ -2,10 +2,10 @@ import { randomUUID } from "node:crypto";
 
 import { expect, test } from "vitest";
 
-import { type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
-import { type ReceivedRecord } from "#kafka/ports.ts";
+import { type DeadLetterWriter } from "#event-log/dead-letters/writer.ts";
+import { type ReceivedRecord } from "#event-log/log.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createPersist, type Persist } from "../../workers/persist/persist.ts";
 import { readTopic } from "../support/topic.ts";

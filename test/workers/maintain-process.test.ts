@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { ensureMonthlyPartition, ensurePartitions } from "#postgres/store/partitions/partitions.ts";
+import { ensureMonthlyPartition, ensurePartitions } from "#event-store/postgres/partitions/partitions.ts";
 
 import { createDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { takeOver } from "#postgres/persist/claims.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createMaintain } from "../../workers/maintain/role.ts";

@@ -3,11 +3,11 @@ import { createHash, randomBytes } from "node:crypto";
 import type { Message } from "kafkajs";
 import { describe, expect, test } from "vitest";
 
-import { getEvent } from "#postgres/store/lookup.ts";
+import { getEvent } from "#event-store/postgres/lookup.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { kafkajs } from "#kafka/kafkajs/library.ts";
+import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 

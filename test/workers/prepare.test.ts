@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { type TopicSettings } from "#kafka/admin/topics.ts";
+import { type TopicSettings } from "#event-log/kafka/admin/topics.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 import { loadConfig } from "#runtime/config.ts";
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { type LogPosition } from "#core/event.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
-import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
+import { type Admin, type OutgoingRecord } from "#event-log/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createReconcile, type Reconcile } from "../../workers/dead-letters/reconcile.ts";

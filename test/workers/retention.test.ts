@@ -5,11 +5,11 @@ import { promisify } from "node:util";
 import { describe, expect, test } from "vitest";
 
 import { subtractAge } from "#core/store/age.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
-import { ensureMonthlyPartition, ensurePartitions } from "#postgres/store/partitions/partitions.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { ensureMonthlyPartition, ensurePartitions } from "#event-store/postgres/partitions/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { createEventStore } from "#postgres/store/index.ts";
-import { safeRetentionTime } from "#postgres/store/partitions/retention.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
+import { safeRetentionTime } from "#event-store/postgres/partitions/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -275,7 +275,7 @@ test("npm run partition lists the months in the default partition, and moves a m
   const run = async (...args: readonly string[]): Promise<string> => {
     const { stdout, stderr } = await promisify(execFile)(
       process.execPath,
-      ["postgres/store/maintenance/partition-command.ts", ...args],
+      ["event-store/postgres/maintenance/partition-command.ts", ...args],
       {
         cwd: join(import.meta.dirname, "../.."),
         env: { PATH: process.env["PATH"], WEIR_DATABASE_URL: database.url },

@@ -1,7 +1,7 @@
 import { createRouterTransport, createClient } from "@connectrpc/connect";
 import { expect, test } from "vitest";
 
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 import { AccountingService } from "#gen/weir/admin/v1/accounting_pb.ts";
 
 import { createAccountingService } from "../../server/accounting/service.ts";

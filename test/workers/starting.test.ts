@@ -1,11 +1,11 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
-import { type OutgoingRecord } from "#kafka/ports.ts";
-import { encodeRecord } from "#kafka/record.ts";
+import { type OutgoingRecord } from "#event-log/log.ts";
+import { encodeRecord } from "#event-log/record.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { runInProcess } from "../cli/command.ts";
 import { openBroker } from "../kafka/broker.ts";

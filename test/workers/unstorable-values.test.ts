@@ -2,8 +2,8 @@ import { randomBytes } from "node:crypto";
 
 import { expect, test } from "vitest";
 
-import { getEvent } from "#postgres/store/lookup.ts";
-import { type OutgoingRecord } from "#kafka/ports.ts";
+import { getEvent } from "#event-store/postgres/lookup.ts";
+import { type OutgoingRecord } from "#event-log/log.ts";
 
 import { accepted, eventRecord, eventRecords, openBench } from "./bench.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";

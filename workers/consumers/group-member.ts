@@ -4,7 +4,7 @@ import {
   type MemberState,
   nextMemberState,
 } from "#core/consumers/state.ts";
-import { type Consumer } from "#kafka/ports.ts";
+import { type Consumer } from "#event-log/log.ts";
 import {
   type GroupControl,
   deleteMember,

@@ -1,4 +1,4 @@
-import { topicTable } from "#kafka/admin/topics.ts";
+import { topicTable } from "#event-log/kafka/admin/topics.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { type Role } from "../role.ts";

@@ -7,9 +7,9 @@ import {
 } from "#core/dead-letters/name.ts";
 import { matchesIndexedRecord, replayedFrom, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
-import { type Admin, type ReceivedRecord } from "#kafka/ports.ts";
-import { principalOf } from "#kafka/record.ts";
-import { type Topic } from "#kafka/admin/topics.ts";
+import { type Admin, type ReceivedRecord } from "#event-log/log.ts";
+import { principalOf } from "#event-log/record.ts";
+import { type Topic } from "#event-log/kafka/admin/topics.ts";
 import { type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
 import { findDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";

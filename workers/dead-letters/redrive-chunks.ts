@@ -8,10 +8,10 @@ import {
   planByIndex,
   planReplay,
 } from "#core/dead-letters/replay.ts";
-import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
-import { replayRecord } from "#kafka/dead-letters/reader.ts";
-import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
-import { type Topic } from "#kafka/admin/topics.ts";
+import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
+import { replayRecord } from "#event-log/dead-letters/reader.ts";
+import { type Admin, type OutgoingRecord } from "#event-log/log.ts";
+import { type Topic } from "#event-log/kafka/admin/topics.ts";
 import {
   type IndexedDeadLetter,
   type DeadLetterCursor,

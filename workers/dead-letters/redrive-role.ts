@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type DeadLetterIdentity, formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { KafkaError, type Producer, type PublishResult } from "#kafka/ports.ts";
+import { KafkaError, type Producer, type PublishResult } from "#event-log/log.ts";
 import { type ReplayedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import {
   claimRedrive,

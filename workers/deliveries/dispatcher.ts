@@ -1,11 +1,11 @@
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { SecretKeyError } from "#destinations/webhook/keyring.ts";
 import { type DispatchReport } from "#postgres/deliveries/dispatch.ts";
 import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
 import { type DispatchState, type HeldLease, type QueueLease } from "#postgres/deliveries/leases.ts";
 import { type QueuePosition } from "#postgres/deliveries/position.ts";
 import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
 import { type Logger } from "#runtime/log.ts";
-import { SecretKeyError } from "#webhooks/keyring.ts";
 
 import { type Admission } from "./admission.ts";
 import { createPrefetch } from "./prefetch.ts";

@@ -1,9 +1,9 @@
+import { createWebhooks } from "#destinations/webhook/index.ts";
+import { sessionSettingsOf } from "#event-store/opensearch/catalog/installation.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { workerPools } from "#postgres/db/pools.ts";
 import { handOverTo } from "#postgres/deliveries/fan-out.ts";
 import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
-import { sessionSettingsOf } from "#postgres/opensearch/installation.ts";
-import { createWebhooks } from "#webhooks/index.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { createNoticeTasks } from "../notices/tasks.ts";

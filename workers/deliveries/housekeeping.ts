@@ -1,4 +1,5 @@
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { type Keyring } from "#destinations/webhook/keyring.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   applyRetention,
@@ -9,7 +10,6 @@ import {
 } from "#postgres/deliveries/cleanup.ts";
 import { reencryptSecrets } from "#postgres/subscriptions/reencrypt.ts";
 import { type Logger } from "#runtime/log.ts";
-import { type Keyring } from "#webhooks/keyring.ts";
 
 import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 

@@ -5,14 +5,14 @@ import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
 import { isOwnEvent } from "#core/own-events.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { createEndpoint, type Sending } from "#destinations/webhook/endpoint.ts";
+import { type Webhooks } from "#destinations/webhook/index.ts";
+import { webhookId } from "#destinations/webhook/signing.ts";
 import { type HealthReport, type SentUpdate } from "#postgres/deliveries/dispatch.ts";
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
 import { type DispatchState } from "#postgres/deliveries/leases.ts";
 import { type ProbeRequest } from "#postgres/deliveries/probe.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { createEndpoint, type Sending } from "#webhooks/endpoint.ts";
-import { type Webhooks } from "#webhooks/index.ts";
-import { webhookId } from "#webhooks/signing.ts";
 
 import { createEndpointHealth, type HealthSettings } from "./endpoint-health.ts";
 import { type SlotPool, slotsFor } from "./slots.ts";

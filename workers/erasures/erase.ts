@@ -1,17 +1,16 @@
 import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { type ErasureCounts } from "#core/erasures/erasure.ts";
-import { parseEventName } from "#core/event-name.ts";
 import { type ErasedKey } from "#core/store/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { eraseDeadLetters } from "#postgres/erasures/dead-letters.ts";
 import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
 import { type ClaimedErasure, JUST_ERASED, saveProgress } from "#postgres/erasures/erasures.ts";
-import { itemsOf, type ListedItem } from "#postgres/erasures/list.ts";
+import { itemsOf, keysOf, STEP_ITEMS } from "#postgres/erasures/list.ts";
 import { OutboxError } from "#postgres/outbox/database.ts";
 import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
 import { deleteHeld } from "#postgres/retention/held-events.ts";
 
-import { type ErasureOptions, STEP_ITEMS } from "./options.ts";
+import { type ErasureOptions } from "./options.ts";
 
 /** Erases the next items that an erasure has listed, wherever Weir keeps something of them. It is safe to repeat. */
 export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasure): Promise<void> {
@@ -41,18 +40,6 @@ export function addCounts(counts: ErasureCounts, more: ErasureCounts): ErasureCo
   const before: Readonly<Record<string, number>> = counts;
   const sums = Object.entries(more).map(([name, count]) => [name, (before[name] ?? 0) + count] as const);
   return { ...counts, ...Object.fromEntries(sums) };
-}
-
-/** The distinct keys of the events among these items. */
-export function keysOf(items: readonly ListedItem[]): readonly ErasedKey[] {
-  return [...new Map(items.map((item) => [`${item.time} ${item.name}`, item])).values()].flatMap(toKey);
-}
-
-function toKey({ name, time, erasedAt }: ListedItem): ErasedKey[] {
-  const parsed = parseEventName(name);
-  if (!parsed.ok) return [];
-  const { source, id } = parsed.value;
-  return [{ occurredAt: time, source, eventId: id, eraseTime: Number(erasedAt / 1_000n) }];
 }
 
 /** An outbox that fails is reported and not tried again, so that it cannot hold up the rest. */

@@ -10,13 +10,14 @@ import {
 import { occurredAt } from "#core/event-time.ts";
 import { type EventSummary } from "#core/event.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
-import { judgeDeadLetters } from "#kafka/erasures/dead-letters.ts";
+import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
+import { judgeDeadLetters } from "#event-log/dead-letters/erased.ts";
 import { selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { matchHeldEvents } from "#postgres/erasures/held-events.ts";
+import { STEP_ITEMS } from "#postgres/erasures/list.ts";
 import { withinStep } from "#postgres/recoveries/events.ts";
 
-import { type ErasureOptions, STEP_ITEMS } from "./options.ts";
+import { type ErasureOptions } from "./options.ts";
 
 /** The sort key of the last thing that a search read; null before its first step. */
 type Cursor = readonly string[] | null;

@@ -1,4 +1,4 @@
-import { type Topic } from "#kafka/admin/topics.ts";
+import { type Topic } from "#event-log/kafka/admin/topics.ts";
 import { type OutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { type WorkerContext } from "../context.ts";
@@ -13,6 +13,3 @@ export interface ErasureOptions extends Pick<WorkerContext, "db" | "store" | "ad
   /** The outboxes that this worker knows, by id. */
   readonly outboxes: ReadonlyMap<string, OutboxDatabase>;
 }
-
-/** The most events that one step finds or erases. Each may rewrite a summary of thousands of events. */
-export const STEP_ITEMS = 200;

@@ -1,6 +1,7 @@
 import { type ErasureQuery } from "#core/erasures/erasure.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
+import { describeUnerasedCopy } from "#event-store/opensearch/catalog/move.ts";
 import {
   type Changes,
   type ClaimedErasure,
@@ -11,7 +12,6 @@ import {
 } from "#postgres/erasures/erasures.ts";
 import { addItems } from "#postgres/erasures/list.ts";
 import { countNotStored, findOldWorker } from "#postgres/erasures/storing.ts";
-import { describeUnerasedCopy } from "#postgres/opensearch/move.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { addCounts, eraseListed } from "./erase.ts";

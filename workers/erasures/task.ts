@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { topicTable } from "#kafka/admin/topics.ts";
+import { topicTable } from "#event-log/kafka/admin/topics.ts";
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
 import { claimErasure, listOpen, saveDelay } from "#postgres/erasures/erasures.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";

@@ -1,4 +1,4 @@
-import { longestRetention, topicTable } from "#kafka/admin/topics.ts";
+import { longestRetention, topicTable } from "#event-log/kafka/admin/topics.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { depthTask } from "../dead-letters/depth.ts";

@@ -1,6 +1,6 @@
 import { type Age, subtractAge } from "#core/store/age.ts";
 import { type StoreMaintenance, type Task } from "#core/store/maintenance.ts";
-import { type Admin } from "#kafka/ports.ts";
+import { type Admin } from "#event-log/log.ts";
 import { deleteAccountingRows } from "#postgres/accounting/retention.ts";
 import { deleteEntries } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";

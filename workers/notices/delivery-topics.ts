@@ -3,9 +3,9 @@ import { messagesOf } from "#core/deliveries/change-events.ts";
 import { type DeliveryChange } from "#core/deliveries/change.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { partitionForKey } from "#core/partition-key.ts";
-import { deliveryTopicLayouts } from "#kafka/admin/delivery-topics.ts";
-import { createMissingTopics } from "#kafka/admin/topics.ts";
-import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
+import { deliveryTopicLayouts } from "#event-log/kafka/admin/delivery-topics.ts";
+import { createMissingTopics } from "#event-log/kafka/admin/topics.ts";
+import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
 import { type Notice } from "#postgres/deliveries/publishing.ts";
 import { OperatorError } from "#runtime/service.ts";
 

@@ -1,6 +1,6 @@
 import { setImmediate } from "node:timers/promises";
 
-import { KafkaError, type OutgoingRecord, type Producer } from "#kafka/ports.ts";
+import { KafkaError, type OutgoingRecord, type Producer } from "#event-log/log.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   claimNotices,

@@ -1,7 +1,7 @@
 import { toSubscriptionEvent } from "#core/deliveries/change-events.ts";
 import { type SubscriptionEvent } from "#core/deliveries/change.ts";
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
-import { encodeRecord } from "#kafka/record.ts";
+import { encodeRecord } from "#event-log/record.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { dropOldNotices } from "#postgres/deliveries/publishing.ts";
 import { deleteOldAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";

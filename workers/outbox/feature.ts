@@ -1,6 +1,6 @@
 import { once } from "node:events";
 
-import { topicTable } from "#kafka/admin/topics.ts";
+import { topicTable } from "#event-log/kafka/admin/topics.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { type WorkerContext } from "../context.ts";

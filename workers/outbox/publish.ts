@@ -1,8 +1,8 @@
 import { type Limits } from "#core/cloudevents/admission.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { admitRecordedEvent, HIGHEST_LIMITS } from "#core/outbox/recorded-event.ts";
-import { type OutgoingRecord, type Producer, type PublishResult } from "#kafka/ports.ts";
-import { encodeRecord } from "#kafka/record.ts";
+import { type OutgoingRecord, type Producer, type PublishResult } from "#event-log/log.ts";
+import { encodeRecord } from "#event-log/record.ts";
 import { type ClaimedEntry, type PublishedEntry, type RejectedEntry } from "#postgres/outbox/claims.ts";
 import { traceContextOf } from "#runtime/trace-context.ts";
 

@@ -1,5 +1,5 @@
-import { firstTimestamp } from "#kafka/admin/first-timestamp.ts";
-import { type Admin, type LogRange } from "#kafka/ports.ts";
+import { firstTimestamp } from "#event-log/kafka/admin/first-timestamp.ts";
+import { type Admin, type LogRange } from "#event-log/log.ts";
 import { listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import { listMembers } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";

@@ -1,4 +1,4 @@
-import { type TopicPartition } from "#kafka/ports.ts";
+import { type TopicPartition } from "#event-log/log.ts";
 
 /** A partition whose log does not match its checkpoint. */
 export interface FailedPartition extends TopicPartition {

@@ -1,7 +1,7 @@
-import { createDeadLetterWriter } from "#kafka/dead-letters/writer.ts";
-import { type Consumer } from "#kafka/ports.ts";
-import { topicTable } from "#kafka/admin/topics.ts";
-import { traceHandler, traceProducer } from "#kafka/tracing.ts";
+import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
+import { type Consumer } from "#event-log/log.ts";
+import { topicTable } from "#event-log/kafka/admin/topics.ts";
+import { traceHandler, traceProducer } from "#event-log/tracing.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { type Role } from "../role.ts";

@@ -1,5 +1,5 @@
-import { type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
-import { type ConsumerHandler, type LogRange, type TopicPartition } from "#kafka/ports.ts";
+import { type DeadLetterWriter } from "#event-log/dead-letters/writer.ts";
+import { type ConsumerHandler, type LogRange, type TopicPartition } from "#event-log/log.ts";
 import { type Claim, REJECTED_LOG, setLogId, takeOver } from "#postgres/persist/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";

@@ -1,4 +1,4 @@
-import { type LogRange } from "#kafka/ports.ts";
+import { type LogRange } from "#event-log/log.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type Persist, type InFlight } from "./persist.ts";

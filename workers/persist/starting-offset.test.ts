@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { type LogRange } from "#kafka/ports.ts";
+import { type LogRange } from "#event-log/log.ts";
 import { type Claim, REJECTED_LOG } from "#postgres/persist/claims.ts";
 
 import { createFindStart } from "./starting-offset.ts";

@@ -1,4 +1,4 @@
-import { type LogRange } from "#kafka/ports.ts";
+import { type LogRange } from "#event-log/log.ts";
 import { type Claim, REJECTED_LOG } from "#postgres/persist/claims.ts";
 
 /** Where to start reading a partition. */

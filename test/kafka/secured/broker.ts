@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { kafkajs } from "#kafka/kafkajs/library.ts";
+import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 
 import { cacheFolder, fetchKafkaJars } from "../../../dev/broker/jars.ts";
 import { freePort } from "../../../dev/process/ports.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
 
-import { type KafkaClientName } from "#kafka/client.ts";
-import { type ConnectionOptions } from "#kafka/connection.ts";
-import { type Producer } from "#kafka/ports.ts";
+import { type KafkaClientName } from "#event-log/kafka/client.ts";
+import { type ConnectionOptions } from "#event-log/kafka/connection.ts";
+import { type Producer } from "#event-log/log.ts";
 import { loadConfig } from "#runtime/config.ts";
 
 import { createCertificate, type TestCertificate } from "../../support/certificate.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from "vitest";
 
-import { createMissingTopics, ensureTopics, topicTable } from "#kafka/admin/topics.ts";
-import { diagnoseKafka, type KafkaDiagnosisSettings } from "#kafka/diagnose.ts";
+import { createMissingTopics, ensureTopics, topicTable } from "#event-log/kafka/admin/topics.ts";
+import { diagnoseKafka, type KafkaDiagnosisSettings } from "#event-log/kafka/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 

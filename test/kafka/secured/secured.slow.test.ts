@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { loadKafkaClient } from "#kafka/client.ts";
+import { loadKafkaClient } from "#event-log/kafka/client.ts";
 import { loadConfig } from "#runtime/config.ts";
 
 import { type Broker, brokerConnection, CLIENTS, createRecordingLogger, openBroker } from "../broker.ts";

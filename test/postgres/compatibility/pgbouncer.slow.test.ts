@@ -4,7 +4,7 @@ import { createChannelListener } from "#postgres/db/listener.ts";
 import { probe } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
-import { SEARCH_SETTINGS } from "#postgres/store/index.ts";
+import { SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 
 import { openBroker } from "../../kafka/broker.ts";
 import { createApplication, record } from "../../outbox/application.ts";

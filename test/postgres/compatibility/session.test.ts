@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
-import { safeRetentionTime } from "#postgres/store/partitions/retention.ts";
+import { safeRetentionTime } from "#event-store/postgres/partitions/retention.ts";
 
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../fixture.ts";

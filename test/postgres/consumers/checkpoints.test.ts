@@ -12,7 +12,7 @@ import { type Batch, skipRange } from "#postgres/persist/commit.ts";
 import { accountFor, type OffsetAccounting, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
 import { persistBatch } from "../../support/persist.ts";

@@ -19,7 +19,7 @@ import {
   type SubscriptionValues,
   updateSubscription,
 } from "#postgres/subscriptions/store.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createProxy, openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { persistBatch } from "../../support/persist.ts";

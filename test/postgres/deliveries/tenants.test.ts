@@ -8,7 +8,7 @@ import { FRONT } from "#postgres/deliveries/position.ts";
 import { changeRecipients } from "#postgres/deliveries/recipients.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { findHeld, holdEvents } from "#postgres/retention/held-events.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { persistBatch } from "../../support/persist.ts";
 import { sketchEvent, useDatabase } from "../fixture.ts";

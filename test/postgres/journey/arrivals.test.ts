@@ -2,10 +2,10 @@ import { expect, test } from "vitest";
 
 import { transaction } from "#postgres/db/tx.ts";
 import { arrivalsOf } from "#postgres/journey/arrivals.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
-import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
-import { mergeTerms } from "#postgres/store/search/term-index.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { SEARCH_SETTINGS } from "#event-store/postgres/search/search.ts";
+import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { plansOf } from "../plans.ts";

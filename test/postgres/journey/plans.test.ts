@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 import { type LogPosition } from "#core/event.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import {
   countUnread,
   factsByName,
@@ -13,10 +13,10 @@ import {
   STATEMENTS,
 } from "#postgres/journey/facts.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
-import { mergeTerms } from "#postgres/store/search/term-index.ts";
+import { SEARCH_SETTINGS } from "#event-store/postgres/search/search.ts";
+import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { plansOf } from "../plans.ts";

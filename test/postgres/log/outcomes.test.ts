@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { takeOver } from "#postgres/persist/claims.ts";
 import { outcomesOf } from "#postgres/log/outcomes.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
 import { persistBatch } from "../../support/persist.ts";

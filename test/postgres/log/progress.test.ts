@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { createProgressHints, PROGRESS_CHANNEL } from "#postgres/log/progress-hints.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { silentLogger } from "../../support/logger.ts";
 import { createProxy, openDatabase, useDatabase, withoutProbeTimeout } from "../fixture.ts";

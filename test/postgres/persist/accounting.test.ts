@@ -6,7 +6,7 @@ import { type Claim, takeOver } from "#postgres/persist/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
 import { accountFor } from "#postgres/accounting/log-audit.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
 import { persistBatch } from "../../support/persist.ts";

@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
 import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
 

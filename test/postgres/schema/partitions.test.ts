@@ -4,8 +4,8 @@ import { expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Age } from "#core/store/age.ts";
-import { PARTITIONS } from "#postgres/store/partitions/catalog.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { PARTITIONS } from "#event-store/postgres/partitions/catalog.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import {
   analyzeNewPartitions,
   countDefaultRows,
@@ -13,9 +13,9 @@ import {
   listDefaultPartitionMonths,
   ensureMonthlyPartition,
   ensurePartitions,
-} from "#postgres/store/partitions/partitions.ts";
+} from "#event-store/postgres/partitions/partitions.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { getEvent } from "#postgres/store/lookup.ts";
+import { getEvent } from "#event-store/postgres/lookup.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 

@@ -13,7 +13,7 @@ import { INCOMPLETE_TERM, termsOf } from "#core/search/terms.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
-import { getEvent } from "#postgres/store/lookup.ts";
+import { getEvent } from "#event-store/postgres/lookup.ts";
 
 import { createEmptyDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { type RecordHeader } from "#kafka/ports.ts";
+import { type RecordHeader } from "#event-log/log.ts";
 import { ReplayAction, ReplayOutcome } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
 import { publish, usePoisoned } from "./poison.ts";

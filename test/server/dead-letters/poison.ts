@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import pg from "pg";
 import { afterAll, beforeAll, expect, vi } from "vitest";
 
-import { type OutgoingRecord } from "#kafka/ports.ts";
+import { type OutgoingRecord } from "#event-log/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { brokerConnection, createRecordingLogger } from "../../kafka/broker.ts";

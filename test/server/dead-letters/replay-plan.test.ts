@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { loadKafkaClient } from "#kafka/client.ts";
+import { loadKafkaClient } from "#event-log/kafka/client.ts";
 
 import { readSelection } from "../../../server/dead-letters/selection.ts";
 import { planSelected } from "../../../server/dead-letters/replay-plan.ts";

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { RedriveState, ReplayAction, ReplayOutcome } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { type RecordHeader } from "#kafka/ports.ts";
+import { type RecordHeader } from "#event-log/log.ts";
 
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
 import { readTopic } from "../../support/topic.ts";

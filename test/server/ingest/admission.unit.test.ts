@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { buildEvent } from "#core/cloudevents/attributes.ts";
-import { type Producer } from "#kafka/ports.ts";
+import { type Producer } from "#event-log/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createAdmission } from "../../../server/ingest/admit.ts";

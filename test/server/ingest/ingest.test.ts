@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { type CloudEvent_CloudEventAttributeValue as AttributeValue } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
-import { type ReceivedRecord } from "#kafka/ports.ts";
-import { decodeRecord } from "#kafka/record.ts";
+import { type ReceivedRecord } from "#event-log/log.ts";
+import { decodeRecord } from "#event-log/record.ts";
 
 import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";

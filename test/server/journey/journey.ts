@@ -7,7 +7,7 @@ import {
   type GetEventJourneyResponse,
   type Station,
 } from "#gen/weir/v1/search_pb.ts";
-import { type RecordHeader } from "#kafka/ports.ts";
+import { type RecordHeader } from "#event-log/log.ts";
 
 import { type Clients } from "../clients.ts";
 

@@ -9,7 +9,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type ExportEventsResponse } from "#gen/weir/v1/search_pb.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";

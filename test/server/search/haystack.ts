@@ -1,5 +1,5 @@
 import { transaction } from "#postgres/db/tx.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { type Weir } from "../../support/weir.ts";

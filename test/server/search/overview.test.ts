@@ -6,8 +6,8 @@ import { Severity } from "#gen/weir/v1/event_pb.ts";
 import { type GetOverviewResponse } from "#gen/weir/v1/overview_pb.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { MAX_VALUES, rollUp } from "#postgres/store/rollups/roll-up.ts";
-import { MAX_TAIL } from "#postgres/store/rollups/counts.ts";
+import { MAX_VALUES, rollUp } from "#event-store/postgres/rollups/roll-up.ts";
+import { MAX_TAIL } from "#event-store/postgres/rollups/counts.ts";
 
 import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";

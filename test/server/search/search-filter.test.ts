@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { Severity } from "#gen/weir/v1/event_pb.ts";
 import { type SearchEventsResponse, Summary } from "#gen/weir/v1/search_pb.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 

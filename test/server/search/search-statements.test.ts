@@ -4,11 +4,11 @@ import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { SearchService, Summary } from "#gen/weir/v1/search_pb.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
-import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
+import { SEARCH_SETTINGS } from "#event-store/postgres/search/search.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createErrorMapper } from "../../../server/rpc/error-mapper.ts";
 import { createSearchService } from "../../../server/search/service.ts";

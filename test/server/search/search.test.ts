@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type EventData, type StoredEvent } from "#core/event.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { EventSchema } from "#gen/weir/v1/event_pb.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 

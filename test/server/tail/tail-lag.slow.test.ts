@@ -256,7 +256,8 @@ describe("a cursor that retention has passed", () => {
     const now = new Date();
     // The old events stay in the default partition until their monthly partition is created, as the worker would do.
     const month = old.time.slice(0, 7);
-    const { ensureMonthlyPartition: ensureMonth } = await import("#postgres/store/partitions/partitions.ts");
+    const { ensureMonthlyPartition: ensureMonth } =
+      await import("#event-store/postgres/partitions/partitions.ts");
     await ensureMonth(suite.db, month);
     await expire(suite.db, subtractAge(now, { months: 5, days: 0 }));
 

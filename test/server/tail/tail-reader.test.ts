@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 
 import { type Follower } from "#postgres/log/progress.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createTailReader } from "../../../server/tail/reader.ts";
 import { createProxy, openDatabase, useDatabase } from "../../postgres/fixture.ts";

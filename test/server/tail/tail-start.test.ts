@@ -2,7 +2,7 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { expect, test } from "vitest";
 
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
+import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import {

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { OnLag } from "#gen/weir/v1/tail_pb.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { dataOf } from "../../../sdk/cloudevents/cloud-event.ts";

@@ -9,7 +9,7 @@ import {
   type TailHeartbeat,
 } from "#gen/weir/v1/tail_pb.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createProgressHints } from "#postgres/log/progress-hints.ts";
 import { transaction } from "#postgres/db/tx.ts";

@@ -5,13 +5,13 @@ import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
 import {
   compileTermLookup,
   type RequiredTerms,
   requiredTerms,
-} from "#postgres/store/search/planner/required-terms.ts";
+} from "#event-store/postgres/search/planner/required-terms.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { filters, storedEvents } from "../../../store/filter-cases.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { INCOMPLETE_TERM, wordTerms } from "#core/search/terms.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 import { transaction } from "#postgres/db/tx.ts";
 

@@ -2,11 +2,11 @@ import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
-import { PARTITIONS } from "#postgres/store/partitions/catalog.ts";
-import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { PARTITIONS } from "#event-store/postgres/partitions/catalog.ts";
+import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
 
-import { createHistoryPartitions, type HistoryOptions } from "#postgres/store/maintenance/history.ts";
+import { createHistoryPartitions, type HistoryOptions } from "#event-store/postgres/maintenance/history.ts";
 import { createRecordingLogger } from "../../../kafka/broker.ts";
 import { sketchEvent, useDatabase } from "../../fixture.ts";
 

@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { mergeTerms } from "#postgres/store/search/term-index.ts";
+import { mergeTerms } from "#event-store/postgres/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { wordTerms } from "#core/search/terms.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createIndexTerms } from "#postgres/store/maintenance/merge-terms.ts";
+import { createIndexTerms } from "#event-store/postgres/maintenance/merge-terms.ts";
 import { createRecordingLogger } from "../../../kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../../fixture.ts";
 import { createTestDatabase } from "../../../support/database.ts";

@@ -4,7 +4,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { rollUp } from "#postgres/store/rollups/roll-up.ts";
+import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { createTestDatabase } from "../../../support/database.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { createEventStore } from "#postgres/store/index.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { erase } from "../../../store/fixture.ts";
 import { claim, differences, openRollupDatabase, rollUpAll, sketches, store } from "./fixture.ts";

@@ -5,10 +5,10 @@ import { type StoredEvent } from "#core/event.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
-import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
+import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { MAX_VALUES, rollUp } from "#postgres/store/rollups/roll-up.ts";
-import { listTypes } from "#postgres/store/rollups/types.ts";
+import { MAX_VALUES, rollUp } from "#event-store/postgres/rollups/roll-up.ts";
+import { listTypes } from "#event-store/postgres/rollups/types.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { createDatabaseBefore } from "../../../support/database.ts";

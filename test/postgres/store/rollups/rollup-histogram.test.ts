@@ -2,16 +2,16 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { compileFilter } from "#postgres/store/filter/compile.ts";
+import { compileFilter } from "#event-store/postgres/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
-import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
-import { MAX_VALUES, rollUp } from "#postgres/store/rollups/roll-up.ts";
-import { MAX_TAIL } from "#postgres/store/rollups/counts.ts";
+import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
+import { MAX_VALUES, rollUp } from "#event-store/postgres/rollups/roll-up.ts";
+import { MAX_TAIL } from "#event-store/postgres/rollups/counts.ts";
 import {
   histogramFromRollups,
   type HistogramRow,
   type IntervalScale,
-} from "#postgres/store/rollups/histogram.ts";
+} from "#event-store/postgres/rollups/histogram.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../../fixture.ts";
 import { persistBatch } from "../../../support/persist.ts";

@@ -5,12 +5,12 @@ import { type Field } from "#core/filter/tree.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { type FacetField } from "#core/store/search.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
-import { SEVERITY_RANGE } from "#postgres/store/event-row.ts";
-import { facetEvents } from "#postgres/store/search/facets.ts";
-import { compileFilter } from "#postgres/store/filter/compile.ts";
+import { SEVERITY_RANGE } from "#event-store/postgres/event-row.ts";
+import { facetEvents } from "#event-store/postgres/search/facets.ts";
+import { compileFilter } from "#event-store/postgres/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
-import { rollUp } from "#postgres/store/rollups/roll-up.ts";
-import { countEvents } from "#postgres/store/search/summaries.ts";
+import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";
+import { countEvents } from "#event-store/postgres/search/summaries.ts";
 
 import { sketchEvent, useDatabase } from "../../fixture.ts";
 import { persistBatch } from "../../../support/persist.ts";

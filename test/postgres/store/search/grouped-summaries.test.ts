@@ -5,11 +5,11 @@ import { restrictFilter } from "#core/filter/restrict.ts";
 import { type Field, type Filter } from "#core/filter/tree.ts";
 import { withoutField } from "#core/filter/without-field.ts";
 import { type FacetField } from "#core/store/search.ts";
-import { facetEvents } from "#postgres/store/search/facets.ts";
-import { compileFilter } from "#postgres/store/filter/compile.ts";
-import { groupRows } from "#postgres/store/search/row-groups/build.ts";
+import { facetEvents } from "#event-store/postgres/search/facets.ts";
+import { compileFilter } from "#event-store/postgres/filter/compile.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
-import { countEvents, histogramEvents } from "#postgres/store/search/summaries.ts";
+import { countEvents, histogramEvents } from "#event-store/postgres/search/summaries.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
 import { sketchEvent, useDatabase } from "../../fixture.ts";

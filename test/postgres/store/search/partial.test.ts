@@ -8,11 +8,11 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
-import { summarizeSlices } from "#postgres/store/search/partial-summary.ts";
-import { exportEvents, SEARCH_SETTINGS, searchEvents } from "#postgres/store/search/search.ts";
-import { findSliceEnd, readSlices, type Slice } from "#postgres/store/search/slices.ts";
-import { countEvents } from "#postgres/store/search/summaries.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { summarizeSlices } from "#event-store/postgres/search/partial-summary.ts";
+import { exportEvents, SEARCH_SETTINGS, searchEvents } from "#event-store/postgres/search/search.ts";
+import { findSliceEnd, readSlices, type Slice } from "#event-store/postgres/search/slices.ts";
+import { countEvents } from "#event-store/postgres/search/summaries.ts";
 import { type Budget } from "#runtime/budget.ts";
 
 import { NOW } from "../../../store/filter-values.ts";

@@ -9,12 +9,12 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { createEventStore } from "#postgres/store/index.ts";
-import { groupRows } from "#postgres/store/search/row-groups/build.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { countMatches, findInGroups, tally } from "#postgres/store/search/row-groups/search.ts";
-import { type ColumnName } from "#postgres/store/search/row-groups/filter.ts";
+import { countMatches, findInGroups, tally } from "#event-store/postgres/search/row-groups/search.ts";
+import { type ColumnName } from "#event-store/postgres/search/row-groups/filter.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
 import { filters, storedEvents } from "../../../store/filter-cases.ts";

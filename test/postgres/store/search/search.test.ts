@@ -1,11 +1,11 @@
 import { randomBytes } from "node:crypto";
 import { expect, test } from "vitest";
 
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
-import { searchEvents } from "#postgres/store/search/search.ts";
+import { searchEvents } from "#event-store/postgres/search/search.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { getEvent } from "#postgres/store/lookup.ts";
+import { getEvent } from "#event-store/postgres/lookup.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../../fixture.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";

@@ -8,8 +8,8 @@ import { examine } from "#core/filter/examine.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { searchablePayload } from "#core/search/searchable.ts";
 import { MAX_TERMS_BYTES } from "#core/search/terms.ts";
-import { shapeOf, UNKNOWN_SHAPE } from "#postgres/store/search/planner/shape.ts";
-import { prefiltersOf } from "#postgres/store/search/planner/prefilter.ts";
+import { shapeOf, UNKNOWN_SHAPE } from "#event-store/postgres/search/planner/shape.ts";
+import { prefiltersOf } from "#event-store/postgres/search/planner/prefilter.ts";
 
 import { filters, storedEvents } from "../../../store/filter-cases.ts";
 import { NOW } from "../../../store/filter-values.ts";

@@ -4,10 +4,10 @@ import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
-import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
-import { ensurePartitions } from "#postgres/store/partitions/partitions.ts";
-import { storeStatistics } from "#postgres/store/search/planner/statistics.ts";
-import { groupRows } from "#postgres/store/search/row-groups/build.ts";
+import { createEventStore, SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
+import { ensurePartitions } from "#event-store/postgres/partitions/partitions.ts";
+import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 
 import { createOracle, offsetsOf } from "../../../store/fixture.ts";
 import { expire } from "../../../support/persist.ts";

@@ -7,11 +7,11 @@ import { createEvaluator } from "#core/filter/evaluate.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { examine } from "#core/filter/examine.ts";
 import { type EventOrder } from "#core/store/search.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { SEARCH_SETTINGS, searchEvents } from "#postgres/store/search/search.ts";
-import { storeStatistics } from "#postgres/store/search/planner/statistics.ts";
-import { countEvents } from "#postgres/store/search/summaries.ts";
+import { SEARCH_SETTINGS, searchEvents } from "#event-store/postgres/search/search.ts";
+import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
+import { countEvents } from "#event-store/postgres/search/summaries.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";

@@ -4,10 +4,10 @@ import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { attributeTerms } from "#core/search/terms.ts";
-import { estimateRows } from "#postgres/store/search/planner/estimates.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { estimateRows } from "#event-store/postgres/search/planner/estimates.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { countConnections, type Database } from "#postgres/db/pool.ts";
-import { storeStatistics } from "#postgres/store/search/planner/statistics.ts";
+import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { sketchEvent } from "../../fixture.ts";

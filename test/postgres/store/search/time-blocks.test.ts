@@ -1,11 +1,11 @@
 import { beforeAll, expect, test } from "vitest";
 
 import { filterOf } from "#core/testing/event-sketch.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
-import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
-import { selectStatement } from "#postgres/store/search/sql.ts";
-import { requiredTerms } from "#postgres/store/search/planner/required-terms.ts";
-import { blockKinds } from "#postgres/store/search/planner/time-blocks.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { SEARCH_SETTINGS } from "#event-store/postgres/search/search.ts";
+import { selectStatement } from "#event-store/postgres/search/sql.ts";
+import { requiredTerms } from "#event-store/postgres/search/planner/required-terms.ts";
+import { blockKinds } from "#event-store/postgres/search/planner/time-blocks.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../../fixture.ts";

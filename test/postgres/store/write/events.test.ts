@@ -5,10 +5,10 @@ import { type StoredEvent } from "#core/event.ts";
 import { dataTerms, INCOMPLETE_TERM, termsOf, wordTerms } from "#core/search/terms.ts";
 import { type Written } from "#core/store/writer.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
-import { getEvent } from "#postgres/store/lookup.ts";
+import { getEvent } from "#event-store/postgres/lookup.ts";
 
 import { sketchEvent, useDatabase } from "../../fixture.ts";
 

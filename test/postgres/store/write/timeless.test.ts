@@ -6,11 +6,11 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { type PersistResult } from "#postgres/persist/commit.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
-import { findTimelessRetries } from "#postgres/store/write/timeless.ts";
-import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
-import { deleteTimelessKeys, removePartition } from "#postgres/store/partitions/retention.ts";
-import { getEvent } from "#postgres/store/lookup.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { findTimelessRetries } from "#event-store/postgres/write/timeless.ts";
+import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
+import { deleteTimelessKeys, removePartition } from "#event-store/postgres/partitions/retention.ts";
+import { getEvent } from "#event-store/postgres/lookup.ts";
 
 import { type EventSketch, sketchEvent, useDatabase } from "../../fixture.ts";
 import { holdBack } from "../../hold-back.ts";

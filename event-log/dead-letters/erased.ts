@@ -1,0 +1,85 @@
+import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
+import { type IndexedRecord, matchesIndexedRecord } from "#core/dead-letters/replay.ts";
+import {
+  deadLetterItem,
+  type ErasureQuery,
+  eventItem,
+  isCovered,
+  isMatch,
+  type Item,
+} from "#core/erasures/erasure.ts";
+import { type InvalidRecord, judgeInvalidRecord } from "#core/erasures/invalid-records.ts";
+
+import { type DeadLetterBulkReader } from "./bulk-reader.ts";
+import { type DeadLetterLookup } from "./reader.ts";
+import { decodeRecord } from "../record.ts";
+
+/** A row of the dead-letter index. */
+export interface IndexRow
+  extends
+    DeadLetterIdentity,
+    IndexedRecord,
+    Pick<InvalidRecord, "attributes">,
+    Pick<DeadLetterLookup, "letterPosition"> {
+  /** When it was dead-lettered, in microseconds since 1970. */
+  readonly time: bigint;
+}
+
+/** The result of {@link judgeDeadLetters}. */
+export interface Judged<Cursor> {
+  /** For each match, the dead letter and, if its record is a valid event, that event. */
+  readonly matches: readonly (readonly Item[])[];
+  /** How many were judged, and for how many of those the filter could not be decided. */
+  readonly count: number;
+  readonly undecided: number;
+  /** Where to continue; undefined after the last dead letter. */
+  readonly next: Cursor | IndexRow | undefined;
+}
+
+/**
+ * Judges a page of dead letters by their records until `performance.now()` reaches `until`, but at least one. Rejects with a
+ * KafkaError if the brokers do not respond.
+ */
+export async function judgeDeadLetters<Cursor>(
+  reader: DeadLetterBulkReader,
+  query: ErasureQuery,
+  page: { readonly deadLetters: readonly IndexRow[]; readonly next: Cursor | undefined },
+  until: number,
+): Promise<Judged<Cursor>> {
+  const results: (readonly Item[] | undefined)[] = [];
+  for (const row of page.deadLetters) {
+    results.push(await judge(reader, query, row));
+    if (performance.now() >= until) break;
+  }
+  const count = results.length;
+  return {
+    matches: results.flatMap((items) => (items?.length ? [items] : [])),
+    count,
+    undecided: results.filter((items) => items === undefined).length,
+    next: count < page.deadLetters.length ? page.deadLetters[count - 1] : page.next,
+  };
+}
+
+async function judge(
+  reader: DeadLetterBulkReader,
+  query: ErasureQuery,
+  row: IndexRow,
+): Promise<readonly Item[] | undefined> {
+  const { group, topic, partition, offset, attributes } = row;
+  // A foreign record is listed from the topic itself, so its row cannot be cleared.
+  if (group === "") return undefined;
+  const read = await reader.read({ ...row, writtenAt: Number(row.time / 1_000n) });
+  const letter = read?.ok === true && matchesIndexedRecord(read.value, row) ? read.value : undefined;
+  const decoded = letter && decodeRecord({ ...letter, ...letter.position });
+  if (decoded?.ok === true)
+    return isMatch(query, decoded.value) ? [deadLetterItem(row), eventItem(decoded.value)] : [];
+  const record = {
+    position: { topic, partition, offset },
+    acceptTime: Number(row.recordTime / 1_000n),
+    attributes,
+    value: letter?.value ?? row.preview,
+  };
+  const matches = isCovered(query, record) && judgeInvalidRecord(query.filter, record, query.now);
+  if (matches === undefined) return undefined;
+  return matches ? [deadLetterItem(row)] : [];
+}

@@ -1,0 +1,189 @@
+import { type Logger } from "#runtime/log.ts";
+
+import { type ConnectionOptions } from "./connection.ts";
+import { type Fetched } from "./consumer/partition-reader.ts";
+import { type Admin, type OutgoingRecord, type TopicPartition } from "../log.ts";
+import { type Topic } from "./admin/topics.ts";
+
+/** The part that each client library implements. All other Kafka code is shared between the libraries. */
+export interface Adapter {
+  openProduceSession(options: ProduceSessionOptions): ProduceSession;
+  openMember(options: MemberOptions): Member;
+  openAdminSession(options: AdminSessionOptions): AdminSession;
+}
+
+/** How record batches are compressed. */
+export type Compression = "none" | "gzip" | "zstd";
+
+/** Options for a produce session. */
+export interface ProduceSessionOptions {
+  readonly connection: ConnectionOptions;
+  readonly topic: string;
+  readonly compression: Compression;
+  readonly log: Logger;
+}
+
+/**
+ * An idempotent producer for one topic, with its own producer id and sequence numbers. Send one batch at a time. If
+ * `send` rejects, resend exactly that batch before any other.
+ */
+export interface ProduceSession {
+  /** Connects and obtains a producer id. Call it once, before sending. */
+  connect(): Promise<void>;
+  /**
+   * The number of Produce requests written to a socket. A request that was never written was definitely not published.
+   */
+  readonly produceRequests: number;
+  /**
+   * Publishes records in order with acks=all and returns the result for each partition. Rejects if a broker does not
+   * respond, and with a TopicMissingError if the topic or a partition does not exist.
+   */
+  send(records: readonly OutgoingRecord[]): Promise<ProduceResponse>;
+  /** Closes all sockets and blocks new ones, so that operations still in progress cannot send anything. */
+  destroy(): void;
+}
+
+/** The brokers' response to a batch. */
+export interface ProduceResponse {
+  /** May omit a partition. */
+  readonly partitions: readonly PartitionResponse[];
+  /** The batch was sent more than once, and the response describes only the last attempt. */
+  readonly wasRetried: boolean;
+}
+
+/** The broker's response for one partition. */
+export interface PartitionResponse {
+  readonly partition: number;
+  /** The Kafka protocol error code. 0 means the records were appended. */
+  readonly errorCode: number;
+  /** The offset of the first record, or negative if the broker no longer knows it. */
+  readonly baseOffset: bigint;
+}
+
+/** The topic does not exist, or has fewer partitions than expected. */
+export class TopicMissingError extends Error {
+  override readonly name = "TopicMissingError";
+  /** The missing partition, or undefined if the whole topic is missing. */
+  readonly partition: number | undefined;
+
+  constructor(topic: string, partition?: number) {
+    super(
+      partition === undefined
+        ? `the brokers do not host topic ${topic}`
+        : `${topic} has no partition ${partition}`,
+    );
+    this.partition = partition;
+  }
+}
+
+/** Options for a consumer group member. */
+export interface MemberOptions {
+  readonly connection: ConnectionOptions;
+  readonly group: string;
+  readonly topic: Pick<Topic, "name" | "maxMessageBytes">;
+  readonly log: Logger;
+  /** How long the client may be unresponsive before the membership fails, in milliseconds. */
+  readonly stuckMs: number;
+  /**
+   * Called with the complete new assignment and the broker-assigned member id. A partition is not fetched until `seek`
+   * and `resume` are called for it.
+   */
+  readonly onAssigned: (partitions: readonly number[], memberId: string) => void;
+  /** Called when the member loses all its partitions. */
+  readonly onLost: () => void;
+  /** Called with each fetch result. Return true to advance the fetch position past it. */
+  readonly onFetched: (partition: number, fetched: Fetched) => boolean;
+}
+
+/** One membership of a consumer group. Disposing leaves the group. */
+export interface Member extends AsyncDisposable {
+  /**
+   * Joins the group and consumes. Resolves, without leaving the group, when the signal is aborted. Rejects if the
+   * membership fails.
+   */
+  consume(signal: AbortSignal): Promise<void>;
+  seek(partition: number, offset: bigint): void;
+  pause(partition: number): void;
+  resume(partition: number): void;
+  /** Commits offsets of partitions that have been fetched. */
+  commit(offsets: ReadonlyMap<number, bigint>): Promise<void>;
+}
+
+/** The replica assignment of a topic, as broker ids. */
+export interface TopicReplicas {
+  readonly name: string;
+  readonly partitions: readonly {
+    /** Negative if there is no leader. */
+    readonly leader: number;
+    readonly replicas: readonly number[];
+    /** The in-sync replicas. */
+    readonly isr: readonly number[];
+  }[];
+}
+
+/** Options for an admin session. */
+export interface AdminSessionOptions {
+  readonly connection: ConnectionOptions;
+  readonly log: Logger;
+}
+
+/**
+ * An admin's connections, opened on the first request. Requests have no overall deadline, so abandon them with
+ * `destroy`.
+ */
+export interface AdminSession extends Omit<
+  Admin,
+  | "probe"
+  | "hasTopic"
+  | "partitionCount"
+  | "readAt"
+  | "findByKey"
+  | "moveOffsets"
+  | typeof Symbol.asyncDispose
+> {
+  /**
+   * Commits offsets without being a group member. Returns false if the group has members, because brokers accept such
+   * commits only for empty groups.
+   */
+  commitOffsets(group: string, topic: string, offsets: ReadonlyMap<number, bigint>): Promise<boolean>;
+  /**
+   * Fetches once from an offset: whole record batches up to `maxBytes` in total, but at least one. Returns undefined if
+   * there is nothing to read or the offset is out of range.
+   */
+  readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<Fetched | undefined>;
+  /** Returns the replicas of the topics. Rejects with a TopicMissingError if one does not exist. */
+  describeReplicas(topics: readonly string[]): Promise<readonly TopicReplicas[]>;
+  /** Whether the error is a connection failure rather than a broker response. The request may have been sent. */
+  isConnectionError(error: unknown): boolean;
+  destroy(): void;
+}
+
+/** Consumer group settings shared by all adapters. Times are in milliseconds. */
+export const MEMBERSHIP = {
+  /**
+   * The partition assignor name. It is the kafkajs default, and every adapter uses the same name and encoding so that
+   * one group can mix clients during a rolling switch.
+   */
+  assignor: "RoundRobinAssigner",
+  /** The time it takes to detect a dead member. It can be short because heartbeats continue while handlers run. */
+  sessionMs: 10_000,
+  heartbeatMs: 2_000,
+  /** How long a rebalance waits for members, which rejoin at their next heartbeat. */
+  rebalanceMs: 30_000,
+  /** How long a fetch waits for records. This also limits how long a resumed partition waits for its first fetch. */
+  maxWaitMs: 500,
+  fetchBytes: 16_777_216,
+  /** How much of one partition a fetch returns, unless its first batch is larger. */
+  partitionFetchBytes: 262_144,
+  leaveMs: 5_000,
+  /** How many times a request is retried, 0.1 to 1 s apart. */
+  retries: 5,
+} as const;
+
+/** The error message for a group whose members use a different assignor. */
+export function inconsistentGroup(group: string): string {
+  return (
+    `group ${group} has members that do not use ${MEMBERSHIP.assignor}, so they are not Weir workers. ` +
+    "Stop them, or give the workers their own group (WEIR_PERSIST_GROUP)"
+  );
+}

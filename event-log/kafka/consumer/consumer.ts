@@ -1,0 +1,221 @@
+import { type Logger } from "#runtime/log.ts";
+
+import { type Adapter, type Member } from "../adapter.ts";
+import { createAdmin } from "../admin/admin.ts";
+import { type ConnectionOptions } from "../connection.ts";
+import { errorText } from "../errors.ts";
+import { countPartitions, waitForAddedPartitions } from "./added-partitions.ts";
+import { type Committer, createCommitter } from "./committer.ts";
+import { createPartitionReader, type PartitionReader, type Source } from "./partition-reader.ts";
+import { type Admin, type Consumer, type ConsumerHandler, KafkaError, type LogRange } from "../../log.ts";
+import { type Topic } from "../admin/topics.ts";
+import { backoff, pause, within } from "../waiting.ts";
+import { createWatchdog, type Watchdog } from "./watchdog.ts";
+
+/** Options for a consumer. Durations are in milliseconds. */
+export interface ConsumerOptions {
+  readonly connection: ConnectionOptions;
+  readonly group: string;
+  readonly topic: Pick<Topic, "name" | "maxMessageBytes">;
+  readonly handler: ConsumerHandler;
+  readonly log: Logger;
+  /** The maximum number of records per handler call. Default 500. */
+  readonly batchRecords?: number;
+  /**
+   * How long to wait for a full batch while the log has more records. There is no wait at the end of the log. Default
+   * 250.
+   */
+  readonly batchWaitMs?: number;
+  /** How long shutdown waits for running handlers before aborting them. Default 10 s. */
+  readonly drainMs?: number;
+  /**
+   * How long the member may be unresponsive, or a partition may go unfetched despite lag, before the member is
+   * replaced. An expired session is detected sooner. Default 60 s.
+   */
+  readonly stuckMs?: number;
+}
+
+/** How long shutdown waits for an aborted handler before leaving the group anyway. */
+const ABORT_GRACE_MS = 5_000;
+/** The failure count resets after a membership has lasted this long. */
+const STABLE_MS = 60_000;
+
+/**
+ * Creates a consumer group member. Partitions are independent: while the handler is busy or backing off for one, the
+ * others continue and so do heartbeats.
+ */
+export function createConsumer(
+  adapter: Pick<Adapter, "openMember" | "openAdminSession">,
+  options: ConsumerOptions,
+): Consumer {
+  const {
+    connection,
+    group,
+    topic,
+    handler,
+    batchRecords = 500,
+    batchWaitMs = 250,
+    drainMs = 10_000,
+    stuckMs = 60_000,
+  } = options;
+  const log = options.log.scope("kafka.consumer", { group, topic: topic.name });
+  /** The most recent reader of each partition. A new reader waits for its predecessor to end. */
+  const readers = new Map<number, PartitionReader>();
+  let owned: readonly PartitionReader[] = [];
+  let committer: Committer | undefined;
+  let memberId: string | undefined;
+  let membershipProblem: string | undefined = `group ${group} has not been joined yet`;
+
+  function loseAll(): void {
+    for (const reader of owned) reader.lose();
+    owned = [];
+  }
+
+  function assign(member: Member, partitions: readonly number[], logRange: LogRanges): void {
+    loseAll();
+    membershipProblem = undefined;
+    const commits = createCommitter(member, () => owned === assigned, log);
+    const assigned = partitions.map((partition) => {
+      const source: Source = {
+        logRange: () => logRange(partition),
+        seek: (offset) => member.seek(partition, offset),
+        pause: () => member.pause(partition),
+        resume: () => member.resume(partition),
+        commit: (offset) => commits.commit(partition, offset),
+      };
+      const reader = createPartitionReader({
+        partition: { topic: topic.name, partition },
+        source,
+        handler,
+        after: readers.get(partition)?.ended ?? Promise.resolve(),
+        batchRecords,
+        batchWaitMs,
+        bufferBytes: topic.maxMessageBytes,
+        log,
+      });
+      readers.set(partition, reader);
+      return reader;
+    });
+    owned = assigned;
+    committer = commits;
+    log.info("Partitions assigned", { partitions });
+  }
+
+  /** Lets running handlers finish and commits their offsets, up to the drain timeout. */
+  async function drain(): Promise<void> {
+    for (const reader of owned) reader.stop();
+    const ended = Promise.all(owned.map((reader) => reader.ended)).then(committer?.flush);
+    if (await isSettled(ended, drainMs)) return;
+    for (const reader of owned) reader.abort();
+    if (await isSettled(ended, ABORT_GRACE_MS)) return;
+    log.error("Leaving the group while a handler is still running", {
+      waitedMs: drainMs + ABORT_GRACE_MS,
+    });
+  }
+
+  /**
+   * Runs one membership until it is stopped or the topic gains partitions. Resolves after running handlers have
+   * drained.
+   */
+  async function runMembership(stopped: AbortSignal, admin: Admin, watchdog: Watchdog): Promise<void> {
+    // Counted before joining, so that the assignment covers at least this many partitions.
+    const known = await countPartitions(admin, topic.name, stopped);
+    if (stopped.aborted) return;
+    const logRange = createLogRanges(admin, group, topic.name);
+    const rejoin = new AbortController();
+    const signal = AbortSignal.any([stopped, rejoin.signal]);
+    await using member: Member = adapter.openMember({
+      connection,
+      group,
+      topic,
+      log,
+      stuckMs,
+      onAssigned(partitions, id) {
+        memberId = id;
+        if (signal.aborted) loseAll();
+        else assign(member, partitions, logRange);
+      },
+      onLost: loseAll,
+      onFetched: (partition, fetched) => readers.get(partition)?.offer(fetched) ?? false,
+    });
+    const ended = new AbortController();
+    void waitForAddedPartitions(admin, topic.name, known, ended.signal).then((partitions) => {
+      if (partitions === undefined) return;
+      log.info("Rejoining the group so that all partitions are assigned", { partitions });
+      rejoin.abort();
+    });
+    try {
+      // The watchdog can only win this race by rejecting.
+      await Promise.race([member.consume(signal), watchdog.watch(() => owned, ended.signal)]);
+    } finally {
+      ended.abort();
+    }
+    await drain();
+  }
+
+  async function run(signal: AbortSignal): Promise<void> {
+    await using admin = createAdmin(adapter, { connection, log: options.log });
+    const watchdog = createWatchdog({ stuckMs, logRanges: () => admin.logRanges(topic.name) });
+    let failures = 0;
+    while (!signal.aborted) {
+      const startedAt = performance.now();
+      try {
+        await runMembership(signal, admin, watchdog);
+        loseAll();
+      } catch (error) {
+        loseAll();
+        if (signal.aborted) break;
+        if (performance.now() - startedAt > STABLE_MS) failures = 0;
+        failures += 1;
+        membershipProblem = `group ${group} is not consuming: ${errorText(error)}`;
+        log.warn("Consuming was interrupted; retrying", { failures, error });
+        await pause(backoff(failures, 500, 10_000), signal);
+      }
+    }
+    owned = [];
+    membershipProblem = `the consumer has left group ${group}`;
+  }
+
+  return {
+    run,
+    reopen: (partition) => readers.get(partition)?.reopen(),
+    get unhealthyReason() {
+      if (membershipProblem !== undefined) return membershipProblem;
+      const failed = owned.find(({ unhealthyReason }) => unhealthyReason !== undefined);
+      return failed && `${topic.name} partition ${failed.partition.partition}: ${failed.unhealthyReason}`;
+    },
+    get isJoined() {
+      return membershipProblem === undefined;
+    },
+    get assignment() {
+      return owned.map(({ partition }) => partition);
+    },
+    get memberId() {
+      return memberId;
+    },
+  };
+}
+
+/** Whether the promise resolves within the timeout. */
+async function isSettled(work: Promise<unknown>, ms: number): Promise<boolean> {
+  return within(ms, "Draining", work).then(
+    () => true,
+    () => false,
+  );
+}
+
+type LogRanges = (partition: number) => Promise<LogRange>;
+
+/** Looks up a partition's offset range. Concurrent lookups share one request. */
+function createLogRanges(admin: Admin, group: string, topic: string): LogRanges {
+  let pending: Promise<[Awaited<ReturnType<Admin["logRanges"]>>, ReadonlyMap<number, bigint>]> | undefined;
+  return async (partition) => {
+    pending ??= Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]).finally(() => {
+      pending = undefined;
+    });
+    const [ranges, committed] = await pending;
+    const range = ranges.get(partition);
+    if (range === undefined) throw new KafkaError(`topic ${topic} no longer has partition ${partition}`);
+    return { ...range, committed: committed.get(partition) };
+  };
+}

@@ -1,0 +1,151 @@
+import type { Kafka } from "kafkajs";
+
+import { TopicMissingError } from "../adapter.ts";
+import { type Fetched } from "../consumer/partition-reader.ts";
+import { type LogRange, type TopicPartition } from "../../log.ts";
+import { protocolError } from "./errors.ts";
+import { toFetched } from "./fetched.ts";
+import { type Broker, type Cluster, createCluster, toBatch } from "./library.ts";
+import { type RetryPolicy, withRetries } from "./retry.ts";
+import { fetchTopicId } from "./topic-id.ts";
+
+/** Reads partitions at any offset without joining a group. */
+export interface Reader {
+  /** Implements `AdminSession.readFrom`. */
+  readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<Fetched | undefined>;
+  /** Implements `Admin.logRanges`. */
+  logRanges(topic: string): Promise<ReadonlyMap<number, Omit<LogRange, "committed">>>;
+  /** Implements `Admin.offsetAt`. */
+  offsetAt(partition: TopicPartition, timestamp: number): Promise<bigint | undefined>;
+}
+
+/** Isolation levels. Consumers use READ_COMMITTED, which stops at the first open transaction. */
+const READ_UNCOMMITTED = 0;
+const READ_COMMITTED = 1;
+/** Special ListOffsets timestamps (Kafka protocol guide). */
+const LATEST = -1;
+const EARLIEST = -2;
+/** Errors that clear once the partition's leader is known again (Kafka protocol guide, Error codes). */
+const RETRY_POLICY: RetryPolicy = {
+  errors: new Set([
+    "UNKNOWN_TOPIC_OR_PARTITION",
+    "LEADER_NOT_AVAILABLE",
+    "NOT_LEADER_FOR_PARTITION",
+    "REPLICA_NOT_AVAILABLE",
+    "KAFKA_STORAGE_ERROR",
+    "FENCED_LEADER_EPOCH",
+    "UNKNOWN_LEADER_EPOCH",
+    "OFFSET_NOT_AVAILABLE",
+  ]),
+  initialMs: 20,
+  maxMs: 200,
+};
+
+/** Returns a function that connects the internal kafkajs cluster on its first call. */
+export function connectOnce(kafka: Kafka): () => Promise<Cluster> {
+  let connecting: Promise<Cluster> | undefined;
+  return () => {
+    if (connecting === undefined) {
+      const cluster = createCluster(kafka);
+      connecting = cluster.connect().then(() => cluster);
+    }
+    return connecting;
+  };
+}
+
+/** Creates a reader backed by the internal kafkajs cluster. */
+export function createReader(connected: () => Promise<Cluster>): Reader {
+  async function leaderOf({ topic, partition }: TopicPartition): Promise<Broker> {
+    const cluster = await connected();
+    await cluster.addTargetTopic(topic);
+    if (partition >= cluster.findTopicPartitionMetadata(topic).length) await cluster.refreshMetadata();
+    const [nodeId] = Object.keys(cluster.findLeaderForPartitions(topic, [partition]));
+    if (nodeId === undefined) throw new TopicMissingError(topic, partition);
+    return cluster.findBroker({ nodeId });
+  }
+
+  async function fetch(
+    { topic, partition }: TopicPartition,
+    offset: bigint,
+    maxBytes: number,
+  ): Promise<Fetched | undefined> {
+    const broker = await leaderOf({ topic, partition });
+    const fetchOffset = String(offset);
+    const { responses } = await broker.fetch({
+      isolationLevel: READ_COMMITTED,
+      maxWaitTime: 0,
+      minBytes: 1,
+      maxBytes,
+      topics: [{ topic, partitions: [{ partition, fetchOffset, maxBytes }] }],
+    });
+    const batch = toBatch(topic, fetchOffset, responses[0]?.partitions[0]);
+    return batch.isEmpty() ? undefined : toFetched(batch);
+  }
+
+  /** kafkajs would keep its cached list of partitions until a request fails. */
+  async function learnAddedPartitions(broker: Broker, topic: string): Promise<void> {
+    const cluster = await connected();
+    const [found] = (await broker.metadata([topic])).topicMetadata;
+    if (found?.partitionMetadata.length !== cluster.findTopicPartitionMetadata(topic).length)
+      await cluster.refreshMetadata();
+  }
+
+  /** Retries when partition leadership has moved. */
+  const retrying = async <T>(request: () => Promise<T>): Promise<T> =>
+    withRetries(await connected(), RETRY_POLICY, request);
+
+  /** Returns each partition's first offset at or after the timestamp, or -1 if there is none. */
+  function listOffsets(
+    topic: string,
+    timestamp: number,
+    isolationLevel: number = READ_UNCOMMITTED,
+    only?: readonly number[],
+  ): Promise<ReadonlyMap<number, bigint>> {
+    return retrying(async () => {
+      const cluster = await connected();
+      await cluster.addTargetTopic(topic);
+      const partitions =
+        only ?? cluster.findTopicPartitionMetadata(topic).map(({ partitionId }) => partitionId);
+      const leaders = Object.entries(cluster.findLeaderForPartitions(topic, partitions));
+      const pending = leaders.map(async ([nodeId, led]) => {
+        const broker = await cluster.findBroker({ nodeId });
+        const requested = led.map((partition) => ({ partition, timestamp }));
+        return broker.listOffsets({ isolationLevel, topics: [{ topic, partitions: requested }] });
+      });
+      const found = (await Promise.all(pending)).flatMap(({ responses }) => responses);
+      return new Map(
+        found.flatMap((each) =>
+          each.partitions.map(({ partition, offset }) => [partition, BigInt(offset)] as const),
+        ),
+      );
+    });
+  }
+
+  return {
+    async logRanges(topic) {
+      const broker = await leaderOf({ topic, partition: 0 });
+      const topicId = await fetchTopicId(broker, topic);
+      await retrying(() => learnAddedPartitions(broker, topic));
+      // Sequential, so that start <= stable <= end.
+      const starts = await listOffsets(topic, EARLIEST);
+      const partitions = [...starts.keys()];
+      const stables = await listOffsets(topic, LATEST, READ_COMMITTED, partitions);
+      const ends = await listOffsets(topic, LATEST, READ_UNCOMMITTED, partitions);
+      return new Map(
+        [...starts].map(([partition, start]) => [
+          partition,
+          { start, stable: stables.get(partition)!, end: ends.get(partition)!, topicId },
+        ]),
+      );
+    },
+    async offsetAt({ topic, partition }, timestamp) {
+      const offset = (await listOffsets(topic, timestamp, READ_UNCOMMITTED, [partition])).get(partition);
+      return offset === undefined || offset < 0n ? undefined : offset;
+    },
+    readFrom: (partition, offset, maxBytes) =>
+      retrying(() => fetch(partition, offset, maxBytes)).catch((error: unknown) => {
+        if (protocolError(error) === "OFFSET_OUT_OF_RANGE") return undefined;
+        throw error;
+      }),
+  };
+}

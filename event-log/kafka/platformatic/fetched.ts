@@ -1,0 +1,33 @@
+import { createAbortedFilter } from "../consumer/aborted-transactions.ts";
+import { type Fetched } from "../consumer/partition-reader.ts";
+import { type ReceivedRecord, type TopicPartition } from "../../log.ts";
+import { readBatches } from "./batch-reader.ts";
+import { type FetchedPartition } from "./fetch.ts";
+
+/**
+ * Converts one partition of a Fetch response, dropping control records and aborted transactions. Returns undefined if
+ * it has no batches. The library's own filter misses an aborted transaction whose marker is in a later fetch.
+ */
+export function toFetched(
+  of: TopicPartition,
+  from: bigint,
+  { bytes, abortedTransactions, highWatermark: end }: FetchedPartition,
+): Fetched | undefined {
+  const batches = readBatches(bytes, of);
+  const last = batches.at(-1);
+  if (last === undefined) return undefined;
+  const isAborted = createAbortedFilter(abortedTransactions);
+  const records: ReceivedRecord[] = [];
+  for (const { isControl, isTransactional, producerId, lastOffset, records: batch } of batches) {
+    const key = isControl ? batch[0]?.key : undefined;
+    const inAbortedTransaction = isAborted({
+      producerId,
+      offset: lastOffset,
+      marker: key && Buffer.from(key),
+    });
+    if (isControl || (isTransactional && inAbortedTransaction)) continue;
+    // A batch may start before the requested offset.
+    for (const record of batch) if (record.offset >= from) records.push(record);
+  }
+  return { from, next: last.lastOffset + 1n, end, records };
+}

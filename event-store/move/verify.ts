@@ -1,0 +1,66 @@
+import { type TimeBounds } from "#core/filter/time-bounds.ts";
+import { ALL, between } from "../opensearch/filter/query.ts";
+import { DAY_MICROS, dayOf } from "../opensearch/index-ranges.ts";
+import { refresh } from "../opensearch/refresh.ts";
+import { narrow, search } from "../opensearch/search/view.ts";
+import { listIndices } from "../opensearch/catalog/indices.ts";
+import { readMove } from "../opensearch/catalog/move.ts";
+import { weirCommand } from "#runtime/installation.ts";
+import { OperatorError } from "#runtime/service.ts";
+
+import { formatCount, type MoveContext, oldStore } from "./context.ts";
+
+// Each event was compared when it was written. These checks find those that were left out, or lost since.
+
+const COUNT_TIMEOUT_MS = 30_000;
+
+/**
+ * Compares the stores' numbers of events, one day at a time so that no statement runs for long. It reads all of PostgreSQL's
+ * events. Call it while nothing is being copied.
+ *
+ * @throws OperatorError if they differ.
+ */
+export async function verifyDays(context: MoveContext, onDay: (day: string) => void): Promise<void> {
+  const { db, signal } = context;
+  for (let time = await oldStore.nextEventTime(db, undefined); time !== undefined;) {
+    signal.throwIfAborted();
+    const from = BigInt(dayOf(time)) * DAY_MICROS;
+    const before = from + DAY_MICROS;
+    const day = new Date(Number(from / 1_000n)).toISOString().split("T")[0]!;
+    onDay(day);
+    await assertCount(context, { from, before }, await oldStore.countCopied(db, from, before), `for ${day}`);
+    time = await oldStore.nextEventTime(db, before);
+  }
+}
+
+/**
+ * Checks quickly that OpenSearch has as many events as were copied, and returns their number.
+ *
+ * @throws OperatorError if it does not.
+ */
+export async function verifyTotal(context: MoveContext): Promise<number> {
+  const { copied } = (await readMove(context.db.pool))!;
+  await assertCount(context, undefined, copied, "in all");
+  return copied;
+}
+
+async function assertCount(
+  { db, cluster, signal }: MoveContext,
+  times: TimeBounds | undefined,
+  expected: number,
+  scope: string,
+): Promise<void> {
+  const indices = await listIndices(db.pool);
+  const view = narrow({ cluster, db: db.pool, timeoutMs: COUNT_TIMEOUT_MS, indices, signal }, times ?? {});
+  await refresh(
+    cluster,
+    view.indices.map(({ name }) => name),
+  );
+  const query = times === undefined ? ALL : between("time", times);
+  const found = (await search(view, { query, track_total_hits: true })).hits?.total?.value ?? 0;
+  if (found === expected) return;
+  throw new OperatorError(
+    `OpenSearch has ${formatCount(found)} events ${scope}, but should have ${formatCount(expected)}. PostgreSQL is still the store. ` +
+      `Run \`${weirCommand("store cancel")}\`, and start the move again.`,
+  );
+}

@@ -1,0 +1,105 @@
+import { type LogPosition } from "#core/event.ts";
+import { type OffsetRange, type PartitionRange } from "#core/store/log.ts";
+import { microsSql } from "#postgres/db/columns.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+import { logStartTimes } from "#postgres/log/resets.ts";
+
+/** One log of a partition. `log` is when reading of it began, in microseconds since 1970, or 0 for the first. */
+export interface PartitionLog extends Omit<LogPosition, "offset"> {
+  readonly log: bigint;
+}
+
+// Rows are locked in a fixed order.
+const COMMIT = `
+insert into events.committed_offsets as known (topic, partition, log, offsets)
+select topic, partition, log, range_agg(int8range(first, last, '[]'))
+from unnest($1::text[], $2::int4[], $3::int8[], $4::int8[], $5::int8[]) as batch (topic, partition, log, first, last)
+group by topic, partition, log order by topic, partition, log
+on conflict (topic, partition, log) do update set offsets = known.offsets + excluded.offsets, commits = known.commits + 1`;
+
+/** Records that the events of these offsets are committed together with the transaction. */
+export async function commitOffsets(tx: Tx, ranges: readonly (PartitionLog & OffsetRange)[]): Promise<void> {
+  if (ranges.length === 0) return;
+  await tx.query({
+    name: "opensearch.commit",
+    text: COMMIT,
+    values: [...columnsOf(ranges), ranges.map(({ from }) => from), ranges.map(({ to }) => to - 1n)],
+  });
+}
+
+// A range includes its dead letters, and a later version may be able to store one when it reads it again.
+const ARE_COMMITTED = `
+select nth::int
+from unnest($1::text[], $2::int4[], $3::int8[], $4::int8[]) with ordinality as wanted (topic, partition, log, "offset", nth)
+join events.committed_offsets using (topic, partition, log)
+where offsets @> "offset" and not exists (
+  select from consumer.checkpoint join consumer.dead_letter using (group_id, topic, partition)
+  where topic = wanted.topic and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log_since offset 0
+)`;
+
+/** Returns whether each position is committed, in order. */
+export async function areCommitted(
+  db: Pick<Tx, "query">,
+  positions: readonly (PartitionLog & LogPosition)[],
+): Promise<readonly boolean[]> {
+  if (positions.length === 0) return [];
+  const { rows } = await db.query<{ nth: number }>({
+    name: "opensearch.are-committed",
+    text: ARE_COMMITTED,
+    values: [...columnsOf(positions), positions.map(({ offset }) => offset)],
+  });
+  const committed = new Set(rows.map(({ nth }) => nth - 1));
+  return positions.map((_, index) => committed.has(index));
+}
+
+const OVERLAPS = `
+select from unnest($1::text[], $2::int4[], $3::int8[], $4::int8[], $5::int8[]) as wanted (topic, partition, log, first, next)
+join events.committed_offsets using (topic, partition, log)
+where offsets && int8range(first, next) limit 1`;
+
+/** Whether any offset of these ranges is committed. It costs far less than asking for each. */
+export async function isAnyCommitted(
+  db: Pick<Tx, "query">,
+  ranges: readonly (PartitionLog & OffsetRange)[],
+): Promise<boolean> {
+  const { rows } = await db.query({
+    name: "opensearch.overlaps",
+    text: OVERLAPS,
+    values: [...columnsOf(ranges), ranges.map(({ from }) => from), ranges.map(({ to }) => to)],
+  });
+  return rows.length > 0;
+}
+
+/** SQL: the committed offsets within a range, as an int8multirange or null. The arguments are SQL expressions. */
+export function committedWithin(range: Readonly<Record<keyof PartitionRange, string>>): string {
+  const since = `greatest(${range.logSince}::timestamptz, 'epoch')`;
+  return `(select offsets * int8multirange(int8range(${range.from}, ${range.to})) from events.committed_offsets
+    where topic = ${range.topic} and partition = ${range.partition} and log = ${microsSql(since)})`;
+}
+
+/** Returns a value that changes whenever events are committed. */
+export async function commitCount(db: Pick<Tx, "query">): Promise<string> {
+  const { rows } = await db.query<{ commits: string }>({
+    name: "opensearch.commits",
+    text: "select coalesce(sum(commits), 0) as commits from events.committed_offsets",
+  });
+  return rows[0]!.commits;
+}
+
+/** Returns the `log` of each partition of a topic that has been recreated. */
+export async function currentLogs(
+  db: Pick<Tx, "query">,
+  topic: string,
+): Promise<ReadonlyMap<number, bigint>> {
+  const { rows } = await db.query<{ partition: number; log: string }>({
+    name: "opensearch.logs",
+    text: `select log_partition as partition, ${microsSql("log_since")} as log
+      from ${logStartTimes("$1")} as started where isfinite(log_since)`,
+    values: [topic],
+  });
+  return new Map(rows.map(({ partition, log }) => [partition, BigInt(log)]));
+}
+
+function columnsOf(logs: readonly PartitionLog[]): unknown[][] {
+  return [logs.map(({ topic }) => topic), logs.map(({ partition }) => partition), logs.map(({ log }) => log)];
+}

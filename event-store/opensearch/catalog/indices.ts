@@ -1,0 +1,67 @@
+import { microsSql } from "#postgres/db/columns.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+
+/** An OpenSearch index and the event times that it holds. */
+export interface IndexRange {
+  readonly name: string;
+  /** In days since 1970. The end is exclusive. */
+  readonly firstDay: number;
+  readonly endDay: number;
+}
+
+/** A listed index. */
+export interface IndexRow extends IndexRange {
+  /** Differs from that of an earlier index with the same name. */
+  readonly id: number;
+}
+
+const LIST_INDICES = `
+select id, name, lower(days) as "firstDay", upper(days) as "endDay" from events.opensearch_index
+where removed_index is null order by days`;
+
+/** Lists the indices, oldest first. */
+export async function listIndices(db: Pick<Tx, "query">): Promise<readonly IndexRow[]> {
+  return (await db.query<IndexRow>({ name: "opensearch.indices", text: LIST_INDICES })).rows;
+}
+
+/** Records an index, unless one of its days has another. */
+export async function addIndex(db: Pick<Tx, "query">, { name, firstDay, endDay }: IndexRange): Promise<void> {
+  await db.query({
+    text: "insert into events.opensearch_index (name, days) values ($1, int4range($2, $3)) on conflict do nothing",
+    values: [name, firstDay, endDay],
+  });
+}
+
+/** An index that is no longer listed, but may still be in the cluster. */
+export interface IndexRemoval extends Pick<IndexRow, "id" | "name"> {
+  /** The index behind the alias. */
+  readonly index: string;
+  /** Otherwise it only loses its alias. */
+  readonly drop: boolean;
+}
+
+/** Takes an index off the list. Its days get no other index until {@link forgetIndex}. */
+export async function beginRemoval(tx: Tx, { id, index, drop }: IndexRemoval): Promise<void> {
+  await tx.query({
+    text: "update events.opensearch_index set removed_index = $2, is_dropped = $3 where id = $1 and removed_index is null",
+    values: [id, index, drop],
+  });
+}
+
+/** Lists the removals that were begun. */
+export async function listRemovals(db: Pick<Tx, "query">): Promise<readonly IndexRemoval[]> {
+  const text = `select id, name, removed_index as index, is_dropped as drop from events.opensearch_index
+    where removed_index is not null`;
+  return (await db.query<IndexRemoval>({ text })).rows;
+}
+
+/** Completes a removal. */
+export async function forgetIndex(db: Pick<Tx, "query">, id: number): Promise<void> {
+  await db.query({ text: "delete from events.opensearch_index where id = $1", values: [id] });
+}
+
+/** PostgreSQL's clock, in microseconds since 1970. */
+export async function databaseTime(db: Pick<Tx, "query">): Promise<bigint> {
+  const text = `select ${microsSql("now()")} as micros`;
+  return BigInt((await db.query<{ micros: string }>({ name: "opensearch.time", text })).rows[0]!.micros);
+}

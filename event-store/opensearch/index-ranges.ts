@@ -1,0 +1,73 @@
+import { floorMicros } from "#core/encoding/timestamp.ts";
+import { type TimeSpan } from "#core/store/periods.ts";
+import { type IndexRange } from "./catalog/indices.ts";
+
+/** The length of a day in microseconds. */
+export const DAY_MICROS = 86_400_000_000n;
+const DAY_MS = 86_400_000;
+
+/** The days that indices can hold: the years 0 to 9999. */
+export const ALL_DAYS: Omit<IndexRange, "name"> = { firstDay: -719_528, endDay: 2_932_897 };
+
+/** How new indices divide time. */
+export interface Layout {
+  readonly prefix: string;
+  /** The length of an index for events within the retention. */
+  readonly indexDays: number;
+  /** How far back the retention reaches. */
+  readonly retentionDays: number;
+}
+
+/** The day of a time in microseconds, counted from 1970. */
+export function dayOf(time: bigint): number {
+  return Number(floorMicros(time, DAY_MICROS) / DAY_MICROS);
+}
+
+/** The times that an index holds, in milliseconds since 1970. */
+export function spanOf({ firstDay, endDay }: IndexRange): TimeSpan {
+  return { from: firstDay * DAY_MS, before: endDay * DAY_MS };
+}
+
+/** The index that holds a day, if there is one. */
+export function indexOfDay<T extends IndexRange>(indices: readonly T[], day: number): T | undefined {
+  return indices.find(({ firstDay, endDay }) => firstDay <= day && day < endDay);
+}
+
+/**
+ * Chooses the index for a day that has none. Outside the retention, an index is about half as long as it is far away,
+ * so that events with stray times cannot exhaust the cluster's shards.
+ */
+export function planIndex(
+  layout: Layout,
+  existing: readonly IndexRange[],
+  day: number,
+  today: number,
+): IndexRange {
+  const distance = Math.max(day - today, today - layout.retentionDays - day);
+  let length = layout.indexDays;
+  while (length * 4 <= distance) length *= 2;
+  const start = Math.floor(day / length) * length;
+  const before = existing.map((each) => each.endDay).filter((end) => end <= day);
+  const after = existing.map((each) => each.firstDay).filter((first) => first > day);
+  const firstDay = Math.max(start, ALL_DAYS.firstDay, ...before);
+  const endDay = Math.min(start + length, ALL_DAYS.endDay, ...after);
+  return {
+    name: `${layout.prefix}-events-${formatDay(firstDay)}-${formatDay(endDay - 1)}`,
+    firstDay,
+    endDay,
+  };
+}
+
+/** The index with a name that {@link planIndex} chose; undefined for any other name. */
+export function parseIndexName(prefix: string, name: string): IndexRange | undefined {
+  const [, owner, first, last] = /^(.+)-events-(\d{4}\.\d\d\.\d\d)-(\d{4}\.\d\d\.\d\d)$/.exec(name) ?? [];
+  return owner === prefix ? { name, firstDay: parseDay(first!), endDay: parseDay(last!) + 1 } : undefined;
+}
+
+function formatDay(day: number): string {
+  return new Date(day * DAY_MS).toISOString().slice(0, 10).replaceAll("-", ".");
+}
+
+function parseDay(text: string): number {
+  return Date.parse(text.replaceAll(".", "-")) / DAY_MS;
+}

@@ -1,0 +1,123 @@
+import { type TimeBounds } from "#core/filter/time-bounds.ts";
+import { StoreTimeoutError } from "#core/store/store.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+
+import { type IndexRow, listIndices } from "../catalog/indices.ts";
+import { type Cluster } from "../cluster.ts";
+import { ClusterUnavailableError, type Failure, toError } from "../errors.ts";
+import { DAY_MICROS, dayOf, indexOfDay } from "../index-ranges.ts";
+import { refreshCommitted } from "../refresh.ts";
+
+/** What reads need. */
+export interface Reader {
+  readonly cluster: Cluster;
+  /** Lists the indices, and tells whether they need a refresh. */
+  readonly db: Pick<Tx, "query">;
+  /** The limit on each request, and on re-checking events for a read without a budget. */
+  readonly timeoutMs: number;
+}
+
+/** Indices in which one read can find every event that was committed when it began. */
+export interface View extends Reader {
+  /** Oldest first. */
+  readonly indices: readonly IndexRow[];
+  readonly signal: AbortSignal | undefined;
+}
+
+/** The event times that a read needs: a range, or single times. */
+export type Times = TimeBounds | readonly bigint[];
+
+/** Begins a read. */
+export async function openView(reader: Reader, times: Times, signal?: AbortSignal): Promise<View> {
+  signal?.throwIfAborted();
+  const view = narrow({ ...reader, indices: await listIndices(reader.db), signal }, times);
+  // Other reads share the refresh, so it goes on if this one gives up.
+  const refreshed = refreshCommitted(reader.cluster, reader.db, namesOf(view));
+  const { promise: stopped, reject } = Promise.withResolvers<never>();
+  const abort = (): void => reject(signal!.reason);
+  const timer = setTimeout(
+    () => reject(new StoreTimeoutError("OpenSearch did not refresh its indices in time.")),
+    reader.timeoutMs,
+  );
+  signal?.addEventListener("abort", abort);
+  try {
+    await Promise.race([refreshed, stopped]);
+    return view;
+  } finally {
+    clearTimeout(timer);
+    signal?.removeEventListener("abort", abort);
+  }
+}
+
+/** Leaves out the indices that have none of these times. */
+export function narrow(view: View, times: Times): View {
+  if ("length" in times) {
+    const needed = new Set(times.map((time) => indexOfDay(view.indices, dayOf(time))));
+    return { ...view, indices: view.indices.filter((index) => needed.has(index)) };
+  }
+  const { from = -Infinity, before = Infinity } = times;
+  const overlaps = ({ firstDay, endDay }: IndexRow): boolean =>
+    BigInt(firstDay) * DAY_MICROS < before && BigInt(endDay) * DAY_MICROS > from;
+  return { ...view, indices: view.indices.filter(overlaps) };
+}
+
+const namesOf = ({ indices }: View): string[] => indices.map(({ name }) => name);
+
+/** The complete result of a search. Without any index, it has no aggregations. */
+export interface Result<Hit, Aggregations> {
+  readonly hits?: { readonly total?: { readonly value: number }; readonly hits?: readonly Hit[] };
+  readonly aggregations?: Aggregations;
+}
+
+interface Outcome {
+  readonly status: number;
+  readonly error?: Failure;
+  readonly timed_out: boolean;
+  readonly _shards: { readonly total: number; readonly successful: number };
+}
+
+/** OpenSearch gets the time to cancel a slow search itself. The client would take the node for dead, and try the others. */
+const GRACE_MS = 2_000;
+
+/**
+ * Runs searches with one request. By default they return no hits, and do not count them.
+ *
+ * @throws StoreUnavailableError unless every shard has responded in full, or StoreTimeoutError.
+ */
+export async function searchEach<Hit = never, Aggregations = never>(
+  view: View,
+  searches: readonly object[],
+): Promise<readonly Result<Hit, Aggregations>[]> {
+  // To OpenSearch, no index means every index.
+  if (view.indices.length === 0 || searches.length === 0) return searches.map(() => ({}));
+  // Unlike `_search`, this takes the indices in the body, where there is room for all of them.
+  const header = JSON.stringify({
+    index: namesOf(view),
+    allow_partial_search_results: false,
+    cancel_after_time_interval: `${view.timeoutMs}ms`,
+  });
+  const lines = searches
+    .map((body) => `${header}\n${JSON.stringify({ size: 0, track_total_hits: false, ...body })}\n`)
+    .join("");
+  const { responses } = await view.cluster.request<{
+    responses: readonly (Outcome & Result<Hit, Aggregations>)[];
+  }>({ method: "POST", path: "/_msearch", lines, timeoutMs: view.timeoutMs + GRACE_MS }, view.signal);
+  for (const { status, error, timed_out: isLate, _shards: shards } of responses) {
+    if (error?.root_cause?.some(({ type }) => type === "task_cancelled_exception"))
+      throw new StoreTimeoutError("The query exceeded the statement timeout.");
+    if (error !== undefined) throw toError(status, error);
+    if (isLate) throw new StoreTimeoutError("The search exceeded OpenSearch's own timeout.");
+    // A shard that is missing does not count as failed.
+    if (shards.successful < shards.total)
+      throw new ClusterUnavailableError("A shard of OpenSearch did not respond.");
+  }
+  return responses;
+}
+
+/** Runs one search, like {@link searchEach}. */
+export async function search<Hit = never, Aggregations = never>(
+  view: View,
+  body: object,
+): Promise<Result<Hit, Aggregations>> {
+  return (await searchEach<Hit, Aggregations>(view, [body]))[0]!;
+}

@@ -1,0 +1,115 @@
+import { restrictFilter } from "#core/filter/restrict.ts";
+import { type Covered, type OrderedQuery, type SearchQuery } from "#core/store/search.ts";
+import { type EventStore, StoreUnavailableError } from "#core/store/store.ts";
+import { type Visibility } from "#core/tenants/visibility.ts";
+import { isTransientReadError } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+
+import { fetchEvents, listKeys } from "./fetch.ts";
+import { logFloor, retained } from "./log/floor.ts";
+import { logProgress } from "./log/positions.ts";
+import { readLog } from "./log/reader.ts";
+import { offsetsOfNewest, offsetsSince } from "./log/seek.ts";
+import { areStored, countStored } from "./log/stored-offsets.ts";
+import { findAt, findByName, getEvent, timesOf, typesOf } from "./lookup.ts";
+import { readUsage } from "./partitions/usage.ts";
+import { readOverview } from "./rollups/overview.ts";
+import { listTypes } from "./rollups/types.ts";
+import { adviceFor } from "./search/advice.ts";
+import { facetEvents } from "./search/facets.ts";
+import { summarizeSlices } from "./search/partial-summary.ts";
+import { payloadStarts } from "./search/payload-starts.ts";
+import { exportEvents, searchPage } from "./search/search.ts";
+import { countEvents, histogramEvents } from "./search/summaries.ts";
+import { eraseEvents } from "./write/erase.ts";
+import { writeEvents } from "./write/events.ts";
+import { findRejected, rejectionOf } from "./write/rejected-rows.ts";
+
+// The event store in PostgreSQL. Only this file and joins.ts may be imported from outside the folder.
+
+export { createStoreMaintenance, setUpStore } from "./maintenance/maintenance.ts";
+export * from "./move/read.ts";
+export * from "./move/tables.ts";
+export { SEARCH_SETTINGS } from "./search/search.ts";
+
+/**
+ * Facets are exact for up to `candidates` matches. Above that, only the newest `sample` are counted: a larger one would
+ * dominate the cost of an unfiltered first page.
+ */
+const FACET_LIMITS = { candidates: 50_000, sample: 3_000 };
+
+/**
+ * Creates the store on a pool. To serve searches, the pool needs {@link SEARCH_SETTINGS}.
+ *
+ * @param minRows every call with a budget checks at least this many events. The default takes a few milliseconds.
+ */
+export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> {
+  const budgetOf = ({ budgetMs: ms }: OrderedQuery) => (ms === undefined ? undefined : { ms, minRows });
+  const reading =
+    <Arguments extends unknown[], T>(read: (db: Database, ...rest: Arguments) => Promise<T>) =>
+    (...rest: Arguments): Promise<T> =>
+      read(db, ...rest).catch(throwReadError);
+  const summarizing = <Query extends OrderedQuery, T>(
+    summarize: (db: Database, query: NoInfer<Query>, signal?: AbortSignal) => Promise<T>,
+  ) =>
+    reading(async (_, request: Query, signal?: AbortSignal): Promise<Covered<T>> => {
+      const query = restricted(request);
+      const ofPart = (part: SearchQuery, limited?: AbortSignal) =>
+        summarize(db, { ...query, ...part }, limited);
+      const budget = budgetOf(query);
+      if (budget === undefined) return { value: await ofPart(query, signal), bounds: undefined };
+      return summarizeSlices(db, query, budget, ofPart, signal);
+    });
+  return {
+    page: (query, signal) => searchPage(db, restricted(query), budgetOf(query), signal).catch(throwReadError),
+    payloadStarts: reading(payloadStarts),
+    async *export(query, signal) {
+      try {
+        yield* exportEvents(db, restricted(query), budgetOf(query), signal);
+      } catch (error) {
+        throwReadError(error);
+      }
+    },
+    count: summarizing(countEvents),
+    facets: summarizing((_, query, signal) => facetEvents(db, { ...query, ...FACET_LIMITS }, signal)),
+    histogram: summarizing(histogramEvents),
+    overview: reading(readOverview),
+    listTypes: reading(listTypes),
+    adviceFor,
+
+    get: reading(getEvent),
+    timesOf: reading(timesOf),
+    typesOf: reading(typesOf),
+    findByName: reading(findByName),
+    findAt: reading(findAt),
+
+    logProgress: reading(logProgress),
+    logFloor: reading(logFloor),
+    readLog: reading(readLog),
+    offsetsSince: reading(offsetsSince),
+    offsetsOfNewest: (topic, query, signal) =>
+      offsetsOfNewest(db, topic, restricted(query), signal).catch(throwReadError),
+    areStored: reading(areStored),
+    countStored: reading(countStored),
+    retained: reading(retained),
+    usage: reading(readUsage),
+
+    write: writeEvents,
+    rejectionOf,
+    findRejected: (events, signal) => findRejected(db, events, signal),
+    fetch: fetchEvents,
+    listKeys,
+    erase: eraseEvents,
+  };
+}
+
+/** Behind this file, a query's visibility is a condition of its filter, which the planner treats like any other. */
+function restricted<Query extends SearchQuery & { readonly visibility: Visibility }>(query: Query): Query {
+  return { ...query, filter: restrictFilter(query.filter, query.visibility) };
+}
+
+function throwReadError(error: unknown): never {
+  const isTransient = error instanceof Error && isTransientReadError(error);
+  throw isTransient ? new StoreUnavailableError(error.message, { cause: error }) : error;
+}

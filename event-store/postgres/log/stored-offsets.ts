@@ -1,0 +1,83 @@
+import { type LogPosition } from "#core/event.ts";
+import { type OffsetRange, type PartitionRange, type StoredOffsets } from "#core/store/log.ts";
+import { type TimeSpan } from "#core/store/periods.ts";
+import { encodeArray } from "#postgres/db/binary-format.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { read } from "#postgres/db/read.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+import { logStartTimes } from "#postgres/log/resets.ts";
+
+import { storedOffsets } from "../joins.ts";
+import { IS_IN_CURRENT_LOG } from "./current-log.ts";
+
+const ARE_STORED = `
+select exists (
+  select from events.event where topic = $1 and partition = wanted.partition and "offset" = wanted."offset" and ${IS_IN_CURRENT_LOG} offset 0
+) as is_stored
+from unnest($2::int4[], $3::int8[]) with ordinality as wanted (partition, "offset", nth)
+left join ${logStartTimes("$1")} as log on log_partition = wanted.partition order by nth`;
+
+/** Implements `EventLog.areStored`. */
+export async function areStored(
+  db: Database,
+  topic: string,
+  positions: readonly Omit<LogPosition, "topic">[],
+): Promise<readonly boolean[]> {
+  const partitions = positions.map(({ partition }) => partition);
+  const offsets = positions.map(({ offset }) => offset);
+  const rows = await read<{ is_stored: boolean }>(db, {
+    name: "stored-offsets.each",
+    text: ARE_STORED,
+    values: [topic, encodeArray("int4", partitions), encodeArray("int8", offsets)],
+  });
+  return rows.map((row) => row.is_stored);
+}
+
+/** Implements `EventLog.countStored`. */
+export async function countStored(db: Database, range: PartitionRange): Promise<StoredOffsets> {
+  const { topic, partition, from, to, logSince } = range;
+  // A topic's first log needs no storing times, so the index alone has the answer.
+  const isFirst = logSince === "-infinity";
+  const stored = storedOffsets({
+    topic: "$1",
+    partition: "$2",
+    from: "$3",
+    to: "$4",
+    ...(!isFirst && { since: "$5" }),
+  });
+  const rows = await read<{ count: string; from: string; to: string }>(db, {
+    name: isFirst ? "stored-offsets.count" : "stored-offsets.count-since",
+    text: `select count, lower(span) as from, upper(span) as to
+      from (select count(*), range_agg(int8range("offset", "offset", '[]')) as spans from (${stored}) as stored) as counted,
+        unnest(spans) as span order by span`,
+    values: [topic, partition, from, to, ...(isFirst ? [] : [logSince])],
+  });
+  return {
+    count: BigInt(rows[0]?.count ?? 0),
+    ranges: rows.map((row) => ({ from: BigInt(row.from), to: BigInt(row.to) })),
+  };
+}
+
+const LIST_OFFSETS = `
+select lower(span) as from, upper(span) as to from unnest((
+  select range_agg(int8range("offset", "offset", '[]')) from (
+    select "offset" from events.event
+    where topic = $1 and partition = $2 and "offset" >= $3 and "offset" < $4 and stored_at >= $5::timestamptz
+      and occurred_at >= $6 and occurred_at < $7
+    order by "offset" limit $8
+  ) as stored
+)) as span order by span`;
+
+/** Implements `StoreMaintenance.listOffsets`. */
+export async function listOffsets(
+  tx: Tx,
+  period: TimeSpan,
+  { topic, partition, from, to, logSince }: PartitionRange,
+  limit: number,
+): Promise<readonly OffsetRange[]> {
+  const { rows } = await tx.query<{ from: string; to: string }>({
+    text: LIST_OFFSETS,
+    values: [topic, partition, from, to, logSince, new Date(period.from), new Date(period.before), limit],
+  });
+  return rows.map((row) => ({ from: BigInt(row.from), to: BigInt(row.to) }));
+}

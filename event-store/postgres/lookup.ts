@@ -1,0 +1,187 @@
+import { occurredAt } from "#core/event-time.ts";
+import { type LogPosition } from "#core/event.ts";
+import { idTerm } from "#core/search/terms.ts";
+import { type EventKey, type EventRecord, type FoundEvent } from "#core/store/lookup.ts";
+import { type FullKey } from "#core/store/writer.ts";
+import { type AllEvents, type Visibility } from "#core/tenants/visibility.ts";
+import { encodeArray, encodeTimestamptz } from "#postgres/db/binary-format.ts";
+import { microsSql } from "#postgres/db/columns.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { read } from "#postgres/db/read.ts";
+import { encodePositions } from "#postgres/log/positions.ts";
+
+import {
+  EVENT_COLUMNS,
+  type EventRow,
+  SUMMARY_COLUMNS,
+  type SummaryRow,
+  toStoredEvent,
+  toSummary,
+} from "./event-row.ts";
+import { isVisibleSql } from "./filter/compile.ts";
+import { INCOMPLETE } from "./filter/text.ts";
+import { isStorable } from "./filter/values.ts";
+
+// Implements EventLookup.
+
+/** SQL: whether a row is visible. A statement that uses it starts its values with {@link valuesOf}. */
+const IS_VISIBLE = `($1::text is null or ${isVisibleSql("$1", "$2::text[]")})`;
+
+function valuesOf(visibility: Visibility): readonly unknown[] {
+  return visibility.tenant === undefined ? [null, null] : [visibility.tenant, [...visibility.publicTypes]];
+}
+
+const NAMED = `from events.event where ${IS_VISIBLE} and source = $3 and id = $4`;
+const BY_KEY = `${NAMED} and occurred_at = $5::timestamptz`;
+// The id's term finds its rows, except those with incomplete terms.
+const BY_NAME = `${NAMED} and (terms @> $5::int4[] or ${INCOMPLETE})`;
+const AS_ACCEPTED = `order by receive_time, partition, "offset"`;
+
+/** Selects up to `limit` rows with a key's name, the first accepted first. */
+function selectNamed(
+  name: string,
+  columns: string,
+  { source, id, time }: EventKey,
+  limit: number,
+  visibility: Visibility,
+) {
+  return time === undefined
+    ? {
+        name: `${name}.${limit}`,
+        text: `select ${columns} ${BY_NAME} ${AS_ACCEPTED} limit ${limit}`,
+        values: [...valuesOf(visibility), source, id, [idTerm(id)]],
+      }
+    : {
+        name: `${name}.at`,
+        text: `select ${columns} ${BY_KEY}`,
+        values: [...valuesOf(visibility), source, id, encodeTimestamptz(time)],
+      };
+}
+
+const OTHER_TIMES = `
+select ${microsSql("occurred_at")} as micros from (select * ${BY_NAME} and occurred_at <> $6::timestamptz offset 0) as event
+order by occurred_at limit 100`;
+
+export async function getEvent(
+  db: Database,
+  key: EventKey,
+  visibility: Visibility,
+  signal?: AbortSignal,
+): Promise<FoundEvent | undefined> {
+  const { source, id } = key;
+  if (!isStorable(source) || !isStorable(id)) return undefined;
+  const [row] = await read<EventRow>(
+    db,
+    selectNamed("lookup.get", EVENT_COLUMNS, key, 1, visibility),
+    signal,
+  );
+  if (row === undefined) return undefined;
+  const event = toStoredEvent(row);
+  const values = [...valuesOf(visibility), source, id, [idTerm(id)], encodeTimestamptz(occurredAt(event))];
+  const others = await read<{ micros: string }>(
+    db,
+    { name: "lookup.other-times", text: OTHER_TIMES, values },
+    signal,
+  );
+  return { event, otherTimes: others.map(({ micros }) => BigInt(micros)) };
+}
+
+const TIMES = `
+select ${microsSql("occurred_at")} as micros
+from unnest($3::text[], $4::text[], $5::timestamptz[], $6::int4[]) with ordinality as wanted (source, id, time, term, nth)
+left join lateral (
+  (select occurred_at from events.event
+    where ${IS_VISIBLE} and source = wanted.source and id = wanted.id and occurred_at = wanted.time)
+  union all
+  (select occurred_at from events.event
+    where wanted.time is null and ${IS_VISIBLE} and source = wanted.source and id = wanted.id
+      and (terms @> array[term] or ${INCOMPLETE})
+    ${AS_ACCEPTED} limit 1)
+) as stored on true order by nth`;
+
+export async function timesOf(
+  db: Database,
+  keys: readonly EventKey[],
+  visibility: Visibility,
+  signal?: AbortSignal,
+): Promise<readonly (bigint | undefined)[]> {
+  const times = keys.map(({ time }) => time);
+  const values = [
+    ...valuesOf(visibility),
+    keys.map(({ source }) => source),
+    keys.map(({ id }) => id),
+    encodeArray("timestamptz", times),
+    keys.map(({ id }) => idTerm(id)),
+  ];
+  const rows = await read<{ micros: string | null }>(
+    db,
+    { name: "lookup.times", text: TIMES, values },
+    signal,
+  );
+  return rows.map(({ micros }) => (micros === null ? undefined : BigInt(micros)));
+}
+
+const TYPES = `
+select (select type from events.event where ${IS_VISIBLE} and occurred_at = wanted.time and source = wanted.source and id = wanted.id)
+from unnest($3::timestamptz[], $4::text[], $5::text[]) with ordinality as wanted (time, source, id, nth) order by nth`;
+
+export async function typesOf(
+  db: Database,
+  keys: readonly FullKey[],
+  visibility: Visibility,
+  signal?: AbortSignal,
+): Promise<readonly (string | undefined)[]> {
+  const times = keys.map((key) => key.occurredAt);
+  const values = [
+    ...valuesOf(visibility),
+    encodeArray("timestamptz", times),
+    keys.map(({ source }) => source),
+    keys.map(({ eventId }) => eventId),
+  ];
+  const rows = await read<{ type: string | null }>(db, { name: "lookup.types", text: TYPES, values }, signal);
+  return rows.map(({ type }) => type ?? undefined);
+}
+
+const RECORD_COLUMNS = `${SUMMARY_COLUMNS}, ${microsSql("occurred_at")} as micros, ${microsSql("stored_at")} as stored_micros`;
+
+interface RecordRow extends SummaryRow {
+  readonly micros: string;
+  readonly stored_micros: string;
+}
+
+function toRecord(row: RecordRow): EventRecord {
+  return { event: toSummary(row), eventTime: BigInt(row.micros), storedAt: BigInt(row.stored_micros) };
+}
+
+export async function findByName(
+  db: Database,
+  key: EventKey,
+  limit: number,
+  visibility: Visibility,
+  signal?: AbortSignal,
+): Promise<readonly EventRecord[]> {
+  const rows = await read<RecordRow>(
+    db,
+    selectNamed("lookup.named", RECORD_COLUMNS, key, limit, visibility),
+    signal,
+  );
+  return rows.map(toRecord);
+}
+
+export async function findAt(
+  db: Database,
+  positions: readonly LogPosition[],
+  limit: number,
+  _: AllEvents,
+  signal?: AbortSignal,
+): Promise<readonly EventRecord[]> {
+  // The lateral join forces one index lookup per position, whatever the planner estimates.
+  const text = `select ${RECORD_COLUMNS} from unnest($1::text[], $2::int[], $3::bigint[]) as wanted (t, p, o) cross join lateral (
+    select * from events.event where partition = p and "offset" = o and topic = t limit ${limit}) as found limit ${limit}`;
+  const rows = await read<RecordRow>(
+    db,
+    { name: `lookup.at.${limit}`, text, values: encodePositions(positions) },
+    signal,
+  );
+  return rows.map(toRecord);
+}

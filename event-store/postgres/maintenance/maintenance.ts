@@ -1,0 +1,100 @@
+import { type Age } from "#core/store/age.ts";
+import { type StoreMaintenance } from "#core/store/maintenance.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { readMove } from "../../opensearch/catalog/move.ts";
+import { listOffsets } from "../log/stored-offsets.ts";
+import { countDetached, listPartitions } from "../partitions/catalog.ts";
+import { countDefaultRows, countPartitionsAhead, ensurePartitions } from "../partitions/partitions.ts";
+import { deleteTimelessKeys, removePartition, safeRetentionTime } from "../partitions/retention.ts";
+import { createHistoryPartitions, type HistoryOptions } from "./history.ts";
+import { createIndexTerms } from "./merge-terms.ts";
+import { createRollUp, type RollUpOptions } from "./roll-up.ts";
+
+/** Options for {@link createStoreMaintenance}. `intervalMs` is that of the rollups. */
+export interface MaintenanceOptions extends RollUpOptions, Omit<HistoryOptions, "now"> {}
+
+const DAY_MS = 86_400_000;
+
+/** Looks after the table partitions, the rollups, the row groups and the term index. */
+export function createStoreMaintenance(options: MaintenanceOptions): StoreMaintenance<Tx> {
+  const { db, telemetry, retention } = options;
+  const log = options.log.scope("maintain");
+  const history = createHistoryPartitions({ ...options, log: options.log.scope("partitions") });
+  const rollUp = createRollUp({ ...options, log });
+  let seen: Readonly<Record<"defaultRows" | "ahead" | "detached", number>> | undefined;
+
+  async function count(time: Date): Promise<void> {
+    try {
+      const [defaultRows, ahead, detached] = [
+        await countDefaultRows(db),
+        await countPartitionsAhead(db, time),
+        await countDetached(db),
+      ];
+      if (defaultRows > 0 && defaultRows !== seen?.defaultRows) {
+        log.error("The default partition has rows because the table partition for their time was missing", {
+          rows: defaultRows,
+        });
+      }
+      seen = { defaultRows, ahead, detached };
+    } catch (error) {
+      // Report no metrics rather than stale ones.
+      seen = undefined;
+      throw error;
+    }
+  }
+
+  return {
+    prepare: history.prepare,
+    retentionTime: (clock) => safeRetentionTime(db, clock),
+    async listExpired(cutoff) {
+      if ((await readMove(db.pool)) !== undefined) {
+        log.warn("Retention is suspended while the events are moved to OpenSearch");
+        return [];
+      }
+      await history.sweepBefore(cutoff);
+      const partitions = await listPartitions(db.pool);
+      return partitions.flatMap(({ from, before }) => (before <= cutoff.getTime() ? { from, before } : []));
+    },
+    listOffsets,
+    async remove(period, removal, signal) {
+      const removed = await removePartition(db, period, removal);
+      if (removed === undefined) return;
+      const { name: partition, outcome } = removed;
+      log.info("Retention removed a table partition", { partition, outcome });
+      if (outcome !== "empty") telemetry.count("weir.store.retention.partitions", { outcome });
+      await deleteTimelessKeys(db, new Date(period.before), signal);
+    },
+    tasks: [
+      { name: "creating partitions", everyMs: DAY_MS, run: (time) => setUpStore(db, time, log, retention) },
+      { name: "emptying the default partition", everyMs: 0, run: history.sweep },
+      { name: "counting rows", everyMs: 0, run: count },
+    ],
+    upkeep: {
+      get unhealthyReason() {
+        return rollUp.unhealthyReason;
+      },
+      async run(signal) {
+        using _rows = telemetry.observe("weir.store.default_partition.rows", () =>
+          seen ? [[{}, seen.defaultRows]] : [],
+        );
+        using _ahead = telemetry.observe("weir.store.partitions.ahead", () =>
+          seen ? [[{}, seen.ahead]] : [],
+        );
+        using _detached = telemetry.observe("weir.store.partitions.detached", () =>
+          seen ? [[{}, seen.detached]] : [],
+        );
+        await rollUp.run(signal);
+      },
+    },
+    indexing: createIndexTerms({ db, telemetry, log: options.log.scope("index") }),
+  };
+}
+
+/** Prepares a migrated database for the events of the time around `now`. */
+export async function setUpStore(db: Database, now: Date, log: Logger, retention?: Age): Promise<void> {
+  for (const partition of await ensurePartitions(db, now, retention))
+    log.info("Table partition created", { partition });
+}

@@ -1,0 +1,65 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { type Job } from "#core/store/maintenance.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Telemetry } from "#runtime/telemetry.ts";
+
+import { analyzeNewPartitions } from "../partitions/partitions.ts";
+import { mergeTerms } from "../search/term-index.ts";
+
+/** The options of {@link createIndexTerms}. */
+export interface IndexTermsOptions {
+  readonly db: Database;
+  readonly telemetry: Telemetry;
+  readonly log: Logger;
+  /** The pause between rounds under light load, in milliseconds. Default: 1,000. */
+  readonly intervalMs?: number;
+}
+
+/** The pauses after a failed round and after a busy one, as multiples of the interval. */
+const FAILED_PAUSE_FACTOR = 4;
+const BUSY_PAUSE_FACTOR = 1 / 20;
+/**
+ * About 250 events. Every index lookup compares each pending event with each of its keys, so long pending lists slow
+ * searches down. Merging less often costs less per row.
+ */
+const BUSY_BYTES = 256 * 1024;
+
+/**
+ * The index role merges the term index's pending lists every second, and up to 20 times a second under load. Searches also
+ * find pending entries but read all of them each time, so they slow down if no process has this role. Several processes
+ * may have it: one that finds the advisory lock taken skips the round. The role also analyzes new table partitions,
+ * so that PostgreSQL uses their index.
+ */
+export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: IndexTermsOptions): Job {
+  let lastError: string | undefined = "the term index has not been merged yet";
+  let pending: number | undefined;
+  return {
+    get unhealthyReason() {
+      return lastError;
+    },
+    async run(signal) {
+      using _pending = telemetry.observe("weir.store.terms.pending", () =>
+        pending === undefined ? [] : [[{}, pending]],
+      );
+      let pauseMs = intervalMs;
+      while (!signal.aborted) {
+        // Slow down gradually: one quiet round does not mean that the load is over.
+        pauseMs = Math.min(2 * pauseMs, intervalMs);
+        try {
+          pending = (await mergeTerms(db))?.bytes;
+          if (pending !== undefined && pending > 0) await analyzeNewPartitions(db);
+          if (pending !== undefined && pending > BUSY_BYTES) pauseMs = intervalMs * BUSY_PAUSE_FACTOR;
+          lastError = undefined;
+        } catch (error) {
+          pending = undefined;
+          pauseMs = intervalMs * FAILED_PAUSE_FACTOR;
+          lastError = error instanceof Error ? error.message : String(error);
+          log.warn("Could not merge the term index's pending lists; will retry", { error, inMs: pauseMs });
+        }
+        await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
+      }
+    },
+  };
+}

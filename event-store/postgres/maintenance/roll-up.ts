@@ -1,0 +1,92 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { type Job } from "#core/store/maintenance.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Telemetry } from "#runtime/telemetry.ts";
+
+import { rollUp } from "../rollups/roll-up.ts";
+import { groupRows } from "../search/row-groups/build.ts";
+
+/** The options of {@link createRollUp}. */
+export interface RollUpOptions {
+  readonly db: Database;
+  readonly telemetry: Telemetry;
+  readonly log: Logger;
+  /** The extension attributes that have a facet. Default: none. */
+  readonly facetExtensions?: readonly string[];
+  /**
+   * The time between rollup steps once caught up, in milliseconds. Default: 2,000. Searches count newer events
+   * directly.
+   */
+  readonly intervalMs?: number | undefined;
+}
+
+/** The time until the next rollup after one that found no events, as a multiple of the interval. */
+const IDLE_FACTOR = 5;
+/** The pause after a failed round, as a multiple of the interval. */
+const FAILED_PAUSE_FACTOR = 5;
+/**
+ * This many new events trigger a rollup before the interval is over, because each search summary takes 10 ms to count
+ * them directly.
+ */
+const EARLY_ROLLUP_EVENTS = 4_000;
+
+/**
+ * Rolls up and groups stored events step by step. With a backlog it works half of the time, leaving the rest to readers
+ * and writers. Several processes may run it: one that finds the lock taken skips the round.
+ */
+export function createRollUp(options: RollUpOptions): Job {
+  const { db, telemetry, log, facetExtensions: extensions = [], intervalMs = 2_000 } = options;
+  const errors = new Map<string, string>([["rolling up events", "the first rollup has not finished yet"]]);
+  let lag: number | undefined;
+
+  /** Returns the step's result; undefined if it failed or another process holds the lock. */
+  async function attempt<T>(what: string, step: () => Promise<T | undefined>): Promise<T | undefined> {
+    try {
+      const done = await step();
+      errors.delete(what);
+      return done;
+    } catch (error) {
+      errors.set(what, `${what}: ${error instanceof Error ? error.message : String(error)}`);
+      log.warn("Could not update the rollups or row groups; will retry", { what, error });
+      return undefined;
+    }
+  }
+
+  return {
+    get unhealthyReason() {
+      return errors.size === 0 ? undefined : [...errors.values()].join("; ");
+    },
+    async run(signal) {
+      // Report no value while the lag is unknown.
+      using _lag = telemetry.observe("weir.store.rollups.lag", () => (lag === undefined ? [] : [[{}, lag]]));
+      let rolledUpAt = -Infinity;
+      let groupedAt = -Infinity;
+      let rowsSinceRollup = 0;
+      let isIdle = false;
+      while (!signal.aborted) {
+        const startedAt = performance.now();
+        const isDue = startedAt - rolledUpAt >= intervalMs * (isIdle ? IDLE_FACTOR : 1);
+        if ((lag ?? 0) > 0 || rowsSinceRollup >= EARLY_ROLLUP_EVENTS || isDue) {
+          const rolledUp = await attempt("rolling up events", () => rollUp(db));
+          [lag, isIdle] = [rolledUp?.lag, rolledUp?.rows === 0];
+          rowsSinceRollup = 0;
+          rolledUpAt = startedAt;
+        }
+        const grouped = await attempt("grouping events", () => groupRows(db, { extensions }));
+        if (grouped !== undefined && grouped.rows > 0) {
+          rowsSinceRollup += grouped.rows;
+          groupedAt = startedAt;
+          isIdle = false;
+        }
+        const tookMs = performance.now() - startedAt;
+        // Group often: searches read every ungrouped event, and under load thousands arrive per second.
+        let pauseMs = intervalMs / (startedAt - groupedAt < intervalMs ? 32 : 1);
+        if ((lag ?? 0) + (grouped?.lag ?? 0) > 0) pauseMs = Math.min(intervalMs, tookMs);
+        if (errors.size > 0) pauseMs = intervalMs * FAILED_PAUSE_FACTOR;
+        await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
+      }
+    },
+  };
+}

@@ -1,0 +1,235 @@
+import { type Age } from "#core/store/age.ts";
+import {
+  periodAt,
+  periodOfSize,
+  periodsIn,
+  preparedSpan,
+  type TimeSpan,
+  uncovered,
+} from "#core/store/periods.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction, type Tx } from "#postgres/db/tx.ts";
+
+import { listPartitions, type Partition, PARTITIONS, reserveMonthNames, unusedName } from "./catalog.ts";
+
+const LOCK_TIMEOUT_MS = 5_000;
+
+/**
+ * Creates the missing partitions of events.event for the time around `now`, in the size that suits the retention, and
+ * returns their names. Larger partitions are replaced only if they are empty. Each is created in its own transaction,
+ * which also moves its rows out of the default partition. Safe to call from several processes at once. Throws after
+ * waiting 5 s for a lock; call it again later.
+ */
+export async function ensurePartitions(db: Database, now: Date, retention?: Age): Promise<readonly string[]> {
+  const prepared = preparedSpan(retention, now.getTime());
+  const periods = periodsIn(prepared, retention, now.getTime());
+  const created: string[] = [];
+  for (const each of await listPartitions(db.pool)) {
+    const isTooLarge =
+      each.before > periodAt(Math.max(each.from, prepared.from), retention, now.getTime()).before;
+    if (isTooLarge) created.push(...(await replaceIfEmpty(db, each, periods)));
+  }
+  return [...created, ...(await cover(db, periods))];
+}
+
+/** Like {@link ensurePartitions}, for one month given as `YYYY-MM`. Returns "attached" if no partition was missing. */
+export async function ensureMonthlyPartition(
+  db: Database,
+  month: string,
+  retention?: Age,
+): Promise<"made" | "attached"> {
+  const span = periodOfSize(Date.parse(`${month}-01T00:00:00Z`), "month");
+  return (await cover(db, periodsIn(span, retention, Date.now()))).length > 0 ? "made" : "attached";
+}
+
+/** The limits on creating a partition while events are being stored. */
+export interface PartitionLimits {
+  /** No partition is created if there are already this many. */
+  readonly maxPartitions: number;
+  /** How long to wait for each lock. Searches queue behind the request. */
+  readonly lockTimeoutMs: number;
+  /** How long each statement may take. Moving rows out of the default partition blocks storing. */
+  readonly statementTimeoutMs: number;
+}
+
+/**
+ * Creates the partitions that a period lacks, within limits.
+ *
+ * @throws a lock timeout or a query timeout, with nothing changed.
+ */
+export async function createPartitionWithin(
+  db: Database,
+  period: TimeSpan,
+  { maxPartitions, lockTimeoutMs, statementTimeoutMs }: PartitionLimits,
+): Promise<"created" | "exists" | "too many"> {
+  return changePartitions(
+    db,
+    async (tx, existing) => {
+      if (uncovered(period, existing).length === 0) return "exists";
+      if (existing.length >= maxPartitions) return "too many";
+      await tx.query({ text: `set local statement_timeout = ${statementTimeoutMs}` });
+      await createPartitions(tx, uncovered(period, existing));
+      return "created";
+    },
+    lockTimeoutMs,
+  );
+}
+
+/** Runs `change` in a transaction that excludes other changes to the partitions. */
+export function changePartitions<T>(
+  db: Database,
+  change: (tx: Tx, existing: readonly Partition[]) => Promise<T>,
+  lockTimeoutMs: number = LOCK_TIMEOUT_MS,
+): Promise<T> {
+  const work = async (tx: Tx): Promise<T> => {
+    await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.partitions'))" });
+    const result = await change(tx, await listPartitions(tx));
+    await reserveMonthNames(tx);
+    return result;
+  };
+  return transaction(db, work, { lockTimeoutMs });
+}
+
+/** Whether a partition has no rows. It cannot have been dropped meanwhile within {@link changePartitions}. */
+export async function isEmpty(tx: Tx, { name }: Partition): Promise<boolean> {
+  return (await tx.query({ text: `select from events.${name} limit 1` })).rowCount === 0;
+}
+
+/** Returns a time in each month that has rows in the default partition, from `from` until `before`. Reads one row per month. */
+export async function sampleDefaultPartition(
+  db: Database,
+  from: Date,
+  before: Date,
+): Promise<readonly Date[]> {
+  const { rows } = await db.pool.query<{ time: Date }>({
+    text: `with recursive month (time) as (
+        select max(occurred_at) from events.event_default where occurred_at < $2
+        union all
+        select (select max(occurred_at) from events.event_default where occurred_at < date_trunc('month', time, 'UTC'))
+        from month where time >= $1
+      )
+      select time from month where time >= $1`,
+    values: [from, before],
+  });
+  return rows.map(({ time }) => time);
+}
+
+/**
+ * Counts the rows in the default partition by month (`YYYY-MM`), for the first 1,000 months. Months before year 1 end
+ * in " BC". Neither those nor years above 9999 can have a partition.
+ */
+export async function listDefaultPartitionMonths(
+  db: Database,
+): Promise<readonly { readonly month: string; readonly rows: bigint }[]> {
+  const { rows } = await db.pool.query<{ month: string; rows: string }>(
+    `select to_char(start at time zone 'UTC', 'YYYY-MM') || case when extract(year from start at time zone 'UTC') < 0 then ' BC' else '' end
+       as month, count(*) as rows
+     from events.event_default cross join lateral (select date_trunc('month', occurred_at, 'UTC') as start) as of
+     group by start order by start limit 1000`,
+  );
+  return rows.map((row) => ({ month: row.month, rows: BigInt(row.rows) }));
+}
+
+/** Counts the rows in the default partition, up to 10,001. It should be empty. */
+export async function countDefaultRows(db: Database): Promise<number> {
+  const { rows } = await db.pool.query<{ count: number }>(
+    "select count(*)::int as count from (select from events.event_default limit 10001) as counted",
+  );
+  return rows[0]!.count;
+}
+
+/** Counts the partitions that start after `now`. */
+export async function countPartitionsAhead(db: Database, now: Date): Promise<number> {
+  return (await listPartitions(db.pool)).filter(({ from }) => from > now.getTime()).length;
+}
+
+/** A smaller partition is fast to read with any plan. */
+const MIN_ANALYZE_BYTES = 1024 * 1024;
+
+/**
+ * Analyzes `occurred_at` in partitions that have never been analyzed, and returns their names. This invalidates plans
+ * that were cached while a partition was empty, which scan hours of rows. Autovacuum would take a minute or more to
+ * start, and analyzes every column.
+ */
+export async function analyzeNewPartitions(db: Database): Promise<readonly string[]> {
+  const { rows } = await db.pool.query<{ name: string }>({
+    name: "partitions.new",
+    text: `select name from ${PARTITIONS} where reltuples < 0 and pg_relation_size(oid) > ${MIN_ANALYZE_BYTES}`,
+  });
+  for (const { name } of rows) await db.pool.query({ text: `analyze events.${name} (occurred_at)` });
+  return rows.map(({ name }) => name);
+}
+
+async function cover(db: Database, periods: readonly TimeSpan[]): Promise<readonly string[]> {
+  const known = await listPartitions(db.pool);
+  const created: string[] = [];
+  for (const period of periods.filter((each) => uncovered(each, known).length > 0))
+    created.push(
+      ...(await changePartitions(db, (tx, existing) => createPartitions(tx, uncovered(period, existing)))),
+    );
+  return created;
+}
+
+// One transaction, so that no event goes to the default partition in between.
+function replaceIfEmpty(
+  db: Database,
+  old: Partition,
+  periods: readonly TimeSpan[],
+): Promise<readonly string[]> {
+  return changePartitions(db, async (tx, existing) => {
+    const others = existing.filter(({ name }) => name !== old.name);
+    if (others.length === existing.length || !(await isEmpty(tx, old))) return [];
+    await tx.query({ text: "lock table only events.event in access exclusive mode" });
+    if (!(await isEmpty(tx, old))) return [];
+    await tx.query({ text: `drop table events.${old.name}` });
+    const overlapping = periods.filter(({ from, before }) => from < old.before && before > old.from);
+    return createPartitions(
+      tx,
+      overlapping.flatMap((period) => uncovered(period, others)),
+    );
+  });
+}
+
+async function createPartitions(tx: Tx, spans: readonly TimeSpan[]): Promise<readonly string[]> {
+  const names: string[] = [];
+  for (const span of spans) {
+    const name = await unusedName(tx, span);
+    await createPartition(tx, name, span);
+    names.push(name);
+  }
+  return names;
+}
+
+// DDL takes no parameters. The name and bounds are built from integers only, so they are safe to interpolate.
+async function createPartition(tx: Tx, name: string, span: TimeSpan): Promise<void> {
+  const [start, end] = [toInstant(span.from), toInstant(span.before)];
+  // Unlike CREATE TABLE … PARTITION OF, ATTACH does not block writers to the other partitions.
+  await tx.query({ text: `create table events.${name} (like events.event including all)` });
+  // LIKE does not copy the columns' statistics targets.
+  const { rows: targets } = await tx.query<{ target: string }>({
+    text: `select format('alter column %I set statistics %s', attname, attstattarget) as target
+      from pg_attribute where attrelid = 'events.event'::regclass and attnum > 0 and not attisdropped and attstattarget >= 0`,
+  });
+  if (targets.length > 0)
+    await tx.query({
+      text: `alter table events.${name} ${targets.map(({ target }) => target).join(", ")}`,
+    });
+  const range = `occurred_at >= '${start}' and occurred_at < '${end}'`;
+  const misplaced = await tx.query({ text: `select from events.event_default where ${range} limit 1` });
+  if (misplaced.rowCount === 1) {
+    // A query lists the partitions before it locks them. If it waited for the default partition alone, it would then
+    // miss the moved rows, and rollups and tails would skip them for good.
+    await tx.query({ text: "lock table only events.event, events.event_default in access exclusive mode" });
+    await tx.query({
+      text: `with moved as (delete from events.event_default where ${range} returning *) insert into events.${name} select * from moved`,
+    });
+  }
+  await tx.query({
+    text: `alter table events.event attach partition events.${name} for values from ('${start}') to ('${end}')`,
+  });
+}
+
+/** Formats as ISO 8601, but without the plus sign before years of more than four digits. */
+function toInstant(time: number): string {
+  return new Date(time).toISOString().replace(/^\+0*/, "");
+}

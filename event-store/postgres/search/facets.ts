@@ -1,0 +1,224 @@
+import { isRestricted } from "#core/filter/restrict.ts";
+import { type Facet, type FacetField, type FacetRequest, type SearchQuery } from "#core/store/search.ts";
+import { type FieldSet, fieldSets, severityRange } from "#core/store/summaries.ts";
+import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { read } from "#postgres/db/read.ts";
+
+import { compileCount } from "./count.ts";
+import { SEVERITY_RANGE } from "../event-row.ts";
+import { type Counts, countMatches, findInGroupsIfFaster, mostFrequent, tally } from "./row-groups/search.ts";
+import { matchedRollups, rollupFilterIfFaster, type RollupQuery } from "../rollups/matches.ts";
+import { estimateEvents } from "./planner/plan.ts";
+import { selectAll, selectNewest } from "./sql.ts";
+import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
+
+/** The input of {@link facetEvents}. */
+export interface FacetQuery extends SearchQuery, FacetRequest {
+  /** Up to this many matches are all counted. */
+  readonly candidates: number;
+  /** With more matches, only this many of the newest are counted. At most `candidates`. */
+  readonly sample: number;
+}
+
+/**
+ * Returns each field's most frequent values among the matches, ignoring the filter's conditions on that field alone
+ * (`withoutField`). Row groups and rollups count every match, however many. Counting in SQL takes one statement, or two
+ * if the estimate was on the wrong side of `candidates`.
+ *
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
+ */
+export async function facetEvents(
+  db: Database,
+  query: FacetQuery,
+  signal?: AbortSignal,
+): Promise<readonly Facet[]> {
+  const sets = fieldSets(query.filter, query.fields);
+  const inGroups = await countInGroups(db, sets, query, signal);
+  return inGroups ?? countBySql(db, sets, query, signal);
+}
+
+/** Counts every match; undefined if the row groups cannot serve the query. */
+async function countInGroups(
+  db: Database,
+  sets: readonly FieldSet[],
+  { filter, now, fields, values, candidates }: FacetQuery,
+  signal: AbortSignal | undefined,
+): Promise<readonly Facet[] | undefined> {
+  const found = await findInGroupsIfFaster(db, { sets, now }, signal);
+  if (found === undefined) return undefined;
+  // Whether row groups are used depends on everyone's events, so a tenant must get the same sample as without them.
+  if (isRestricted(filter) && found.some((each) => countMatches(each) > candidates)) return undefined;
+  return fields.map((field) => {
+    const set = sets.findIndex((each) => each.fields.includes(field));
+    const counts = tally(found[set]!, field);
+    const compare = field === "severity" ? (a: string, b: string) => Number(a) - Number(b) : undefined;
+    return {
+      field,
+      values: mostFrequent(TO_FACET_VALUES[field]?.(counts) ?? counts, values, compare),
+      capped: false,
+    };
+  });
+}
+
+/** Converts counts of column values to counts of facet values. */
+const TO_FACET_VALUES: Readonly<Record<string, (counts: Counts) => Counts>> = {
+  tags: (counts) => sumBy(counts, (tags) => new Set(tags.split(","))),
+  severity: (counts) => sumBy(counts, (severity) => [String(severityRange(Number(severity)))]),
+};
+
+function sumBy(counts: Counts, partsOf: (value: string) => Iterable<string>): Counts {
+  const rollups = new Map<string, number>();
+  for (const [value, count] of counts)
+    for (const part of partsOf(value)) rollups.set(part, (rollups.get(part) ?? 0) + count);
+  return rollups;
+}
+
+async function countBySql(
+  db: Database,
+  found: readonly FieldSet[],
+  query: FacetQuery,
+  signal: AbortSignal | undefined,
+): Promise<readonly Facet[]> {
+  const statistics = await storeStatistics(db);
+  const { now, fields, candidates } = query;
+  const sets = found.map((set) => ({
+    ...set,
+    areMany: estimateEvents({ filter: set.filter, now }, statistics) > candidates,
+  }));
+  const count = (of: readonly SizedSet[]): Promise<readonly FacetRow[]> => {
+    const parameters = createParameters();
+    const compiled = of.map((set, index) => compileSet(set, index, query, statistics, parameters));
+    const text = `with ${compiled.flatMap(({ ctes }) => ctes).join(", ")} ${compiled.flatMap(({ parts }) => parts).join(" union all ")}`;
+    return read<FacetRow>(db, parameters.statement(text), signal);
+  };
+  const isLarge = (row: FacetRow): boolean => row.value === null && Number(row.count) > candidates;
+  let rows = await count(sets);
+  const corrected = sets.map((set) => {
+    const size = rows.find(({ field, value }) => value === null && set.fields.includes(field));
+    return size === undefined || isLarge(size) === set.areMany ? set : { ...set, areMany: !set.areMany };
+  });
+  if (corrected.some((set, index) => set !== sets[index])) rows = await count(corrected);
+  return fields.map((field) => {
+    const fieldRows = rows.filter((row) => row.field === field);
+    return {
+      field,
+      values: fieldRows.flatMap(({ value, count: n }) =>
+        value === null ? [] : [{ value, count: Number(n) }],
+      ),
+      capped: fieldRows.some(isLarge),
+    };
+  });
+}
+
+interface FacetRow {
+  readonly field: FacetField;
+  /** Null if `count` is the number of events counted. Facets from rollups have no such row. */
+  readonly value: string | null;
+  readonly count: string;
+}
+
+interface SizedSet extends FieldSet {
+  /** Whether the set is believed to have more than `candidates` events. */
+  readonly areMany: boolean;
+}
+
+/** SQL for a set's events and each field's counts. The events are not read if the rollups suffice. */
+function compileSet(
+  { filter, fields, areMany }: SizedSet,
+  index: number,
+  { now, candidates, sample, values }: FacetQuery,
+  statistics: StoreStatistics,
+  parameters: Parameters,
+): { readonly ctes: readonly string[]; readonly parts: readonly string[] } {
+  const { bind } = parameters;
+  const limit = bind(values, "int8");
+  const [size, found] = [`size${index}`, `found${index}`];
+  const rollups = fields.map((field) => rollupQueryOf(field, { filter, now }, statistics));
+  // If a few events must be read for one field anyway, they give the other fields faster than rollups would.
+  const useRollups = areMany || rollups.every((each) => each !== undefined);
+  const [ctes, parts, columns]: [string[], string[], string[]] = [[], [], []];
+  for (const [at, field] of fields.entries()) {
+    const name = bind(field, "text");
+    const rollup = useRollups ? rollups[at] : undefined;
+    const column = columnOf(field, parameters);
+    let needsEvents = "true";
+    if (rollup === undefined) columns.push(`${column} as v${at}`);
+    else {
+      const fromRollups = `rollup${index}_${at}`;
+      ctes.push(
+        `${fromRollups} (v, n, is_exact) as materialized (${compileRollupFacet(rollup, limit, parameters)})`,
+      );
+      needsEvents = `not (select bool_and(is_exact) from ${fromRollups})`;
+      columns.push(`case when ${needsEvents} then ${column} end as v${at}`);
+      parts.push(
+        `select ${name} as field, v::text as value, n::int8 as count from ${fromRollups} where is_exact and v is not null`,
+      );
+    }
+    const counted = `${found} where g = ${maskOf(at, fields.length)} and v${at} is not null and ${needsEvents}`;
+    parts.push(
+      `select ${name} as field, null as value, n as count from ${size} where ${needsEvents}`,
+      field === "tags"
+        ? `(select ${name}, tag, sum(n)::int8 as n from (select v${at} as v, n from ${counted}) as each, lateral (select distinct unnest(v) as tag) as own group by tag order by n desc, tag limit ${limit})`
+        : `(select ${name}, v${at}::text as value, n from ${counted} order by n desc, v${at} limit ${limit})`,
+    );
+  }
+  const what = columns.join(", ");
+  if (areMany) {
+    const newest = selectNewest(what, { filter, now, limit: sample }, statistics, parameters);
+    ctes.push(
+      `${size} (n) as materialized (${compileCount({ filter, now, limit: candidates + 1 }, statistics, parameters)})`,
+      `${found} as materialized (${countValues(newest, fields.length)})`,
+    );
+  } else {
+    const every = selectAll(what, { filter, now }, statistics, parameters);
+    ctes.push(
+      `${found} as materialized (${countValues(`${every} limit ${bind(candidates + 1, "int8")}`, fields.length)})`,
+      `${size} (n) as materialized (select coalesce(sum(n), 0) from ${found} where g = ${maskOf(0, fields.length)})`,
+    );
+  }
+  return { ctes, parts };
+}
+
+/** SQL: counts the values of columns v0, v1, … in one pass. `g` is the {@link maskOf} the counted column. */
+function countValues(found: string, columns: number): string {
+  const names = Array.from({ length: columns }, (_, at) => `v${at}`);
+  return `select grouping(${names.join(", ")}) as g, ${names.join(", ")}, count(*) as n from (${found}) as found group by grouping sets (${names.map((name) => `(${name})`).join(", ")})`;
+}
+
+/** The GROUPING value for one column's groups: a bit is set for every other column, with the last column lowest. */
+function maskOf(at: number, columns: number): number {
+  return 2 ** columns - 1 - 2 ** (columns - 1 - at);
+}
+
+/** The rollup query for a field; undefined if rollups cannot serve it or would not be faster. */
+function rollupQueryOf(
+  field: FacetField,
+  query: SearchQuery,
+  statistics: StoreStatistics,
+): RollupQuery | undefined {
+  if (field !== "type" && field !== "source" && field !== "severity") return undefined;
+  const by = field === "severity" ? undefined : field;
+  const rollup = rollupFilterIfFaster(query, statistics, by);
+  if (rollup === undefined) return undefined;
+  return {
+    filter: rollup,
+    kind: by ?? rollup.kind,
+    by: { v: by ?? SEVERITY_RANGE },
+    isByDay: true,
+    now: query.now,
+  };
+}
+
+/** SQL: the most frequent values according to the rollups, and whether the counts are exact. */
+function compileRollupFacet(rollups: RollupQuery, limit: string, parameters: Parameters): string {
+  return `${matchedRollups(rollups, parameters)}
+select v, n, is_exact from accuracy left join (select v, n from matched where v is not null order by n desc, v limit ${limit}) as top on true
+order by n desc, v`;
+}
+
+function columnOf(field: FacetField, parameters: Parameters): string {
+  if (field === "severity") return SEVERITY_RANGE;
+  if (!field.startsWith("ext.")) return field;
+  return `(extensions ->> ${parameters.bind(field.slice("ext.".length), "text")}) collate "C"`;
+}

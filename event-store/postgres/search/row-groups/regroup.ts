@@ -1,0 +1,105 @@
+import { encodeArray } from "#postgres/db/binary-format.ts";
+import { microsSql } from "#postgres/db/columns.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+
+import { isProcessed } from "../../log/segments.ts";
+import { dayOf, groupQuery, insertGroup, type NewGroup } from "./build.ts";
+import { bytesOf, decodeColumn, MAX_EVENTS, toFloat64s, toUint16s } from "./columns.ts";
+import { type Terms } from "./terms.ts";
+
+// A group knows its events only by their times. So when a row changes, all events with its time leave their groups, and
+// are grouped again from their rows. What remains of a group gets a new id, so that no server uses its cached copy.
+
+// The bytes may also match across two times, which only costs reading that group.
+const FIND = `
+select distinct id from unnest($1::timestamptz[], $2::timestamptz[], $3::bytea[]) as wanted (day, time, bytes)
+join events.row_group on row_group.day = wanted.day and time between first_time and last_time
+where position(bytes in times) > 0`;
+
+const TAKE = `delete from events.row_group where id = $1 returning *, ${microsSql("day")} as day_micros`;
+
+const ROWS_AT = `
+from (
+  select * from events.event where occurred_at = any($1::timestamptz[]) and ${isProcessed("grouped_offset")}
+  order by occurred_at, source, id limit ${MAX_EVENTS} offset $2
+) as event`;
+
+interface StoredGroup extends Readonly<Record<"types" | "sources" | "subjects" | "tags", Buffer | null>> {
+  readonly day_micros: string;
+  readonly events: number;
+  readonly times: Buffer;
+  readonly severities: Buffer;
+  readonly extensions: readonly string[];
+  readonly extension_values: readonly (Buffer | null)[];
+  readonly least_events: number | null;
+  readonly terms: readonly number[];
+  readonly term_ends: readonly number[];
+  readonly term_events: Buffer;
+}
+
+/** Brings the row groups up to date after rows with these times have changed. `tx` must hold the lock of the groups. */
+export async function regroupTimes(tx: Tx, times: readonly bigint[]): Promise<void> {
+  const changed = new Set(times);
+  const { rows: found } = await tx.query<{ id: string }>({
+    text: FIND,
+    values: [
+      encodeArray("timestamptz", times.map(dayOf)),
+      encodeArray("timestamptz", times),
+      encodeArray(
+        "bytea",
+        times.map((time) => bytesOf(Float64Array.of(Number(time - dayOf(time))))),
+      ),
+    ],
+  });
+  const [removed, extensions] = [new Set<bigint>(), new Set<string>()];
+  for (const { id } of found) {
+    const group = (await tx.query<StoredGroup>({ text: TAKE, values: [id] })).rows[0]!;
+    const day = BigInt(group.day_micros);
+    const kept: number[] = [];
+    for (const [row, sinceMidnight] of toFloat64s(group.times).entries()) {
+      const time = day + BigInt(sinceMidnight);
+      if (changed.has(time)) removed.add(time);
+      else kept.push(row);
+    }
+    for (const name of group.extensions) extensions.add(name);
+    if (kept.length > 0) await insertGroup(tx, pickRows(group, kept));
+  }
+  const wanted = encodeArray("timestamptz", [...removed]);
+  for (let done = 0; removed.size > 0; done += MAX_EVENTS) {
+    const query = { from: ROWS_AT, values: [wanted, done], extensions: [...extensions] };
+    if ((await groupQuery(tx, query)) < MAX_EVENTS) break;
+  }
+}
+
+function pickRows(group: StoredGroup, rows: readonly number[]): NewGroup {
+  const column = (bytes: Buffer | null) => {
+    if (bytes === null) return undefined;
+    const { codes, values } = decodeColumn(bytes, group.events);
+    return rows.map((row) => values[codes[row]! - 1] ?? null);
+  };
+  const times = toFloat64s(group.times);
+  return {
+    day: BigInt(group.day_micros),
+    times: Float64Array.from(rows, (row) => times[row]!),
+    severities: Uint8Array.from(rows, (row) => group.severities[row]!),
+    attributes: [group.types, group.sources, group.subjects, group.tags].map(column),
+    extensions: new Map(group.extensions.map((name, at) => [name, column(group.extension_values[at]!)])),
+    terms: pickTerms(group, rows),
+  };
+}
+
+function pickTerms(group: StoredGroup, rows: readonly number[]): Terms | undefined {
+  if (group.least_events === null) return undefined;
+  const newIndexes = new Int32Array(group.events).fill(-1);
+  for (const [index, row] of rows.entries()) newIndexes[row] = index;
+  const all = toUint16s(group.term_events);
+  const [terms, ends, rowIndexes]: [number[], number[], number[]] = [[], [], []];
+  for (const [slot, term] of group.terms.entries()) {
+    for (const row of all.subarray(group.term_ends[slot - 1] ?? 0, group.term_ends[slot]))
+      if (newIndexes[row] !== -1) rowIndexes.push(newIndexes[row]!);
+    if (rowIndexes.length === (ends.at(-1) ?? 0)) continue;
+    terms.push(term);
+    ends.push(rowIndexes.length);
+  }
+  return { minEvents: group.least_events, terms, ends, rowIndexes: Uint16Array.from(rowIndexes) };
+}

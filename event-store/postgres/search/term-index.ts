@@ -1,0 +1,30 @@
+import { type Database } from "#postgres/db/pool.ts";
+
+/** The result of {@link mergeTerms}. */
+export interface MergeResult {
+  /** The bytes of pending list that were merged. Every search reads the whole pending list. */
+  readonly bytes: number;
+}
+
+const PAGE_BYTES = 8_192;
+
+// Covers the index of every table partition. If one is detached or dropped meanwhile, the next round lists them again.
+const MERGE = `
+select case when pg_try_advisory_xact_lock(hashtext('weir.terms')) then (
+  select coalesce(sum(gin_clean_pending_list(inhrelid)), 0) from pg_inherits where inhparent = $1::regclass
+) end as pages`;
+
+/**
+ * Merges the term index's GIN pending lists into the index, one table partition at a time, in on-disk order. Entries
+ * added meanwhile wait for the next call. Returns undefined if another process is merging. Requires the owner's
+ * privileges. Progress is kept even if the statement times out.
+ */
+export async function mergeTerms(db: Database): Promise<MergeResult | undefined> {
+  const { rows } = await db.pool.query<{ pages: string | null }>({
+    name: "terms.merge",
+    text: MERGE,
+    values: ["events.event_terms_idx"],
+  });
+  const { pages } = rows[0]!;
+  return pages === null ? undefined : { bytes: Number(pages) * PAGE_BYTES };
+}
