@@ -19,9 +19,23 @@ export interface Request {
   readonly timeoutMs?: number | undefined;
 }
 
+/** What a connection knows about the refreshes of a list of indices. */
+export interface Refreshes {
+  /** The commit count that a caller last asked for. */
+  wanted?: string;
+  /** The last one that began, with the commit count that it covers, unless it has failed. */
+  last?: { readonly commits: string | undefined; readonly done: Promise<void> } | undefined;
+  /** Resolves when the next one may begin. */
+  rested: Promise<void>;
+  /** Everyone who arrives before it begins shares it. */
+  next?: Promise<void> | undefined;
+}
+
 /** A connection to an OpenSearch cluster. */
 export interface Cluster extends AsyncDisposable {
   readonly config: OpenSearchConfig;
+  /** By list of indices. All reads through this connection share them: see `refreshCommitted`. */
+  readonly refreshes: Map<string, Refreshes>;
   /**
    * Returns the response's body. The caller must check it for the failures of single shards and documents.
    *
@@ -59,6 +73,7 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
   const running = new Set<() => void>();
   return {
     config,
+    refreshes: new Map(),
     async request<Body>({ method, path, query, body, lines, timeoutMs }: Request, signal?: AbortSignal) {
       signal?.throwIfAborted();
       const response = client.transport.request(

@@ -6,22 +6,9 @@ import { commitCount } from "./catalog/committed-offsets.ts";
 import { type Cluster } from "./cluster.ts";
 import { type Failure, toError } from "./errors.ts";
 
-/** What a cluster's connection knows about the refreshes of a list of indices. */
-interface Refreshes {
-  /** The commit count that a caller last asked for. */
-  wanted?: string;
-  /** The last one that began, with the commit count that it covers, unless it has failed. */
-  last?: { readonly commits: string | undefined; readonly done: Promise<void> } | undefined;
-  /** Resolves when the next one may begin. */
-  rested: Promise<void>;
-  /** Everyone who arrives before it begins shares it. */
-  next?: Promise<void> | undefined;
-}
-
 /** After a refresh, the next waits twice as long as it took, up to this limit. Each leaves a small segment to merge. */
 const MAX_REST_MS = 200;
 const MAX_REMEMBERED = 1_000;
-const byCluster = new WeakMap<Cluster, Map<string, Refreshes>>();
 
 /**
  * Makes every committed event in these indices searchable. It does nothing if nothing was committed since the last time,
@@ -34,10 +21,10 @@ export async function refreshCommitted(
 ): Promise<void> {
   if (indices.length === 0) return;
   const commits = await commitCount(db);
-  const known = byCluster.get(cluster) ?? new Map<string, Refreshes>();
+  const known = cluster.refreshes;
   if (known.size > MAX_REMEMBERED) known.clear();
   const state = known.get(indices.join()) ?? { rested: Promise.resolve() };
-  byCluster.set(cluster, known.set(indices.join(), state));
+  known.set(indices.join(), state);
   if (state.last?.commits === commits) return state.last.done;
   state.wanted = commits;
   state.next ??= state.rested.then(() => {

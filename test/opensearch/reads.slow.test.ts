@@ -206,9 +206,13 @@ test("reads share a refresh, need none while nothing is committed, and repeat on
   expect([await count(), refreshes]).toEqual([2, 3]);
 });
 
-/** The suite's cluster, with changed requests. */
+/** Another connection to the suite's cluster. */
+function connection(request: Cluster["request"]): Cluster {
+  return { ...suite.cluster, refreshes: new Map(), request };
+}
+
 function rewriting(change: (request: Request) => Request): Cluster {
-  return { ...suite.cluster, request: (request, signal) => suite.cluster.request(change(request), signal) };
+  return connection((request, signal) => suite.cluster.request(change(request), signal));
 }
 
 describe("an incomplete result is an error", () => {
@@ -307,6 +311,9 @@ describe("an incomplete result is an error", () => {
       hits: { hits: [] },
     };
     const response = { _shards: {}, responses: [{ ...complete, ...outcome }] };
-    await expectFailures({ ...suite.cluster, request: async <Body>() => response as Body }, kind);
+    await expectFailures(
+      connection(async <Body>() => response as Body),
+      kind,
+    );
   });
 });
