@@ -3,24 +3,17 @@
 
 /** Each benchmark's `run` receives the arguments that follow its name. */
 const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
-  console: () => import("./console/run.ts"),
   deliver: () => import("./deliveries/run.ts"),
   endpoints: () => import("./deliveries/endpoints.ts"),
-  erasure: () => import("./erasures/run.ts"),
   ingest: () => import("./ingest/run.ts"),
-  kafka: () => import("./kafka-clients/run.ts"),
   ordinary: () => import("./pipeline/ordinary.ts"),
   outbox: () => import("./outbox/run.ts"),
   persist: () => import("./persist/run.ts"),
   pipeline: () => import("./pipeline/run.ts"),
-  redrive: () => import("./dead-letters/run.ts"),
   search: () => import("./search/run.ts"),
   store: () => import("./pipeline/store.ts"),
   tail: () => import("./tail/run.ts"),
-  telemetry: () => import("./telemetry/run.ts"),
   tenants: () => import("./deliveries/tenants.ts"),
-  timings: () => import("./timings/run.ts"),
-  types: () => import("./event-types/run.ts"),
 };
 
 const [name = "", ...args] = process.argv.slice(2);

@@ -110,5 +110,5 @@ W3C \`traceparent\` and \`tracestate\` headers) to the transaction that stores t
   delays a request. \`weir.trace.spans\` counts the lost spans, and the log reports the start and end of an outage.
   Shutdown waits up to 3 seconds to send the remaining spans, and the same again for metrics.
 - If a request is not sampled or tracing is off, it has no spans, and its trace context is copied to its record unchanged.
-- \`npm run bench -- telemetry\` measures the overhead. Names follow OpenTelemetry's semantic conventions 1.45. A failed
+- Names follow OpenTelemetry's semantic conventions 1.45. A failed
   span has the status ERROR and an \`error.type\` attribute.`;

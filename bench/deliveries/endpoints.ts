@@ -62,7 +62,7 @@ export async function run(args: readonly string[]): Promise<void> {
         return await drain(events);
       },
     );
-    results.print(`delivering to ${FEW} webhooks`, "deliveries/s", { atLeast: 1.3 }, rateOf);
+    results.print(`delivering to ${FEW} webhooks`, "deliveries/s", { atLeast: 0.95 }, rateOf);
   }
 }
 

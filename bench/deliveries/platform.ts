@@ -1,7 +1,6 @@
 import { randomUUID } from "node:crypto";
 
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
-import { type CloudEvent } from "#core/event.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
@@ -15,8 +14,6 @@ import { createEvents } from "../persist/events.ts";
 export interface DeliveryPlatform extends AsyncDisposable {
   readonly platform: Platform;
   readonly clients: Clients;
-  /** The stored events are copies of this one, with other ids. */
-  readonly event: CloudEvent;
   /** Creates a paused webhook with `backlog` waiting deliveries, and returns its name. It matches only this source. */
   subscribe(url: string, backlog: number, source?: string): Promise<string>;
   /** Refreshes the planner's statistics, as autovacuum would while a backlog builds up. */
@@ -45,12 +42,11 @@ export async function startDeliveryPlatform(events: number): Promise<DeliveryPla
     }),
   );
   const clients = createClients(platform.baseUrl, platform.token);
-  const event = await storeEvents(db, events);
+  await storeEvents(db, events);
   const owned = stack.move();
   return {
     platform,
     clients,
-    event,
     async subscribe(url, backlog, source = "/nowhere") {
       const subscriptionId = `bench-${randomUUID().slice(0, 8)}`;
       const name = `subscriptions/${subscriptionId}`;
@@ -68,7 +64,7 @@ export async function startDeliveryPlatform(events: number): Promise<DeliveryPla
 }
 
 /** Stores one event and copies its row, a microsecond apart. The copies have no search terms, which delivery never reads. */
-async function storeEvents(db: Database, count: number): Promise<CloudEvent> {
+async function storeEvents(db: Database, count: number): Promise<void> {
   const [sample] = createEvents(0, 1);
   const event = { ...sample!.event, time: parseTimestamp(new Date().toISOString()) };
   const position = { topic: "bench", partition: 1_000, offset: 0n };
@@ -83,5 +79,4 @@ async function storeEvents(db: Database, count: number): Promise<CloudEvent> {
   );
   await db.pool.query("analyze events.event");
   await db.pool.query("checkpoint");
-  return event;
 }

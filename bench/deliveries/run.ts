@@ -2,7 +2,7 @@ import { parseArgs } from "node:util";
 
 import { choose, positive } from "../support/options.ts";
 import { describeLoad } from "../support/report.ts";
-import { compareBacklogs, compareDrain } from "./drain.ts";
+import { compareBacklogs } from "./drain.ts";
 import { compareIsolation } from "./isolation.ts";
 import { startDeliveryPlatform } from "./platform.ts";
 import { compareOldSnapshot } from "./snapshot.ts";
@@ -10,7 +10,7 @@ import { compareStoring } from "./storing.ts";
 
 // `npm run bench -- deliver`: webhook delivery on a dedicated broker and PostgreSQL, with fsync on and one worker.
 
-const PARTS = ["storing", "drain", "backlog", "isolation", "snapshot"] as const;
+const PARTS = ["storing", "backlog", "isolation", "snapshot"] as const;
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -21,8 +21,6 @@ export async function run(args: readonly string[]): Promise<void> {
       rounds: { type: "string", default: "3" },
       events: { type: "string", default: "18000" },
       backlog: { type: "string", default: "15000" },
-      "boss-batch": { type: "string", default: "500" },
-      "boss-workers": { type: "string", default: "3" },
       neighbours: { type: "string", default: "100" },
       waiting: { type: "string", default: "500000" },
       seconds: { type: "string", default: "12" },
@@ -30,7 +28,6 @@ export async function run(args: readonly string[]): Promise<void> {
   });
   const parts = new Set(choose(values.only, PARTS));
   const [rounds, backlog] = [positive(values, "rounds"), positive(values, "backlog")];
-  const boss = { batchSize: positive(values, "boss-batch"), workers: positive(values, "boss-workers") };
   const isolation = {
     neighbours: positive(values, "neighbours"),
     waiting: positive(values, "waiting"),
@@ -45,13 +42,11 @@ export async function run(args: readonly string[]): Promise<void> {
   if (parts.size === 0) return;
   const needed = {
     storing: 0,
-    drain: backlog,
     backlog: 10 * backlog,
     isolation: isolation.waiting,
     snapshot: backlog,
   };
   await using weir = await startDeliveryPlatform(Math.max(...[...parts].map((part) => needed[part])));
-  if (parts.has("drain")) await compareDrain(weir, { rounds, backlog, boss });
   if (parts.has("backlog")) await compareBacklogs(weir, backlog);
   if (parts.has("isolation")) await compareIsolation(weir, isolation);
   if (parts.has("snapshot")) await compareOldSnapshot(weir, rounds, backlog);

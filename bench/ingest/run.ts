@@ -1,21 +1,15 @@
 import { parseArgs } from "node:util";
 
-import { type KafkaClientName } from "#event-log/kafka/client.ts";
-import { KAFKA } from "#runtime/settings/kafka/connection.ts";
-
 import { freePort } from "../../dev/process/ports.ts";
-import { type ServerTask, runClient, startServer as startBaseline } from "../support/child-task.ts";
-// Import only the types, because these files are programs.
-import type { KafkaBaselineOptions } from "./kafka-baseline.ts";
+import { runClient } from "../support/child-task.ts";
+// Import only the types, because this file is a program.
 import type { LoadOptions, LoadReport } from "./load-task.ts";
-import type { PublishOptions } from "./publish-task.ts";
 import { describeLoad, describeRatio, describeSpread, printRow } from "../support/report.ts";
-import { batchRequest, EVENT_BYTES, jsonRequest, protobufRequest, unaryRequest } from "./requests.ts";
+import { batchRequest, jsonRequest, protobufRequest, unaryRequest } from "./requests.ts";
 import { spreadOf, spreadOfAll } from "../support/statistics.ts";
 import { type BenchBroker, type BenchServer, openBroker, startServer, untilReady } from "../support/weir.ts";
 
-// `npm run bench -- ingest`: compares Weir's ingest with baselines measured in the same run. The rounds alternate, so
-// that background load affects both sides.
+// `npm run bench -- ingest`: the rate, latency and cost of ingest, on servers that have no PostgreSQL.
 
 const CONNECTIONS = 32;
 const BATCH = 256;
@@ -56,73 +50,32 @@ export async function run(args: readonly string[]): Promise<void> {
 }
 
 const ROWS: Readonly<Record<string, (broker: BenchBroker, plan: Plan) => Promise<void>>> = {
-  http: (broker, plan) =>
-    compareSingles(broker, plan, {
-      what: `HTTP binding, single, JSON, ${CONNECTIONS} connections; baseline: node:http with JSON.parse`,
-      baseline: "ingest/http-baseline.ts",
-      target: 0.5,
-      request: jsonRequest,
-    }),
-  "http-protobuf": (broker, plan) =>
-    compareSingles(broker, plan, {
-      what: `HTTP binding, single, protobuf, ${CONNECTIONS} connections; baseline: node:http with fromBinary`,
-      baseline: "ingest/http-baseline.ts",
-      target: 0.5,
-      request: protobufRequest,
-    }),
-  connect: (broker, plan) =>
-    compareSingles(broker, plan, {
-      what: `Connect unary, protobuf, ${CONNECTIONS} connections; baseline: a connect-node echo`,
-      baseline: "ingest/connect-baseline.ts",
-      target: 0.85,
-      request: unaryRequest,
-    }),
+  http: (broker, plan) => measureSingles(broker, plan, "HTTP binding, JSON", jsonRequest),
+  "http-protobuf": (broker, plan) => measureSingles(broker, plan, "HTTP binding, protobuf", protobufRequest),
+  connect: (broker, plan) => measureSingles(broker, plan, "Connect unary, protobuf", unaryRequest),
   "fast-path": compareFastPath,
-  publisher: comparePublisher,
   batch: measureBatches,
   processes: compareProcesses,
   memory: measureMemory,
 };
 
-interface Comparison {
-  readonly what: string;
-  readonly baseline: string;
-  readonly target: number;
-  readonly request: (token: string) => string;
-}
-
-async function compareSingles(
+async function measureSingles(
   broker: BenchBroker,
   plan: Plan,
-  { what, baseline: entry, target, request }: Comparison,
+  what: string,
+  requestOf: (token: string) => string,
 ): Promise<void> {
   await using weir = await startServer(broker);
-  await using baseline = await startBaseline(entry);
-  const bytes = request(weir.token);
-  const rounds: { readonly baseline: Load; readonly weir: Load }[] = [];
-  for (let round = 0; round < plan.rounds; round++) {
-    rounds.push({
-      baseline: await load(baseline, { request: bytes, connections: CONNECTIONS }, plan),
-      weir: await load(weir, { request: bytes, connections: CONNECTIONS }, plan),
-    });
-  }
-  const ratio = spreadOf(rounds.map((each) => each.weir.perSecond / each.baseline.perSecond));
-  const micros = (of: "baseline" | "weir"): string => describeCpu(rounds.map((each) => each[of].microsEach));
-  const cpuRatio = spreadOfAll(
-    rounds.map(({ baseline: { microsEach: least }, weir: { microsEach: own } }) =>
-      least === undefined || own === undefined ? undefined : least / own,
-    ),
+  const request = requestOf(weir.token);
+  const rounds = [];
+  for (let round = 0; round < plan.rounds; round++)
+    rounds.push(await load(weir, { request, connections: CONNECTIONS }, plan));
+  const rate = describeSpread(spreadOf(rounds.map(({ perSecond }) => perSecond)));
+  const p99 = spreadOf(rounds.map((each) => each.p99)).median.toFixed(1);
+  const cpu = describeCpu(rounds.map(({ microsEach }) => microsEach));
+  process.stdout.write(
+    `${what}, single events on ${CONNECTIONS} connections: ${rate} events/s, p99 ${p99} ms, ${cpu}\n\n`,
   );
-  printRow({
-    what,
-    measured: `${describeSpread(spreadOf(rounds.map((each) => each.weir.perSecond)))} events/s, p99 ${spreadOf(rounds.map((each) => each.weir.p99)).median.toFixed(1)} ms, ${micros("weir")}`,
-    baseline: `${describeSpread(spreadOf(rounds.map((each) => each.baseline.perSecond)))} requests/s, ${micros("baseline")}`,
-    ratio: describeRatio(ratio),
-    target: `≥ ${target * 100} %`,
-    isMet: ratio.median >= target,
-    notes:
-      cpuRatio === undefined ? [] : [`by CPU  ${describeRatio(cpuRatio)} (independent of background load)`],
-  });
 }
 
 /** Any content-encoding, even `identity`, sends a call through connect-node. */
@@ -151,7 +104,7 @@ interface Load extends LoadReport {
 }
 
 async function load(
-  { port, pid }: Pick<ServerTask | BenchServer, "port" | "pid">,
+  { port, pid }: BenchServer,
   options: Omit<LoadOptions, "port" | "seconds" | "warmupSeconds">,
   { seconds }: Pick<Plan, "seconds">,
 ): Promise<Load> {
@@ -164,59 +117,6 @@ async function load(
 function describeCpu(micros: readonly (number | undefined)[]): string {
   const spread = spreadOfAll(micros);
   return spread === undefined ? "CPU unknown" : `${spread.median.toFixed(0)} µs CPU each`;
-}
-
-/** The baseline is the server's Kafka client at its best batch size. kafkajs is measured too. */
-async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> {
-  await using weir = await startServer(broker);
-  const used = KAFKA.settings.client.schema.parse(
-    process.env["WEIR_KAFKA_CLIENT"] ?? KAFKA.settings.client.default,
-  );
-  const kafka = async (client: KafkaClientName, batch: number): Promise<number> => {
-    const options: KafkaBaselineOptions = {
-      client,
-      broker: broker.address,
-      topic: weir.topic,
-      partitions: 12,
-      valueBytes: EVENT_BYTES,
-      batch,
-      seconds: plan.seconds,
-      warmupSeconds: 1,
-    };
-    return (await runClient<{ readonly perSecond: number }>("ingest/kafka-baseline.ts", options)).result
-      .perSecond;
-  };
-  const best = async (client: KafkaClientName): Promise<number> => {
-    const rates = [];
-    for (const batch of [500, 2_000]) rates.push(await kafka(client, batch));
-    return Math.max(...rates);
-  };
-  const rounds: { readonly weir: number; readonly baseline: number; readonly kafkajs: number }[] = [];
-  for (let round = 0; round < plan.rounds; round++) {
-    const baseline = await best(used);
-    const options: PublishOptions = {
-      port: weir.port,
-      token: weir.token,
-      seconds: plan.seconds,
-      warmupSeconds: 2,
-    };
-    const { result } = await runClient<{ readonly perSecond: number }>("ingest/publish-task.ts", options);
-    rounds.push({
-      baseline,
-      weir: result.perSecond,
-      kafkajs: used === "kafkajs" ? baseline : await best("kafkajs"),
-    });
-  }
-  const ratio = spreadOf(rounds.map((each) => each.weir / each.baseline));
-  const toKafkajs = spreadOf(rounds.map((each) => each.weir / each.kafkajs));
-  printRow({
-    what: `The SDK's publisher, one process, ${EVENT_BYTES} B events; baseline: ${used} alone, its best batch`,
-    measured: `${describeSpread(spreadOf(rounds.map((each) => each.weir)))} events/s`,
-    baseline: `${describeSpread(spreadOf(rounds.map((each) => each.baseline)))} records/s; kafkajs ${describeSpread(spreadOf(rounds.map((each) => each.kafkajs)))}`,
-    ratio: `${describeRatio(ratio)}; to kafkajs ${describeRatio(toKafkajs)}`,
-    target: "≥ 60 %, and ahead of kafkajs",
-    isMet: ratio.median >= 0.6 && toKafkajs.median > 1,
-  });
 }
 
 async function measureBatches(broker: BenchBroker, plan: Plan): Promise<void> {

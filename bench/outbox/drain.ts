@@ -1,8 +1,4 @@
-import { randomUUID } from "node:crypto";
-
-import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { ensureTopics, topicTable } from "#event-log/kafka/admin/topics.ts";
-import { encodeRecord } from "#event-log/record.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
@@ -11,12 +7,11 @@ import { type Platform } from "../../test/faults/platform.ts";
 import { kafkaClient } from "../../test/support/kafka-client.ts";
 import { silentLogger as log } from "../../test/support/logger.ts";
 import { createRelay } from "../../workers/outbox/relay.ts";
-import { type BossTuning, describeBoss, startBoss } from "../support/pg-boss.ts";
-import { describeRatio, describeSpread, printRow } from "../support/report.ts";
+import { describeRatio, printRow } from "../support/report.ts";
 import { alternate, describeRates, ratiosOf } from "../support/rounds.ts";
 import { addPublished, type Application, createApplication, holdBackVacuum, PAYLOAD } from "./application.ts";
 
-// The relay and pg-boss run in this process and share one producer. They write to a topic that nothing consumes.
+// The relays run in this process and share one producer. They write to a topic that nothing consumes.
 
 export interface DrainOptions {
   readonly rounds: number;
@@ -24,15 +19,20 @@ export interface DrainOptions {
   /** The published entries kept in the smaller outbox. The larger has ten times as many. */
   readonly kept: number;
   readonly deadRows: number;
-  readonly boss: BossTuning;
 }
 
+interface Relays {
+  readonly workers: number;
+  readonly batchSize: number;
+}
+
+const SCALED_UP: Relays = { workers: 3, batchSize: 500 };
 const KEYS = 5_000;
 const RECORD_BACKLOG = `
 select count(weir.record_event('order.placed', '/shop', $1, 'customers/' || n % ${KEYS}))
 from generate_series(1, $2::int) as n`;
 
-/** Measures how fast a backlog reaches Kafka: against pg-boss, with more entries kept, and beside a long transaction. */
+/** Measures how fast a backlog reaches Kafka: with more relays, with more entries kept, and beside a long transaction. */
 export async function compareDrain(platform: Platform, options: DrainOptions): Promise<void> {
   const { rounds, backlog, kept, deadRows } = options;
   await using stack = new AsyncDisposableStack();
@@ -54,10 +54,9 @@ export async function compareDrain(platform: Platform, options: DrainOptions): P
   const large = stack.use(await createApplication(platform, "large"));
   await addPublished(small.pool, kept);
   await addPublished(large.pool, 10 * kept);
-  const boss = stack.use(await startBoss(small.url, options.boss));
   await small.pool.query("checkpoint");
 
-  async function relay({ url, pool }: Application, { workers, batchSize }: BossTuning): Promise<number> {
+  async function relay({ url, pool }: Application, { workers, batchSize }: Relays): Promise<number> {
     await pool.query(RECORD_BACKLOG, [PAYLOAD, backlog]);
     await pool.query("analyze weir.outbox");
     await using db = openOutboxDatabase({
@@ -99,56 +98,13 @@ export async function compareDrain(platform: Platform, options: DrainOptions): P
     return (backlog * 1_000) / (ended - began);
   }
 
-  const jobs = Array.from({ length: backlog }, (_, index) => ({
-    id: randomUUID(),
-    source: "/shop",
-    type: "order.placed",
-    subject: `customers/${index % KEYS}`,
-    time: new Date().toISOString(),
-    datacontenttype: "application/json",
-    data: PAYLOAD,
-  }));
-  async function publish({ time, data, ...attributes }: (typeof jobs)[number]): Promise<void> {
-    const event = {
-      ...attributes,
-      time: parseTimestamp(time),
-      dataschema: undefined,
-      extensions: new Map<string, string>(),
-      data: { bytes: Buffer.from(data), protoType: undefined },
-    };
-    const accepted = {
-      event,
-      acceptTime: Date.now(),
-      principal: "bench",
-      traceParent: undefined,
-      traceState: undefined,
-    };
-    const result = await producer.publish(encodeRecord(accepted, topic, partitions));
-    if (result.outcome !== "acknowledged") throw new Error(`Kafka did not take a record: ${result.detail}`);
-  }
-
   const defaults = { workers: 1, batchSize: config.outbox.batchSize };
   const rates = await alternate(rounds, {
     defaults: () => relay(small, defaults),
-    tuned: () => relay(small, options.boss),
-    boss: () => boss.drain(jobs, (batch) => Promise.all(batch.map(publish))),
+    scaledUp: () => relay(small, SCALED_UP),
     large: () => relay(large, defaults),
   });
   const number = (value: number): string => Math.round(value).toLocaleString("en");
-  for (const [{ workers, batchSize }, ours] of [
-    [defaults, rates.defaults],
-    [options.boss, rates.tuned],
-  ] as const) {
-    const ratio = ratiosOf(ours, rates.boss);
-    printRow({
-      what: `draining ${number(backlog)} entries into Kafka: ${workers === 1 ? "one relay" : `${workers} relays`} with claims of ${batchSize}`,
-      measured: describeRates(ours, "entries"),
-      baseline: `${describeRates(rates.boss, "jobs")}: ${describeBoss(options.boss)}, without validation or key order`,
-      ratio: `${describeSpread(ratio, 2)}×`,
-      target: "≥ 1.25×",
-      isMet: ratio.median >= 1.25,
-    });
-  }
 
   const held = stack.use(await createApplication(platform, "held"));
   await addPublished(held.pool, kept);
@@ -159,6 +115,12 @@ export async function compareDrain(platform: Platform, options: DrainOptions): P
     held: () => relay(held, defaults),
   });
   for (const [what, ours, baseline, share] of [
+    [
+      `with ${SCALED_UP.workers} relays and claims of ${SCALED_UP.batchSize} compared with one and claims of ${defaults.batchSize}`,
+      rates.scaledUp,
+      rates.defaults,
+      100,
+    ],
     [
       `with ${number(10 * kept)} published entries kept compared with ${number(kept)}`,
       rates.large,

@@ -22,8 +22,6 @@ export async function run(args: readonly string[]): Promise<void> {
       kept: { type: "string", default: "30000" },
       // The entries of one hour.
       "dead-rows": { type: "string", default: String(3_600 * EVENTS_PER_SECOND) },
-      "boss-batch": { type: "string", default: "500" },
-      "boss-workers": { type: "string", default: "3" },
       seconds: { type: "string", default: "5" },
     },
   });
@@ -34,13 +32,12 @@ export async function run(args: readonly string[]): Promise<void> {
     positive(values, "dead-rows"),
   ];
   const [backlog, kept] = [positive(values, "backlog"), positive(values, "kept")];
-  const boss = { batchSize: positive(values, "boss-batch"), workers: positive(values, "boss-workers") };
   process.stdout.write(
     `${rounds} rounds, events of 600 B; load ${describeLoad()}; Node.js ${process.version}\n\n`,
   );
 
   await using platform = await startPlatform({ outbox: true, postgresSettings: LATENCY_POSTGRES_SETTINGS });
   if (parts.has("recording")) await compareRecording(platform, rounds);
-  if (parts.has("drain")) await compareDrain(platform, { rounds, backlog, kept, deadRows, boss });
+  if (parts.has("drain")) await compareDrain(platform, { rounds, backlog, kept, deadRows });
   if (parts.has("latency")) await reportLatency(platform, seconds, deadRows);
 }

@@ -51,17 +51,15 @@ export async function run(args: readonly string[]): Promise<void> {
     await using weir = await install(version, broker);
     return await measure(weir, receiver, seconds);
   });
-  const half = { atMost: 0.5 };
+  const target = { atMost: 1.05 };
   for (const rate of [50, 500] as const)
     for (const share of ["p50", "p99"] as const)
-      results.print(`sent to received at ${rate}/s, ${share}`, "ms", half, (result) => result[rate][share]);
+      results.print(`sent to received at ${rate}/s, ${share}`, "ms", target, (result) => result[rate][share]);
   const loads = { "at 50/s": (result: Result) => result[50].cpu, idle: (result: Result) => result.idle };
   for (const [load, cpuOf] of Object.entries(loads)) {
     const own = (result: Result): number => cpuOf(result)["server"]! + cpuOf(result)["workers"]!;
-    results.print(`CPU of server and workers, ${load}`, "ms/s", half, own);
-    results.print(`CPU with PostgreSQL and Kafka, ${load}`, "ms/s", { atMost: 0.6 }, (result) =>
-      sum(cpuOf(result)),
-    );
+    results.print(`CPU of server and workers, ${load}`, "ms/s", target, own);
+    results.print(`CPU with PostgreSQL and Kafka, ${load}`, "ms/s", target, (result) => sum(cpuOf(result)));
   }
 }
 

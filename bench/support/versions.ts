@@ -21,7 +21,7 @@ export interface Version {
 export const VERSION_OPTIONS: Readonly<
   Record<"against" | "versions" | "rounds", { type: "string"; default: string }>
 > = {
-  against: { type: "string", default: RELEASES["0.2.0"] },
+  against: { type: "string", default: RELEASES["0.3.0"] },
   versions: { type: "string", default: "current,released" },
   rounds: { type: "string", default: "3" },
 };

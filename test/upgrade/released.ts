@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 /** The commit of each released version. */
-export const RELEASES = { "0.1.0": "967abb7", "0.2.0": "bf1724c" } as const;
+export const RELEASES = { "0.1.0": "967abb7", "0.2.0": "bf1724c", "0.3.0": "441c2d69" } as const;
 const ROOT = join(import.meta.dirname, "../..");
 
 /** A commit's files, in a temporary folder. */
