@@ -2,6 +2,7 @@ import { topicTable } from "#event-log/kafka/admin/topics.ts";
 import { readHealth } from "#event-store/opensearch/health.ts";
 import { createStoreWatch } from "#event-store/opensearch/catalog/store-watch.ts";
 import { probe } from "#postgres/db/pool.ts";
+import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { runProcess } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";
 
@@ -18,13 +19,14 @@ import { createStatusPage } from "./status-page.ts";
 
 type RoleName = WorkerProcess["config"]["workers"]["roles"][number];
 
-/** Every feature, by its role name in WEIR_WORKER_ROLES. */
-const FEATURES: Readonly<Record<RoleName, (context: WorkerContext) => Role>> = {
+type Feature = (context: WorkerContext, scheduler: LocalScheduler | undefined) => Role;
+
+/** The features, by their role names in WEIR_WORKER_ROLES. */
+const FEATURES: Readonly<Record<Exclude<RoleName, "deliver">, Feature>> = {
   persist: persistFeature,
   index: indexFeature,
   redrive: redriveFeature,
   maintain: maintainFeature,
-  deliver: deliverFeature,
   relay: relayFeature,
 };
 
@@ -35,7 +37,11 @@ const FEATURES: Readonly<Record<RoleName, (context: WorkerContext) => Role>> = {
 async function start(worker: WorkerProcess): Promise<readonly (Service | readonly Service[])[]> {
   const context = await createWorkerContext(worker);
   const { config, log, telemetry, stopping, db, admin, cluster } = context;
-  const roles = config.workers.roles.map((name) => FEATURES[name](context));
+  // It comes first, because storing hands new deliveries to its scheduler.
+  const deliver = config.workers.roles.includes("deliver") ? deliverFeature(context) : undefined;
+  const roles = config.workers.roles.map((name) =>
+    name === "deliver" ? deliver!.role : FEATURES[name](context, deliver?.scheduler),
+  );
   const schema = createSchemaGate(db, log.scope("schema"));
   // The roles stop concurrently, so one that is finishing a long statement does not delay the release of partitions.
   const services = [schema, createStoreWatch(db, config.opensearch.cluster), roles];

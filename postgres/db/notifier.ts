@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-
-import { type Queryable } from "./orm.ts";
+import type pg from "pg";
 
 /** Sends notifications on one channel. They can be lost, so listeners must also poll. */
 export interface Notifier {
@@ -14,11 +13,7 @@ const INTERVAL_MS = 25;
 const NOTIFY = `select set_config('synchronous_commit', 'off', true), pg_notify($1, payload) from unnest($2::text[]) as payload`;
 
 /** Sends the first notification at once, and later ones in batches every 25 ms. */
-export function createNotifier(
-  pool: Queryable,
-  channel: string,
-  onError?: (error: unknown) => void,
-): Notifier {
+export function createNotifier(pool: pg.Pool, channel: string, onError?: (error: unknown) => void): Notifier {
   const waiting = new Map<string, string>();
   let isSending = false;
 

@@ -5,6 +5,7 @@ import pg from "pg";
 import { type Logger } from "#runtime/log.ts";
 import { type Span, type Tracer } from "#runtime/tracing.ts";
 
+import { createNotifier, type Notifier } from "./notifier.ts";
 import { setUpSession } from "./session.ts";
 
 /** The connection pools for one database. Code outside postgres/ only creates it, passes it on and disposes of it. */
@@ -16,6 +17,8 @@ export interface Database extends AsyncDisposable {
    * behind the work in the main pool.
    */
   readonly probes: pg.Pool;
+  /** The one notifier of a channel on the main pool, so that the notifications of all callers are batched together. */
+  readonly notifierOf: (channel: string) => Notifier;
   /** Present if this is a share of another database's pool. See {@link sharePool}. */
   readonly share?: Share;
   /** Starts a transaction's span if it is sampled. Absent if tracing is off. */
@@ -112,10 +115,15 @@ export function createDatabase(options: DatabaseOptions): Database {
     if ((await Promise.race([closed, timeout])) === "timeout")
       logger.warn("PostgreSQL did not close its connections in time", { timeoutMs: CLOSE_TIMEOUT_MS });
   };
+  const notifiers = new Map<string, Notifier>();
   let closing: Promise<void> | undefined;
   return {
     pool,
     probes,
+    notifierOf(channel) {
+      if (!notifiers.has(channel)) notifiers.set(channel, createNotifier(pool, channel));
+      return notifiers.get(channel)!;
+    },
     ...(options.tracer && { startSpan: spansOf(options.tracer, url) }),
     [Symbol.asyncDispose]: () => (closing ??= close()),
   };

@@ -36,16 +36,8 @@ export interface FanOut extends Disposable {
 /** More deliveries than this are a backlog, which the scheduler reads at its own pace. */
 const MAX_HANDOVER = 500;
 
-const schedulers = new WeakMap<Database["pool"], LocalScheduler>();
-
-/** Hands the deliveries of the events that are stored through `db` to this scheduler. */
-export function handOverTo({ pool }: Pick<Database, "pool">, scheduler: LocalScheduler): void {
-  schedulers.set(pool, scheduler);
-}
-
 /** See {@link FanOut}. */
-export function beginFanOut(db: Pick<Database, "pool">): FanOut {
-  const scheduler = schedulers.get(db.pool);
+export function beginFanOut(db: Pick<Database, "notifierOf">, scheduler: LocalScheduler | undefined): FanOut {
   const keys = { webhook: new Set<number>(), pull: new Set<number>() };
   let handover: Handover | undefined;
 

@@ -1,5 +1,4 @@
 import { type Database } from "../db/pool.ts";
-import { createNotifier, type Notifier } from "../db/notifier.ts";
 
 /**
  * The NOTIFY channel for deliveries. A payload is the key of a subscription that may have due deliveries, or empty if
@@ -7,20 +6,12 @@ import { createNotifier, type Notifier } from "../db/notifier.ts";
  */
 export const DELIVERIES_CHANNEL = "weir_deliveries";
 
-const notifiers = new WeakMap<Database["pool"], Notifier>();
-
 /** Tells workers and waiting pulls that these subscriptions may have due deliveries. Call it after the commit. */
-export function wakeQueues(db: Pick<Database, "pool">, keys: Iterable<number>): void {
-  for (const key of keys) notifierOf(db).send(String(key));
+export function wakeQueues(db: Pick<Database, "notifierOf">, keys: Iterable<number>): void {
+  for (const key of keys) db.notifierOf(DELIVERIES_CHANNEL).send(String(key));
 }
 
 /** Tells workers to sweep, because a subscription changed or a worker joined or left. Call it after the commit. */
-export function announceSubscriptionChange(db: Pick<Database, "pool">): void {
-  notifierOf(db).send("");
-}
-
-function notifierOf({ pool }: Pick<Database, "pool">): Notifier {
-  const notifier = notifiers.get(pool) ?? createNotifier(pool, DELIVERIES_CHANNEL);
-  notifiers.set(pool, notifier);
-  return notifier;
+export function announceSubscriptionChange(db: Pick<Database, "notifierOf">): void {
+  db.notifierOf(DELIVERIES_CHANNEL).send("");
 }

@@ -5,6 +5,7 @@ import { type EventWriter } from "#core/store/writer.ts";
 import { classify } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
 import { type TransactionSource, type Tx } from "../db/tx.ts";
+import { type LocalScheduler } from "../deliveries/fan-out.ts";
 import { type Claim } from "./claims.ts";
 import { type Batch, type ClaimedBatch, commitBatches, isReread, type PersistResult } from "./commit.ts";
 
@@ -31,12 +32,16 @@ interface Queued extends ClaimedBatch {
 }
 
 /** See {@link BatchWriter}. */
-export function createBatchWriter(db: Database, store: EventWriter<Tx>): BatchWriter {
+export function createBatchWriter(
+  db: Database,
+  store: EventWriter<Tx>,
+  scheduler?: LocalScheduler,
+): BatchWriter {
   let queue: Queued[] = [];
   let lastCommit: Promise<void> = Promise.resolve();
 
   async function commitAlone(batch: ClaimedBatch): Promise<PersistResult> {
-    const [result] = await commitBatches(db, store, [batch]);
+    const [result] = await commitBatches(db, store, [batch], { scheduler });
     return result!;
   }
 
@@ -47,14 +52,13 @@ export function createBatchWriter(db: Database, store: EventWriter<Tx>): BatchWr
     const end = queue.findIndex(({ batch }) => (events += batch.events.length) > MAX_SHARED_EVENTS);
     const batches = end === -1 ? queue : queue.slice(0, end);
     queue = end === -1 ? [] : queue.slice(end);
-    const traced = { pool: db.pool, startSpan: () => startSpans(batches) };
-    const results = commitBatches(traced, store, batches, { lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS }).catch(
-      (error: unknown) => {
-        if (classify(error) === "unavailable") throw error;
-        // Nothing was written. Retrying each batch on its own shows which one caused the error.
-        return undefined;
-      },
-    );
+    const traced = { ...db, startSpan: () => startSpans(batches) };
+    const options = { scheduler, lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS };
+    const results = commitBatches(traced, store, batches, options).catch((error: unknown) => {
+      if (classify(error) === "unavailable") throw error;
+      // Nothing was written. Retrying each batch on its own shows which one caused the error.
+      return undefined;
+    });
     for (const [index, each] of batches.entries()) each.result = results.then((all) => all?.[index]);
     await Promise.allSettled(batches.map(async ({ result }) => result));
   }

@@ -5,7 +5,7 @@ import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type TransactionOptions, type TransactionSource, type Tx } from "../db/tx.ts";
-import { beginFanOut } from "../deliveries/fan-out.ts";
+import { beginFanOut, type LocalScheduler } from "../deliveries/fan-out.ts";
 import { findSettled, type Settled } from "../retention/rereads.ts";
 import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
 import { type Claim } from "./claims.ts";
@@ -48,6 +48,12 @@ export interface StoredCounts {
   readonly redelivered: number;
 }
 
+/** Options for {@link commitBatches}. */
+export interface CommitOptions extends TransactionOptions {
+  /** Absent if this process does not deliver. */
+  readonly scheduler?: LocalScheduler | undefined;
+}
+
 // One statement checks the epoch and moves the offset, and the row stays locked until the transaction ends, so a takeover
 // waits for the batch in flight and starts after it. A retried batch changes only the record count. A checkpoint that is
 // behind the claim has lost committed batches, and advancing it would skip them.
@@ -69,10 +75,10 @@ where held.group_id = $1 and held.topic = $2 and held.partition = batch.partitio
  * commit them one by one to find out which.
  */
 export async function commitBatches(
-  db: TransactionSource,
+  db: TransactionSource & Pick<Database, "notifierOf">,
   store: EventWriter<Tx>,
   batches: readonly ClaimedBatch[],
-  options: TransactionOptions = {},
+  options: CommitOptions = {},
 ): Promise<readonly PersistResult[]> {
   const offered = batches.map(({ claim, batch }) => ({
     events: batch.events,
@@ -92,7 +98,7 @@ export async function commitBatches(
       },
     })),
   );
-  using fanOut = beginFanOut(db);
+  using fanOut = beginFanOut(db, options.scheduler);
   const work = async (tx: Tx): Promise<readonly PersistResult[]> => {
     if (!(await advanceCheckpoints(tx, batches))) {
       if (batches.length === 1) return [{ outcome: "fenced" }];

@@ -2,7 +2,7 @@ import { createWebhooks } from "#destinations/webhook/index.ts";
 import { sessionSettingsOf } from "#event-store/opensearch/catalog/installation.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { workerPools } from "#postgres/db/pools.ts";
-import { handOverTo } from "#postgres/deliveries/fan-out.ts";
+import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
 
 import { type WorkerContext } from "../context.ts";
@@ -18,7 +18,10 @@ import { createSlotPool } from "./slots.ts";
 const RESERVED_SLOTS = 4;
 
 /** The deliver role: sends webhooks, and looks after the deliveries of all subscriptions. */
-export function deliverFeature(context: WorkerContext): Role {
+export function deliverFeature(context: WorkerContext): {
+  readonly role: Role;
+  readonly scheduler: LocalScheduler;
+} {
   const { config, resources, telemetry, workerId } = context;
   const settings = config.delivery;
   const log = context.log.scope("deliver");
@@ -54,8 +57,7 @@ export function deliverFeature(context: WorkerContext): Role {
     telemetry,
     log,
   });
-  handOverTo(context.db, scheduler);
-  return createDeliverRole({
+  const role = createDeliverRole({
     scheduler,
     tasks: [
       ...createHousekeeping(db, settings, webhooks.keyring, log),
@@ -65,4 +67,5 @@ export function deliverFeature(context: WorkerContext): Role {
     databaseUrl: config.database.url,
     log,
   });
+  return { role, scheduler };
 }

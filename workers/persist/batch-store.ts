@@ -14,6 +14,7 @@ import { type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
 import { type Claim } from "#postgres/persist/claims.ts";
 import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { createListCheck } from "#postgres/erasures/list.ts";
 import { type ProgressHints } from "#postgres/log/progress-hints.ts";
@@ -27,6 +28,8 @@ import { FencedError } from "./fenced.ts";
 export interface BatchStoreOptions {
   readonly db: Database;
   readonly store: EventWriter<Tx>;
+  /** Gets the new deliveries directly. Absent if this worker does not deliver. */
+  readonly scheduler?: LocalScheduler | undefined;
   readonly writeDeadLetter: DeadLetterWriter;
   /** Makes room in the store for a batch's events before they are stored. */
   readonly prepare?: (events: readonly StoredEvent[]) => Promise<void>;
@@ -93,13 +96,14 @@ export interface BatchStore {
 export function createBatchStore({
   db,
   store,
+  scheduler,
   writeDeadLetter,
   prepare,
   hints,
   telemetry,
   log,
 }: BatchStoreOptions): BatchStore {
-  const writer = createBatchWriter(db, store);
+  const writer = createBatchWriter(db, store, scheduler);
   const applyErasures = createListCheck(db);
   const pending = new Map<string, PendingDeadLetters>();
 

@@ -2,6 +2,7 @@ import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type Consumer } from "#event-log/log.ts";
 import { topicTable } from "#event-log/kafka/admin/topics.ts";
 import { traceHandler, traceProducer } from "#event-log/tracing.ts";
+import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { type Role } from "../role.ts";
@@ -9,7 +10,7 @@ import { createPersist } from "./persist.ts";
 import { createPersistRole } from "./role.ts";
 
 /** The persist role: consumes the events topic and stores it. */
-export function persistFeature(context: WorkerContext): Role {
+export function persistFeature(context: WorkerContext, scheduler: LocalScheduler | undefined): Role {
   const { config, telemetry, tracer, workerId, db, store, kafka, admin, producer } = context;
   const [events, deadLetters] = topicTable(config.topics);
   const group = config.workers.persistGroup;
@@ -17,6 +18,7 @@ export function persistFeature(context: WorkerContext): Role {
   const persist = createPersist({
     db,
     store,
+    scheduler,
     writeDeadLetter: createDeadLetterWriter({
       producer: traceProducer(producer(), tracer),
       topic: deadLetters,

@@ -14,7 +14,7 @@ import { describeFailed, type FailedPartition } from "./failed-partitions.ts";
 import { createFindStart } from "./starting-offset.ts";
 
 /** Options for {@link createPersist}. */
-export interface PersistOptions extends Pick<BatchStoreOptions, "store" | "prepare"> {
+export interface PersistOptions extends Pick<BatchStoreOptions, "store" | "scheduler" | "prepare"> {
   readonly db: Database;
   readonly writeDeadLetter: DeadLetterWriter;
   /** The consumer group. */
