@@ -34,11 +34,11 @@ export function createSemaphore({ concurrency, queue, waitMs }: SemaphoreOptions
   const waitingCount = (): number => waiting.soon.size + waiting.later.size;
 
   const createPermit = (): Disposable => {
-    let held = true;
+    let isReleased = false;
     return {
       [Symbol.dispose]() {
-        if (!held) return;
-        held = false;
+        if (isReleased) return;
+        isReleased = true;
         const [next] = waiting.soon.size > 0 ? waiting.soon : waiting.later;
         if (next === undefined) running -= 1;
         else next(createPermit());

@@ -66,10 +66,10 @@ export async function createServer(process: ServerProcess, features: readonly Fe
       health.register(router);
       if (!tenantsOnly) addReflection(router);
     },
-    admitTenant(tenant, method, call) {
+    limitTenant(tenant, method, call) {
       context.tenantTokens.watch(tenant, call);
       chargeToTenant(call.signal, tenant.id);
-      return tenantLimiter.admit(tenant, method, call.signal);
+      return tenantLimiter.charge(tenant, method, call.signal);
     },
     fastPaths: parts.flatMap((part) => part.fastPath ?? []),
     readLimitBytes: http.readLimitBytes,
@@ -119,7 +119,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
     });
 
   resources.use(telemetry.observe("weir.streams.active", () => [[{}, rpc.streams]]));
-  resources.use(telemetry.observe("weir.request.bodies.size", () => [[{}, bodies.heldBytes]]));
+  resources.use(telemetry.observe("weir.request.bodies.size", () => [[{}, bodies.reservedBytes]]));
   resources.use(
     telemetry.observe("weir.connections.active", () => {
       const open = mainPort.listener?.connections;

@@ -39,7 +39,7 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
   const { config, log, telemetry, stopping, db, admin, cluster } = context;
   // It comes first, because storing hands new deliveries to its scheduler.
   const deliver = config.workers.roles.includes("deliver") ? deliverFeature(context) : undefined;
-  const roles = config.workers.roles.map((name) =>
+  const roles = [...new Set(config.workers.roles)].map((name) =>
     name === "deliver" ? deliver!.role : FEATURES[name](context, deliver?.scheduler),
   );
   const schema = createSchemaGate(db, log.scope("schema"));

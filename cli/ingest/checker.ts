@@ -11,7 +11,7 @@ export interface Checker {
   startFile(name: string): void;
   /** Returns the record's event, or why it must not be sent. Prints any warnings. */
   check(record: InputRecord): { readonly event: CloudEvent } | { readonly rejection: Rejection };
-  /** Takes note of a record that an earlier run settled, so that conflicts with it are found. */
+  /** Takes note of a record that an earlier run finished, so that conflicts with it are found. */
   remember(record: InputRecord): void;
   reportRejection(line: number, rejection: Rejection): void;
   reportTitle(this: void, line: number): void;

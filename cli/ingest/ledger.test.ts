@@ -42,7 +42,7 @@ const refusedLines = (): number[] =>
         .filter((text) => text !== "")
         .map((text) => (JSON.parse(text) as { line: number }).line);
 
-test("counts only the leading settled records", async () => {
+test("counts only the leading finished records", async () => {
   using ledger = openLedger(files);
   const [first, second, third] = [1, 2, 3].map((line) => ledger.open(record(line, line)));
   third?.reject(rejection);
@@ -50,7 +50,7 @@ test("counts only the leading settled records", async () => {
   expect(ledger.counts).toEqual({ records: 0, refused: 0 });
   expect(ledger.waiting).toBe(3);
   first?.acknowledge();
-  await ledger.oldestSettled;
+  await ledger.oldestFinished;
   expect(ledger.counts).toEqual({ records: 3, refused: 1 });
   expect(ledger.waiting).toBe(0);
   expect(JSON.parse(readFileSync(files.refused, "utf8"))).toEqual({ line: 3, ...rejection, record: "3" });
@@ -107,7 +107,7 @@ test("rejects a different input every time, and still resumes with the original"
   expect(send(["a", "b", "c"])).toEqual([undefined, undefined, "c"]);
 });
 
-test("keeps earlier counts after a run that stopped while skipping settled records", () => {
+test("keeps earlier counts after a run that stopped while skipping finished records", () => {
   const play = (count: number): Ledger["counts"] => {
     using ledger = openLedger(files);
     for (let line = 1; line <= count; line++) ledger.open(record(line, line))?.reject(rejection);
@@ -205,7 +205,7 @@ test("locks the state against other runs, even if they have the same process id"
   vi.mocked(Atomics.wait).mockReturnValue("timed-out");
   using second = openLedger(files);
   expect(() => first.save()).toThrow(/Another run is sending this file/);
-  // The second run holds the lock even while it is skipping settled records.
+  // The second run holds the lock even while it is skipping finished records.
   isWriting(second);
   expect(() => openLedger(files)).toThrow(/Another run is sending this file/);
 });
@@ -247,18 +247,18 @@ test("drops rejections written after the last saved state", () => {
 
 test("records every rejection once, wherever runs are interrupted", () => {
   const run = fc.record({
-    settled: fc.array(fc.boolean(), { maxLength: 12 }),
+    finished: fc.array(fc.boolean(), { maxLength: 12 }),
     save: fc.boolean(),
     kill: fc.boolean(),
   });
   fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 12 }), fc.array(run, { maxLength: 4 }), (isBad, runs) => {
       for (const path of [files.state, files.refused]) rmSync(path, { force: true });
-      const play = (settled: readonly boolean[], save: boolean, kill: boolean): Ledger => {
+      const play = (finished: readonly boolean[], save: boolean, kill: boolean): Ledger => {
         const ledger = openLedger(files);
         const records = isBad.map((_, index) => ledger.open(record(index, index)));
         for (const [index, opened] of records.entries()) {
-          if (settled[index] === false) continue;
+          if (finished[index] === false) continue;
           if (isBad[index] === true) opened?.reject(rejection);
           else opened?.acknowledge();
         }
@@ -266,7 +266,7 @@ test("records every rejection once, wherever runs are interrupted", () => {
         if (!kill) ledger[Symbol.dispose]();
         return ledger;
       };
-      for (const { settled, save, kill } of runs) play(settled, save, kill);
+      for (const { finished, save, kill } of runs) play(finished, save, kill);
       const last = play([], false, true);
       const wanted = isBad.flatMap((bad, index) => (bad ? [index] : []));
       expect(last.counts).toEqual({ records: isBad.length, refused: wanted.length });

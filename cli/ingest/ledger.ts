@@ -19,7 +19,7 @@ export interface Rejection {
   }[];
 }
 
-/** How many leading records are settled (acknowledged or rejected), and how many of those were rejected. */
+/** How many leading records are finished (acknowledged or rejected), and how many of those were rejected. */
 export interface Counts {
   readonly records: number;
   readonly refused: number;
@@ -30,18 +30,18 @@ export interface Ledger extends Disposable {
   /** The counts from earlier runs. */
   readonly before: Counts;
   readonly counts: Counts;
-  /** The byte offset in the input up to which every record is settled. */
+  /** The byte offset in the input up to which every record is finished. */
   readonly position: number;
   /** The path of the refused file, which is kept only if a record was rejected. */
   readonly refused: string;
-  /** How many records are held in memory, starting with the oldest unsettled one. */
+  /** How many records are held in memory, starting with the oldest unfinished one. */
   readonly waiting: number;
   /** The total size of those records. */
   readonly waitingBytes: number;
-  /** Resolves when the oldest unsettled record is settled or abandoned, or immediately if there is none. */
-  readonly oldestSettled: Promise<void>;
+  /** Resolves when the oldest unfinished record is finished or abandoned, or immediately if there is none. */
+  readonly oldestFinished: Promise<void>;
   /**
-   * Registers the next input record. Returns undefined if an earlier run settled it. Throws a UsageError if the input
+   * Registers the next input record. Returns undefined if an earlier run finished it. Throws a UsageError if the input
    * differs from that run's.
    */
   open(record: LedgerRecord): OpenRecord | undefined;
@@ -75,7 +75,7 @@ export interface OpenRecord {
 interface PendingRecord extends LedgerRecord {
   readonly done: PromiseWithResolvers<void>;
   rejection: Rejection | undefined;
-  isSettled: boolean;
+  isFinished: boolean;
 }
 
 /** The files that a ledger writes. */
@@ -91,7 +91,7 @@ export interface LedgerFiles {
 
 /**
  * Opens a ledger that saves its progress in the state file, if there is one, and rejected records in the refused file.
- * It skips records that an interrupted run settled. Throws a UsageError, without changing anything, if the state
+ * It skips records that an interrupted run finished. Throws a UsageError, without changing anything, if the state
  * belongs to another server or a running process, or if writing the refused file would destroy existing data.
  */
 export function openLedger(files: LedgerFiles): Ledger {
@@ -121,11 +121,11 @@ export function openLedger(files: LedgerFiles): Ledger {
     throw error;
   }
   const hash = createHash("sha256");
-  /** In input order, starting with the oldest unsettled record. */
+  /** In input order, starting with the oldest unfinished record. */
   const pending: PendingRecord[] = [];
   let [records, refused, position, waitingBytes] = [start.records, start.refused, 0, 0];
   /**
-   * How many previously settled records must still be read. Until then the input may be a different one, so no progress
+   * How many previously finished records must still be read. Until then the input may be a different one, so no progress
    * is saved.
    */
   let unverified = start.records;
@@ -147,12 +147,12 @@ export function openLedger(files: LedgerFiles): Ledger {
     new UsageError(
       `The input has changed since an earlier run sent ${plural(start.records, "record")}. Delete ${String(files.state)} to send all of it.`,
     );
-  /** Counts and drops the leading settled records. */
+  /** Counts and drops the leading finished records. */
   const advance = (): void => {
-    let settled = 0;
+    let finished = 0;
     try {
       for (const entry of pending) {
-        if (!entry.isSettled) break;
+        if (!entry.isFinished) break;
         if (entry.rejection !== undefined) {
           refusedFile.write(lineOf(entry, entry.rejection));
           refused += 1;
@@ -160,11 +160,11 @@ export function openLedger(files: LedgerFiles): Ledger {
         hash.update(entry.raw);
         ({ position } = entry);
         waitingBytes -= entry.raw.length;
-        settled += 1;
+        finished += 1;
       }
     } finally {
-      pending.splice(0, settled);
-      records += settled;
+      pending.splice(0, finished);
+      records += finished;
     }
   };
 
@@ -183,7 +183,7 @@ export function openLedger(files: LedgerFiles): Ledger {
     get waitingBytes() {
       return waitingBytes;
     },
-    get oldestSettled() {
+    get oldestFinished() {
       return pending[0]?.done.promise ?? Promise.resolve();
     },
     open(record) {
@@ -203,17 +203,17 @@ export function openLedger(files: LedgerFiles): Ledger {
         position: record.position,
         done,
         rejection: undefined,
-        isSettled: false,
+        isFinished: false,
       };
       pending.push(entry);
       waitingBytes += raw.length;
-      const settle = (rejection?: Rejection): void => {
-        entry.isSettled = true;
+      const end = (rejection?: Rejection): void => {
+        entry.isFinished = true;
         entry.rejection = rejection;
         done.resolve();
         if (pending[0] === entry) advance();
       };
-      return { acknowledge: () => settle(), reject: settle, abandon: () => done.resolve() };
+      return { acknowledge: () => end(), reject: end, abandon: () => done.resolve() };
     },
     save: () => state?.save(currentState()),
     finish() {

@@ -6,10 +6,10 @@ import { UsageError } from "../command/usage-error.ts";
 /** The saved progress of `weir send`. */
 export interface SendState {
   readonly url: string;
-  /** How many input records are settled. `refused` of them were rejected. */
+  /** How many input records are finished. `refused` of them were rejected. */
   readonly records: number;
   readonly refused: number;
-  /** The hash of the settled records, used to check that a resumed run has the same input. */
+  /** The hash of the finished records, used to check that a resumed run has the same input. */
   readonly sha256: string;
   /** The refused file, relative to the state file's folder, or "" if there is none. */
   readonly refusedFile: string;

@@ -18,7 +18,7 @@ const nonsense: ParsedEvent = {
 test.for([
   ["20,000 invalid records", 20_000, 8, nonsense],
   ["64 MiB of events", 4, 16 * 1024 * 1024, event],
-] as const)("holds at most %s while the oldest record is unsettled", async ([, count, size, parsed]) => {
+] as const)("holds at most %s while the oldest record is unfinished", async ([, count, size, parsed]) => {
   const folder = mkdtempSync(join(tmpdir(), "weir-send-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const files = { state: undefined, refused: join(folder, "refused"), isRefusedExplicit: true, url: "" };

@@ -31,7 +31,7 @@ interface Options extends ConnectionOptions, ReadOptions {
 const INVALID_EVENT_CODES: readonly number[] = [Code.InvalidArgument, Code.OutOfRange];
 /** Reasons that mean the same: the event is too large even when sent alone, or cannot be encoded. */
 const INVALID_EVENT_REASONS: readonly string[] = ["MESSAGE_TOO_LARGE", "INVALID_ATTRIBUTES"];
-/** Limits on the records held while the oldest is unsettled. The last record may exceed the byte limit. */
+/** Limits on the records held while the oldest is unfinished. The last record may exceed the byte limit. */
 const MAX_WAITING = 20_000;
 const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 const SAVE_EVERY_MS = 250;
@@ -202,7 +202,7 @@ export async function sendRecord(
 ): Promise<void> {
   const { ledger, publisher, stop, outage, checker } = to;
   const isFull = (): boolean => ledger.waiting >= MAX_WAITING || ledger.waitingBytes >= MAX_WAITING_BYTES;
-  while (isFull() && !stop.signal.aborted) await ledger.oldestSettled;
+  while (isFull() && !stop.signal.aborted) await ledger.oldestFinished;
   const entry = ledger.open(record);
   if (entry === undefined) return checker.remember(record);
   const reject = (rejection: Rejection): void => {

@@ -13,18 +13,18 @@ export function servesMetadata(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, "127.0.0.1");
     let response = Buffer.alloc(0);
-    const settle = (isReady: boolean): void => {
+    const finish = (isReady: boolean): void => {
       socket.destroy();
       resolve(isReady);
     };
-    socket.setTimeout(TIMEOUT_MS, () => settle(false));
-    socket.once("error", () => settle(false));
-    socket.once("close", () => settle(false));
+    socket.setTimeout(TIMEOUT_MS, () => finish(false));
+    socket.once("error", () => finish(false));
+    socket.once("close", () => finish(false));
     socket.once("connect", () => socket.write(metadataRequest()));
     socket.on("data", (chunk: Buffer) => {
       response = Buffer.concat([response, chunk]);
       // length, correlation id, number of brokers (Kafka protocol guide, Metadata response version 1)
-      if (response.length >= 12) settle(response.readInt32BE(8) > 0);
+      if (response.length >= 12) finish(response.readInt32BE(8) > 0);
     });
   });
 }

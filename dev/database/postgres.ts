@@ -90,7 +90,7 @@ export async function startPostgres(options: PostgresOptions): Promise<Child> {
       // After a kill, the old backends hold the shared memory until they notice, and the old process id exists until it
       // is reaped.
       const isTransient =
-        output.includes("is still in use") || (output.includes("already exists") && !isHeld(dataDir));
+        output.includes("is still in use") || (output.includes("already exists") && !isInUse(dataDir));
       if (!isTransient || Date.now() > deadline) throw error;
       await sleep(RETRY_MS, undefined, { ...(signal && { signal }) });
     }
@@ -104,7 +104,7 @@ function readLock(dataDir: string): readonly string[] {
 }
 
 /** Whether the process named in postmaster.pid is running. */
-function isHeld(dataDir: string): boolean {
+function isInUse(dataDir: string): boolean {
   const [pid] = readLock(dataDir);
   return pid !== undefined && identify(Number(pid)) !== undefined;
 }

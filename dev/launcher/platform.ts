@@ -185,7 +185,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     if (status === undefined) return false;
     servingSince ??= performance.now();
     ({ problems } = status);
-    return status.isSettled || performance.now() - servingSince > ROLES_TIMEOUT_MS;
+    return status.hasStarted || performance.now() - servingSince > ROLES_TIMEOUT_MS;
   }
 }
 

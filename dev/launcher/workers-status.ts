@@ -5,7 +5,7 @@ import { getBody } from "./http-probe.ts";
 /** The state of the workers' roles. */
 export interface WorkersStatus {
   /** True if every role is either working or waiting for an operator. */
-  readonly isSettled: boolean;
+  readonly hasStarted: boolean;
   /** The problems that the roles report. */
   readonly problems: readonly string[];
 }
@@ -32,7 +32,7 @@ export async function workersStatus(url: string): Promise<WorkersStatus | undefi
   if (!read.success) return undefined;
   const services = Object.entries(read.data.services);
   return {
-    isSettled: services.every(([, { ready, failed }]) => ready || failed),
+    hasStarted: services.every(([, { ready, failed }]) => ready || failed),
     problems: services.flatMap(([name, { reasons }]) => reasons.map((reason) => `${name}: ${reason}`)),
   };
 }

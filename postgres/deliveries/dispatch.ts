@@ -6,7 +6,7 @@ import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { announceProblem } from "../subscriptions/failures.ts";
 import { disableSubscription } from "../subscriptions/store.ts";
-import { IS_HELD, leaseEnd, leaseParameters, type QueueLease } from "./leases.ts";
+import { IS_LEASED, leaseEnd, leaseParameters, type QueueLease } from "./leases.ts";
 import { parkBlocked } from "./ordering.ts";
 import { type QueuePosition } from "./position.ts";
 import { lockQueue } from "./queue.ts";
@@ -54,7 +54,7 @@ interface Locked {
   readonly circuit: Circuit | null;
 }
 
-const LOCK = `select subscription as key from delivery.queue where ${IS_HELD} for no key update`;
+const LOCK = `select subscription as key from delivery.queue where ${IS_LEASED} for no key update`;
 
 // A separate statement, because a join would return the subscriptions as they were before the locks were taken.
 const READ_LOCKED = `
@@ -81,7 +81,7 @@ export function recordDispatches(
 ): Promise<ReadonlyMap<number, number>> {
   return transaction(db, async (tx) => {
     const locked = await lockLeased(tx, reports, wait);
-    const held = reports.flatMap((report) => {
+    const leased = reports.flatMap((report) => {
       const queue = locked.get(report.lease.id);
       if (queue === undefined) return [];
       const health = report.health?.revision === queue.revision ? report.health : undefined;
@@ -89,24 +89,24 @@ export function recordDispatches(
       return { ...report, subscription: queue, health, updates };
     });
     const revisions = new Map<number, number>();
-    if (held.length === 0) return revisions;
+    if (leased.length === 0) return revisions;
 
-    await applyToQueues(tx, held);
+    await applyToQueues(tx, leased);
     await parkBlocked(
       tx,
-      held.flatMap(({ lease, parkFrom }) => (parkFrom ? { key: lease.id, from: parkFrom } : [])),
+      leased.flatMap(({ lease, parkFrom }) => (parkFrom ? { key: lease.id, from: parkFrom } : [])),
     );
     await tx.query({
       text: UPDATE_QUEUES,
       values: [
-        held.map(({ lease }) => lease.id),
-        held.map(({ health }) => health?.circuit),
-        held.map(({ health }) => health?.lane),
-        held.map(({ release }) => release),
+        leased.map(({ lease }) => lease.id),
+        leased.map(({ health }) => health?.circuit),
+        leased.map(({ health }) => health?.lane),
+        leased.map(({ release }) => release),
         leaseMs,
       ],
     });
-    for (const { subscription, health } of held)
+    for (const { subscription, health } of leased)
       revisions.set(subscription.key, health ? await react(tx, subscription, health) : subscription.revision);
     return revisions;
   });

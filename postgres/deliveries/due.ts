@@ -209,13 +209,13 @@ function toBatch(
   const blocked = found.find((row) => row.is_blocked);
   const [unread, last] = [found.find(({ fits }) => !fits), found[limit - 1]];
   const cutOff = unread ? positionOf(unread) : last && positionOf(last, 1n);
-  const settled = { time: BigInt(readAt) - COMMIT_MARGIN_MICROS, position: 0n };
+  const committed = { time: BigInt(readAt) - COMMIT_MARGIN_MICROS, position: 0n };
   return {
     ready,
     orphans,
     blockedFrom: blocked && positionOf(blocked),
     nextDueMs: cutOff === undefined ? (nextDueMs ?? undefined) : 0,
-    next: cutOff === undefined ? settled : earlier(cutOff, settled),
+    next: cutOff === undefined ? committed : earlier(cutOff, committed),
     revision: revision ?? undefined,
   };
 }

@@ -31,10 +31,10 @@ export function leaseEnd(parameter: string): string {
 }
 
 /** SQL: whether the row `queue` is held under one of the leases whose keys and epochs are $1 and $2. */
-export const IS_HELD = `queue.subscription = any($1::int4[]) and queue.owner is not null
+export const IS_LEASED = `queue.subscription = any($1::int4[]) and queue.owner is not null
   and queue.epoch = ($2::int8[])[array_position($1::int4[], queue.subscription)]`;
 
-/** The values of $1 and $2 for {@link IS_HELD}. */
+/** The values of $1 and $2 for {@link IS_LEASED}. */
 export function leaseParameters(leases: readonly QueueLease[]): [number[], bigint[]] {
   return [leases.map(({ id }) => id), leases.map(({ epoch }) => epoch)];
 }
@@ -153,7 +153,7 @@ export async function claimQueues(
 const LOAD = `
 select circuit, lane, found.* from delivery.queue, lateral (
   select ${SUBSCRIPTION_COLUMNS} from delivery.subscription where key = queue.subscription and ${IS_ACTIVE_WEBHOOK} offset 0
-) as found where ${IS_HELD}`;
+) as found where ${IS_LEASED}`;
 
 /** Reads leased subscriptions again, by key. Those whose lease is lost or that are no longer active are absent. */
 export async function reloadQueues(
@@ -175,15 +175,15 @@ function toState({ circuit, lane, ...subscription }: StateRow): DispatchState {
 const RENEW = `
 with renewed as (
   update delivery.queue set lease_until = ${leaseEnd("$3")}
-  where subscription = any(array(select subscription from delivery.queue where ${IS_HELD} for no key update skip locked))
+  where subscription = any(array(select subscription from delivery.queue where ${IS_LEASED} for no key update skip locked))
   returning subscription
 )
 select subscription as key, subscription in (select * from renewed) as "isRenewed",
   (select revision from delivery.subscription where key = queue.subscription)
-from delivery.queue where ${IS_HELD}`;
+from delivery.queue where ${IS_LEASED}`;
 
 /** A lease that no other worker has claimed. */
-export interface HeldLease {
+export interface ConfirmedLease {
   /** False if its queue was locked. */
   readonly isRenewed: boolean;
   /** The subscription's current revision. */
@@ -195,9 +195,9 @@ export async function renewQueues(
   db: Database,
   leases: readonly QueueLease[],
   leaseMs: number,
-): Promise<ReadonlyMap<number, HeldLease>> {
+): Promise<ReadonlyMap<number, ConfirmedLease>> {
   const values = [...leaseParameters(leases), leaseMs];
-  const { rows } = await db.probes.query<HeldLease & { key: number }>(RENEW, values);
+  const { rows } = await db.probes.query<ConfirmedLease & { key: number }>(RENEW, values);
   return new Map(rows.map((row) => [row.key, row]));
 }
 

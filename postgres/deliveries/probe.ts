@@ -8,11 +8,11 @@ import { FRONT } from "./position.ts";
 /** Asks for the next probe of a circuit that is not closed. */
 export interface ProbeRequest extends DueRequest {
   /** For this long, a delivery that has had an attempt may not be the probe. */
-  readonly retriesHeldMs: number;
+  readonly retryWaitMs: number;
 }
 
 export function isProbe(request: DueRequest): request is ProbeRequest {
-  return "retriesHeldMs" in request;
+  return "retryWaitMs" in request;
 }
 
 /** SQL: the due deliveries of a subscription that have had no attempt, newest first. */
@@ -36,14 +36,14 @@ where id <> all($2::int8[]) order by is_blocked, case when is_blocked then -nth 
 export async function readProbe(
   db: Pick<Tx, "query">,
   store: EventSource,
-  { retriesHeldMs, ...request }: ProbeRequest,
+  { retryWaitMs, ...request }: ProbeRequest,
 ): Promise<DueBatch> {
   const { rows } = await db.query<{ time: string; position: string }>({
     text: NEWEST,
     values: [[request.key], encodeArray("int8", request.skip)],
   });
   const newest = rows[0] && { time: BigInt(rows[0].time), position: BigInt(rows[0].position) };
-  const isHeld = newest === undefined && retriesHeldMs > 0;
-  const [batch] = await readDue(db, store, [{ ...request, from: newest ?? FRONT, limit: isHeld ? 0 : 1 }]);
-  return { ...batch!, next: request.from, ...(isHeld && { nextDueMs: retriesHeldMs }) };
+  const mustWait = newest === undefined && retryWaitMs > 0;
+  const [batch] = await readDue(db, store, [{ ...request, from: newest ?? FRONT, limit: mustWait ? 0 : 1 }]);
+  return { ...batch!, next: request.from, ...(mustWait && { nextDueMs: retryWaitMs }) };
 }

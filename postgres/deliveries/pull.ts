@@ -57,39 +57,39 @@ export async function pull(
   }
 }
 
-/** How a client ended its leases. */
-export interface Settlement extends Pick<Attempt, "error"> {
+/** How a client ended its leases: with an ack or a nack. */
+export interface Acknowledgement extends Pick<Attempt, "error"> {
   readonly outcome: "SUCCEEDED" | "RETRYABLE";
   /** Replaces the schedule's delay. */
   readonly delayMs?: number | undefined;
 }
 
 /**
- * Records an attempt for each lease that is still held, and returns those. A lease that has run out counts as held until
+ * Records an attempt for each lease that is still current, and returns those. A lease that has run out counts as current until
  * its expiry is recorded: until then nobody else has the delivery, and the client's word is the better information.
  */
-export async function settle(
+export async function acknowledge(
   locked: LockedQueue,
   leases: readonly PullLease[],
-  settlement: Settlement,
+  acknowledgement: Acknowledgement,
 ): Promise<readonly PullLease[]> {
-  const held = await findHeld(locked, leases);
-  await endLeases(locked, held, settlement);
-  return held;
+  const current = await findCurrent(locked, leases);
+  await endLeases(locked, current, acknowledgement);
+  return current;
 }
 
-/** Makes each lease that is still held end `leaseMs` from now, and returns those. */
+/** Makes each lease that is still current end `leaseMs` from now, and returns those. */
 export async function extend(
   locked: LockedQueue,
   leases: readonly PullLease[],
   leaseMs: number,
 ): Promise<readonly PullLease[]> {
-  const held = await findHeld(locked, leases);
+  const current = await findCurrent(locked, leases);
   await orm(locked.tx)
     .update(deliveries)
     .set({ dueAt: fromNow(leaseMs) })
-    .where(withIds(held));
-  return held;
+    .where(withIds(current));
+  return current;
 }
 
 /** SQL: a pull lease that has run out. */
@@ -116,13 +116,13 @@ function selectLeased({ tx, subscription }: LockedQueue, condition: SQL) {
     .select({
       ...QUEUED_DELIVERY,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
-      heldMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
+      durationMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
     })
     .from(deliveries)
     .where(and(eq(deliveries.subscription, subscription.key), isNotNull(leasedAt), condition));
 }
 
-async function findHeld(locked: LockedQueue, leases: readonly PullLease[]): Promise<readonly Leased[]> {
+async function findCurrent(locked: LockedQueue, leases: readonly PullLease[]): Promise<readonly Leased[]> {
   const given = new Set(leases.map(({ id, leasedAt }) => `${id} ${leasedAt}`));
   const current = await selectLeased(locked, withIds(leases));
   return current.filter(({ id, leasedAt }) => given.has(`${id} ${leasedAt}`));
@@ -131,10 +131,16 @@ async function findHeld(locked: LockedQueue, leases: readonly PullLease[]): Prom
 async function endLeases(
   locked: LockedQueue,
   leased: readonly Leased[],
-  { outcome, error, delayMs }: Settlement,
+  { outcome, error, delayMs }: Acknowledgement,
 ): Promise<void> {
   const updates = leased.map((delivery) => {
-    const attempt = { time: delivery.leasedAt, durationMs: delivery.heldMs, outcome, error, probe: false };
+    const attempt = {
+      time: delivery.leasedAt,
+      durationMs: delivery.durationMs,
+      outcome,
+      error,
+      probe: false,
+    };
     return {
       delivery,
       attempt,

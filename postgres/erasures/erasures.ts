@@ -15,7 +15,7 @@ export type ErasureRow = typeof erasures.$inferSelect;
 /** An erasure of which this worker may take one step. */
 export interface ClaimedErasure extends ErasureRow {
   /** Every process has had time to notice its last progress. */
-  readonly isSettled: boolean;
+  readonly isNoticed: boolean;
   /** How long ago its last progress was. */
   readonly idleMs: number;
 }
@@ -117,7 +117,7 @@ export async function claimErasure(
   const [row] = await leases
     .claim(db.pool, { owner, leaseMs: LEASE_MS, limit: 1, where: and(eq(erasures.id, id), IS_OPEN) })
     .returning({ ...getTableColumns(erasures), idleMs });
-  return row && { ...row, isSettled: Math.abs(row.idleMs) > 2 * MAX_STALE_MS };
+  return row && { ...row, isNoticed: Math.abs(row.idleMs) > 2 * MAX_STALE_MS };
 }
 
 /**

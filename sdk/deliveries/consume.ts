@@ -66,7 +66,7 @@ export async function consume<Data>(
   const subscription = name.includes("/") ? name : `subscriptions/${name}`;
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
-  const held = new Set<Promise<void>>();
+  const inFlight = new Set<Promise<void>>();
   const permanentErrors: unknown[] = [];
   let onSlotFree = (): void => {};
 
@@ -91,7 +91,7 @@ export async function consume<Data>(
 
   /** Resolves with the number of deliveries that were started. */
   async function pull(waitMs: number): Promise<number> {
-    const maxCount = Math.min(concurrency - held.size, MAX_BATCH);
+    const maxCount = Math.min(concurrency - inFlight.size, MAX_BATCH);
     const { deliveries, lease } = await service.pullDeliveries(
       { subscription, maxCount, wait: durationFromMs(waitMs) },
       { signal: stopping.signal, timeoutMs: PULL_TIMEOUT_MS },
@@ -100,11 +100,11 @@ export async function consume<Data>(
     if (ackIds.length === 0) return 0;
     for (const [index, each] of keepLeases(ackIds, durationMs(lease!)).entries()) {
       const handled = handle(deliveries[index]!, each).then(() => {
-        held.delete(handled);
+        inFlight.delete(handled);
         // Later, so that one pull asks for all the slots that a batch of acks frees.
         setTimeout(onSlotFree);
       });
-      held.add(handled);
+      inFlight.add(handled);
     }
     return ackIds.length;
   }
@@ -114,7 +114,7 @@ export async function consume<Data>(
     let isOpen = false;
     let failures = 0;
     while (!isStopping()) {
-      if (held.size >= concurrency) {
+      if (inFlight.size >= concurrency) {
         await new Promise<void>((resolve) => (onSlotFree = resolve));
         continue;
       }
@@ -143,7 +143,7 @@ export async function consume<Data>(
     await pullUntilStopped();
   } finally {
     signal?.removeEventListener("abort", stop);
-    await Promise.all(held);
+    await Promise.all(inFlight);
   }
   if (permanentErrors.length > 0) throw permanentErrors[0];
 }

@@ -29,7 +29,7 @@ export interface LeaseOptions {
   readonly onFailure: (error: unknown) => number | undefined;
 }
 
-/** Returns a function that takes over the leases of one pull, and extends them until they are settled. */
+/** Returns a function that takes over the leases of one pull, and extends them until they are acked or nacked. */
 export function createLeaseKeeper(
   options: LeaseOptions,
 ): (ackIds: readonly string[], leaseMs: number) => Lease[] {
@@ -71,7 +71,7 @@ export function createLeaseKeeper(
     }
 
     /** Retries until the lease must have expired. Weir then hands the delivery out again. */
-    async function settle(ackId: string, call: () => Promise<unknown>): Promise<void> {
+    async function end(ackId: string, call: () => Promise<unknown>): Promise<void> {
       release(ackId);
       const expiry = performance.now() + leaseMs;
       for (let failures = 0; performance.now() < expiry; failures += 1) {
@@ -89,10 +89,10 @@ export function createLeaseKeeper(
     void extendWhileRunning();
     return Array.from(running, ([ackId, { signal }]) => ({
       signal,
-      ack: () => settle(ackId, () => ack(ackId)),
+      ack: () => end(ackId, () => ack(ackId)),
       nack(text) {
         const error = text.slice(0, MAX_ERROR_LENGTH).toWellFormed();
-        return settle(ackId, () => service.nackDeliveries({ subscription, ackIds: [ackId], error }));
+        return end(ackId, () => service.nackDeliveries({ subscription, ackIds: [ackId], error }));
       },
     }));
   };

@@ -65,9 +65,9 @@ function play(steps: readonly { readonly add: string; readonly act: number }[]):
   const busy = (): string[] => inFlight.flat().map(({ key }) => key);
   const complete = (failed: number): void => {
     const batch = inFlight.shift() ?? [];
-    const settled = batch.slice(0, Math.max(0, batch.length - failed));
-    done.push(...settled);
-    queues.requeue(batch.slice(settled.length));
+    const finished = batch.slice(0, Math.max(0, batch.length - failed));
+    done.push(...finished);
+    queues.requeue(batch.slice(finished.length));
     queues.reopen(batch.map(({ key }) => key));
   };
   const take = (): void => {

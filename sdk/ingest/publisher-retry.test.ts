@@ -143,13 +143,13 @@ describe("publisher retries", () => {
           const { publisher, log } = createTestPublisher(
             (ids) => {
               // Like the server: once an event fails transiently, later events with its key in the batch fail too.
-              const held = new Set<string>();
+              const blocked = new Set<string>();
               const eventResults = ids.map((id): Result => {
                 const next = remaining.shift() ?? "receipt";
                 if (next === "call") throw failureWithRetry();
                 const key = id.split(":")[0]!;
-                if (held.has(key)) return UNAVAILABLE;
-                if (next === UNAVAILABLE || next === UNKNOWN) held.add(key);
+                if (blocked.has(key)) return UNAVAILABLE;
+                if (next === UNAVAILABLE || next === UNKNOWN) blocked.add(key);
                 return next;
               });
               return eventResults;

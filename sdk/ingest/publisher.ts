@@ -144,7 +144,7 @@ export function createPublisher(
   stop?.addEventListener("abort", end, { once: true });
 
   /** Returns why a new event must be rejected, or undefined if it can be queued. */
-  const checkAdmission = (signal: AbortSignal | undefined): [PublishReason, string] | undefined => {
+  const whyRejected = (signal: AbortSignal | undefined): [PublishReason, string] | undefined => {
     if (signal?.aborted === true || stop?.aborted === true)
       return ["CANCELLED", "the signal was already aborted"];
     if (isClosed) return ["CLOSED", "the publisher is closed"];
@@ -161,7 +161,7 @@ export function createPublisher(
           report(encoded);
           return;
         }
-        const rejection = checkAdmission(signal);
+        const rejection = whyRejected(signal);
         const cancel = (): void => giveUp(entry, "CANCELLED", "the signal was aborted");
         const entry: Entry = {
           ...encoded,

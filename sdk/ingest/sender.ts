@@ -139,11 +139,11 @@ export function createSender(options: SenderOptions): Sender {
       return true;
     });
     queues.requeue(retries);
-    const held = new Set(retries.map(({ key }) => key));
-    queues.reopen(batch.map(({ key }) => key).filter((key) => !held.has(key)));
-    if (held.size === 0) return;
+    const retrying = new Set(retries.map(({ key }) => key));
+    queues.reopen(batch.map(({ key }) => key).filter((key) => !retrying.has(key)));
+    if (retrying.size === 0) return;
     timers.set(waitMs, () => {
-      queues.reopen(held);
+      queues.reopen(retrying);
       sendNow();
     });
   };

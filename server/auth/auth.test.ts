@@ -228,8 +228,8 @@ describe("a scope", () => {
     ["", "events.read", false],
     [undefined, "events.read", false],
     [["events.read"], "events.read", true],
-  ] as const)("%j for %s: %j", async (held, needed, ok) => {
-    const token = await sign({ ...GOOD, scope: held });
+  ] as const)("%j for %s: %j", async (granted, needed, ok) => {
+    const token = await sign({ ...GOOD, scope: granted });
     const authorization = authorizeWith()(`Bearer ${token}`, needed);
     const rejected = {
       code: "PermissionDenied",

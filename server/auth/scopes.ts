@@ -128,17 +128,17 @@ export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): Readonl
 }
 
 /** Whether a token's scopes include the needed one, itself or as part of a wider one. */
-export function includesScope(held: ReadonlySet<string>, needed: Scope | PullScope): boolean {
+export function includesScope(granted: ReadonlySet<string>, needed: Scope | PullScope): boolean {
   const wider = isPullScope(needed) ? "deliveries.pull" : INCLUDED_IN[needed];
-  return held.has(needed) || (wider !== undefined && held.has(wider));
+  return granted.has(needed) || (wider !== undefined && granted.has(wider));
 }
 
 /**
  * Whether a token may call a method or route with this scope. The scope of one subscription admits it to the pull
  * methods, which check the subscription once they have read the request.
  */
-export function mayCall(held: ReadonlySet<string>, scope: Scope): boolean {
-  return includesScope(held, scope) || (scope === "deliveries.pull" && [...held].some(isPullScope));
+export function mayCall(granted: ReadonlySet<string>, scope: Scope): boolean {
+  return includesScope(granted, scope) || (scope === "deliveries.pull" && [...granted].some(isPullScope));
 }
 
 /** Whether a value of a token's claim is one of Weir's scopes. */

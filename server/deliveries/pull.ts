@@ -6,7 +6,7 @@ import { type DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
-import { extend, pull, type Pulled, type PullLease, settle } from "#postgres/deliveries/pull.ts";
+import { acknowledge, extend, pull, type Pulled, type PullLease } from "#postgres/deliveries/pull.ts";
 import { type LockedQueue } from "#postgres/deliveries/queue.ts";
 import { wakeQueues } from "#postgres/deliveries/wakeups.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
@@ -111,7 +111,7 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
     }
   }
 
-  /** Applies `work` to the leases of a request, and reports those that were no longer held. */
+  /** Applies `work` to the leases of a request, and reports those that were no longer current. */
   async function withLeases(
     request: { readonly subscription: string; readonly ackIds: readonly string[] },
     violations: ViolationCollector,
@@ -125,12 +125,12 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
     const ref = allowedRef(request.subscription, context);
     const leases = readAckIds(request.ackIds, violations);
     valueOf(violations.result(() => leases));
-    const { key, held } = await withPullQueue(ref, context.signal, async (locked, { leaseMs }) => ({
+    const { key, current } = await withPullQueue(ref, context.signal, async (locked, { leaseMs }) => ({
       key: locked.subscription.key,
-      held: new Set((await work(locked, leases, leaseMs)).map(formatAckId)),
+      current: new Set((await work(locked, leases, leaseMs)).map(formatAckId)),
     }));
     wakeQueues(database, [key]);
-    return { expiredAckIds: request.ackIds.filter((ackId) => !held.has(ackId)) };
+    return { expiredAckIds: request.ackIds.filter((ackId) => !current.has(ackId)) };
   }
 
   return {
@@ -155,14 +155,14 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
 
     ackDeliveries: (request, context) =>
       withLeases(request, createViolationCollector(), context, (locked, leases) =>
-        settle(locked, leases, { outcome: "SUCCEEDED" }),
+        acknowledge(locked, leases, { outcome: "SUCCEEDED" }),
       ),
 
     nackDeliveries(request, context) {
       const violations = createViolationCollector();
       const delayMs = readDuration(request.delay, "delay", RETRY_DELAY_RANGE, violations);
       return withLeases(request, violations, context, (locked, leases) =>
-        settle(locked, leases, { outcome: "RETRYABLE", error: request.error, delayMs }),
+        acknowledge(locked, leases, { outcome: "RETRYABLE", error: request.error, delayMs }),
       );
     },
 

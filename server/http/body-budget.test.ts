@@ -10,15 +10,15 @@ test("bodies stay within the budget together, and release their bytes only once"
   expect(other.hold(40)).toBeUndefined();
   const rejection = other.hold(41);
   expect(rejection && reasonOf(rejection)).toBe("BODY_CAPACITY");
-  expect(budget.heldBytes).toBe(100);
+  expect(budget.reservedBytes).toBe(100);
   expect(one.hold(10)).toBeUndefined();
   expect(other.hold(41)).toBeUndefined();
   one.release();
   one.release();
   expect(one.hold(50)).toBeUndefined();
-  expect(budget.heldBytes).toBe(41);
+  expect(budget.reservedBytes).toBe(41);
   other.release();
-  expect(budget.heldBytes).toBe(0);
+  expect(budget.reservedBytes).toBe(0);
 });
 
 test("a framed body holds only its incomplete last frame", () => {
@@ -32,9 +32,9 @@ test("a framed body holds only its incomplete last frame", () => {
         const open = frame(last + 1).subarray(0, last);
         const body = Buffer.concat([...frames, open]);
         const count = createFrameCount();
-        let held = 0;
-        for (let at = 0; at < body.length; at += step) held = count(body.subarray(at, at + step));
-        expect(held).toBe(open.length);
+        let buffered = 0;
+        for (let at = 0; at < body.length; at += step) buffered = count(body.subarray(at, at + step));
+        expect(buffered).toBe(open.length);
       },
     ),
   );

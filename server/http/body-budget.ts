@@ -4,9 +4,9 @@ import { toConnectError } from "../rpc/errors.ts";
 /** Limits the total memory of the request bodies being read, however many and slow their senders are. */
 export interface BodyBudget {
   readonly limitBytes: number;
-  readonly heldBytes: number;
+  readonly reservedBytes: number;
   /** Starts accounting for one body. */
-  open(): HeldBody;
+  open(): Reservation;
 }
 
 /**
@@ -15,8 +15,8 @@ export interface BodyBudget {
  */
 export type Hold = (bytes: number) => ConnectError | undefined;
 
-/** A body that is being read. */
-export interface HeldBody {
+/** The part of the budget that one body has while it is being read. */
+export interface Reservation {
   readonly hold: Hold;
   /** Returns the body's bytes to the budget. Later calls of `hold` are ignored. */
   release(): void;
@@ -24,11 +24,11 @@ export interface HeldBody {
 
 /** Creates a budget of `limitBytes`. */
 export function createBodyBudget(limitBytes: number): BodyBudget {
-  let heldBytes = 0;
+  let reservedBytes = 0;
   return {
     limitBytes,
-    get heldBytes() {
-      return heldBytes;
+    get reservedBytes() {
+      return reservedBytes;
     },
     open() {
       let mine = 0;
@@ -36,13 +36,13 @@ export function createBodyBudget(limitBytes: number): BodyBudget {
       return {
         hold(bytes) {
           if (isReleased) return undefined;
-          if (bytes > mine && heldBytes - mine + bytes > limitBytes) return bodyCapacity(limitBytes);
-          heldBytes += bytes - mine;
+          if (bytes > mine && reservedBytes - mine + bytes > limitBytes) return bodyCapacity(limitBytes);
+          reservedBytes += bytes - mine;
           mine = bytes;
           return undefined;
         },
         release() {
-          heldBytes -= mine;
+          reservedBytes -= mine;
           mine = 0;
           isReleased = true;
         },
@@ -60,30 +60,30 @@ const HEAD_BYTES = 5;
 export function createFrameCount(): (chunk: Uint8Array) => number {
   const head = new Uint8Array(HEAD_BYTES);
   let size = 0;
-  let held = 0;
+  let buffered = 0;
   return (chunk) => {
     for (let at = 0; at < chunk.length;) {
-      if (held < HEAD_BYTES) {
-        head[held] = chunk[at]!;
-        held += 1;
+      if (buffered < HEAD_BYTES) {
+        head[buffered] = chunk[at]!;
+        buffered += 1;
         at += 1;
-        if (held < HEAD_BYTES) continue;
+        if (buffered < HEAD_BYTES) continue;
         size = HEAD_BYTES + new DataView(head.buffer).getUint32(1);
       } else {
-        const part = Math.min(size - held, chunk.length - at);
-        held += part;
+        const part = Math.min(size - buffered, chunk.length - at);
+        buffered += part;
         at += part;
       }
-      if (held === size) held = 0;
+      if (buffered === size) buffered = 0;
     }
-    return held;
+    return buffered;
   };
 }
 
 /** Counts the bytes of a body that is a single message. Call it with every chunk. */
 export function createByteCount(): (chunk: Uint8Array) => number {
-  let held = 0;
-  return (chunk) => (held += chunk.length);
+  let buffered = 0;
+  return (chunk) => (buffered += chunk.length);
 }
 
 function bodyCapacity(limitBytes: number): ConnectError {

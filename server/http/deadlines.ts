@@ -93,13 +93,13 @@ export function abortable<T>(promise: Promise<T>, signal: AbortSignal): Promise<
     const onAbort = (): void => {
       timer = setTimeout(() => reject(abortErrorOf(signal)), GRACE_MS);
     };
-    const settled = (): void => {
+    const cleanUp = (): void => {
       clearTimeout(timer);
       signal.removeEventListener("abort", onAbort);
     };
     if (signal.aborted) onAbort();
     else signal.addEventListener("abort", onAbort);
-    promise.then(resolve, reject).finally(settled);
+    promise.then(resolve, reject).finally(cleanUp);
   });
 }
 

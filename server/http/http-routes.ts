@@ -137,13 +137,13 @@ async function respond(
   work: () => Promise<HttpResponse>,
 ): Promise<void> {
   const startedAt = performance.now();
-  const settled = await work().then(
+  const outcome = await work().then(
     (value) => ({ value, error: undefined }),
     (caught: unknown) => {
       const error = options.mapError(caught, path);
       return { value: toHttpResponse(error), error };
     },
   );
-  measureRequest(options, path, { startedAt, span }, settled.error, settled.value.status);
-  await writeResponse(settled.value, request, response);
+  measureRequest(options, path, { startedAt, span }, outcome.error, outcome.value.status);
+  await writeResponse(outcome.value, request, response);
 }

@@ -8,7 +8,7 @@ import { createStallWatch, type StallTimeouts } from "./stalled-responses.ts";
 import { type ReadCertificate, renewCertificate } from "./certificate.ts";
 import { handleClientErrors, expectationFailed, hostMissing } from "./client-errors.ts";
 import { type RequestHandler, type ServerRequest, type ServerResponse } from "./exchange.ts";
-import { holdBody } from "./expect-continue.ts";
+import { deferContinue } from "./expect-continue.ts";
 import { createHeaderWatch } from "./header-timeout.ts";
 import { writeResponse } from "./response.ts";
 import { setTimeoutAfterIo, endWhenIdle, endOnClientClose } from "./session-end.ts";
@@ -75,21 +75,21 @@ export async function listen(options: ListenerOptions, handler: RequestHandler):
   const decide = (socket: net.Socket): void => {
     undecided.add(socket);
     const cancelTimeout = setTimeoutAfterIo(options.headerTimeoutMs, () => socket.destroy());
-    const settled = (): void => {
+    const cleanUp = (): void => {
       cancelTimeout();
       undecided.delete(socket);
     };
     // A client may half-close before sending anything, and that emits no "readable".
     const onLost = (): void => void socket.destroy();
-    socket.on("error", onLost).on("end", onLost).once("close", settled);
+    socket.on("error", onLost).on("end", onLost).once("close", cleanUp);
     const sniff = (): void => {
       const start = socket.read(PREFACE_START.length) as Buffer | null;
       if (start === null) {
         socket.once("readable", sniff);
         return;
       }
-      settled();
-      socket.off("error", onLost).off("end", onLost).off("close", settled);
+      cleanUp();
+      socket.off("error", onLost).off("end", onLost).off("close", cleanUp);
       socket.unshift(start);
       (start.toString("latin1") === PREFACE_START ? h2.server : h1.server).emit("connection", socket);
     };
@@ -293,7 +293,7 @@ function onRequest<Q extends ServerRequest, R extends ServerResponse>(
   });
   server.on("checkContinue", (request: Q, response: R) => {
     watch(response);
-    holdBody(request, response);
+    deferContinue(request, response);
     handler(request, response);
   });
   server.on("checkExpectation", (request: Q, response: R) => {

@@ -3,10 +3,10 @@ import * as http2 from "node:http2";
 import { type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Code } from "@connectrpc/connect";
-import { type BodyBudget, type HeldBody } from "./body-budget.ts";
+import { type BodyBudget, type Reservation } from "./body-budget.ts";
 import { abortableItems, causeOf, clientGone, abortErrorOf } from "./deadlines.ts";
 import { messageTooLarge, toConnectError } from "../rpc/errors.ts";
-import { sendContinue, isBodyHeld } from "./expect-continue.ts";
+import { sendContinue, awaitsContinue } from "./expect-continue.ts";
 import { type Coding, inflate, isCoding } from "./inflate.ts";
 import { type ServerRequest, type ServerResponse } from "./exchange.ts";
 
@@ -48,12 +48,12 @@ export async function readBody(
   const coding = codingOf(request.headers["content-encoding"]);
   const announced = Number(request.headers["content-length"] ?? 0);
   if (announced > maxBytes) throw messageTooLarge(maxBytes, announced);
-  const held = bodies.open();
+  const reservation = bodies.open();
   try {
-    const body = await collectBody(request, maxBytes, held, signal);
-    return coding === undefined ? body : await inflate(coding, body, maxBytes, held.hold);
+    const body = await collectBody(request, maxBytes, reservation, signal);
+    return coding === undefined ? body : await inflate(coding, body, maxBytes, reservation.hold);
   } finally {
-    held.release();
+    reservation.release();
   }
 }
 
@@ -61,7 +61,7 @@ export async function readBody(
 function collectBody(
   request: ServerRequest,
   maxBytes: number,
-  held: HeldBody,
+  reservation: Reservation,
   signal: AbortSignal,
 ): Promise<Uint8Array> {
   if (request.destroyed) return Promise.reject(clientGone());
@@ -69,7 +69,7 @@ function collectBody(
     const chunks: Uint8Array[] = [];
     let size = 0;
     /** Must run synchronously: "close" follows "end" at once and would look like a lost connection. */
-    const settled = (): void => {
+    const cleanUp = (): void => {
       request.off("data", onData).off("end", onEnd).off("error", onLost).off("close", onLost);
       signal.removeEventListener("abort", onAbort);
       // discardBody handles the rest.
@@ -78,21 +78,21 @@ function collectBody(
     const onData = (chunk: Uint8Array): void => {
       size += chunk.byteLength;
       chunks.push(chunk);
-      const rejection = size > maxBytes ? messageTooLarge(maxBytes) : held.hold(size);
+      const rejection = size > maxBytes ? messageTooLarge(maxBytes) : reservation.hold(size);
       if (rejection === undefined) return;
-      settled();
+      cleanUp();
       reject(rejection);
     };
     const onEnd = (): void => {
-      settled();
+      cleanUp();
       resolve(chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks));
     };
     const onLost = (error?: Error): void => {
-      settled();
+      cleanUp();
       reject(clientGone(error));
     };
     const onAbort = (): void => {
-      settled();
+      cleanUp();
       reject(abortErrorOf(signal));
     };
     request.on("data", onData).once("end", onEnd).once("error", onLost).once("close", onLost);
@@ -126,7 +126,7 @@ const LINGER_MS = 500;
 export async function discardBody(request: ServerRequest, response: ServerResponse): Promise<void> {
   if (!(request instanceof http.IncomingMessage) || !(response instanceof http.ServerResponse)) return;
   if (request.complete || request.destroyed) return;
-  if (!isBodyHeld(request)) {
+  if (!awaitsContinue(request)) {
     const giveUp = new AbortController();
     const timer = sleep(DISCARD_MS, undefined, { signal: giveUp.signal, ref: false }).catch(() => undefined);
     await Promise.race([discard(request), timer]);

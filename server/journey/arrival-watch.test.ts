@@ -1,4 +1,4 @@
-import { setImmediate as settled } from "node:timers/promises";
+import { setImmediate } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
 import { type Arrival } from "#postgres/journey/arrivals.ts";
@@ -36,7 +36,7 @@ function setUp(capacity = 10) {
     report: async (offset: bigint) => {
       for (const follower of followers)
         follower({ passed: new Map([[0, offset]]), began: new Map(), since: 0 });
-      await settled();
+      await setImmediate();
     },
   };
 }

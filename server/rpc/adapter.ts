@@ -45,13 +45,19 @@ export async function serveCall(
     await writeResponse({ ...reply, status: status ?? reply.status }, request, response);
   };
   try {
-    const held = options.bodies.open();
+    const reservation = options.bodies.open();
     const isStream = method.methodKind !== "unary";
-    const universal = universalRequestOf(request, response, { ...begun, held }, options);
+    const universal = universalRequestOf(request, response, { ...begun, reservation }, options);
     if (universal === undefined) return await reject(addressInvalid());
     clampDeadline(universal.header, isStream, options.deadlines);
     const { header } = universal;
-    const body = checkMessages(universal.body, header, method.input, options.readLimitBytes, held.hold);
+    const body = checkMessages(
+      universal.body,
+      header,
+      method.input,
+      options.readLimitBytes,
+      reservation.hold,
+    );
     const reply = await handler({ ...universal, body });
     if (reply.body === undefined)
       return await reject(unsupportedRequest(handler, request, reply.status), reply.status);
@@ -75,7 +81,7 @@ function isReset(response: ServerResponse): boolean {
 function universalRequestOf(
   request: ServerRequest,
   response: ServerResponse,
-  begun: Pick<Call, "startedAt" | "span" | "held">,
+  begun: Pick<Call, "startedAt" | "span" | "reservation">,
   { bodies, maxBodyBytes = Infinity }: AdapterOptions,
 ): (UniversalServerRequest & { readonly body: AsyncIterable<Uint8Array> }) | undefined {
   const values = createContextValues();
@@ -96,19 +102,19 @@ function universalRequestOf(
   values.set(callKey, call);
   async function* body(): AsyncGenerator<Uint8Array> {
     sendContinue(request);
-    const held = bodies.open();
+    const reservation = bodies.open();
     const count = isFramed(universal.header) ? createFrameCount() : createByteCount();
     let size = 0;
     // Release on abort too: a consumer may stop iterating without closing the generator.
-    onAbort(call.signal, () => held.release());
+    onAbort(call.signal, () => reservation.release());
     for await (const chunk of bodyChunks(universal.body as AsyncIterable<Uint8Array>, call.signal)) {
       size += chunk.length;
       if (size > maxBodyBytes) throw messageTooLarge(maxBodyBytes);
-      const rejection = held.hold(count(chunk));
+      const rejection = reservation.hold(count(chunk));
       if (rejection !== undefined) throw rejection;
       yield chunk;
     }
-    held.release();
+    reservation.release();
   }
   return { ...universal, signal: early.signal, body: body() };
 }

@@ -32,7 +32,7 @@ export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
         controller.abort(reason);
         // The grace period lets the work report what it knows, such as that an event was sent but not acknowledged.
         grace = setTimeout(() => {
-          settled();
+          cleanUp();
           reject(abortErrorOf(signal));
         }, GRACE_MS);
       };
@@ -40,7 +40,7 @@ export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
       const deadline = setTimeout(() => end(deadlineExceeded()), timeoutMs);
       response.once("close", onClose);
       open.add(end);
-      const settled = (): void => {
+      const cleanUp = (): void => {
         clearTimeout(deadline);
         clearTimeout(grace);
         response.off("close", onClose);
@@ -49,11 +49,11 @@ export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
       if (shutdown.aborted) end(shutdown.reason);
       work(signal).then(
         (value) => {
-          settled();
+          cleanUp();
           resolve(value);
         },
         (error: unknown) => {
-          settled();
+          cleanUp();
           reject(causeOf(error, signal) as Error);
         },
       );

@@ -2,7 +2,7 @@ import { type DescMethod } from "@bufbuild/protobuf";
 import { ConnectError, type ContextKey, createContextKey } from "@connectrpc/connect";
 import { codeToString } from "@connectrpc/connect/protocol-connect";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type HeldBody } from "../http/body-budget.ts";
+import { type Reservation } from "../http/body-budget.ts";
 import { clientGone } from "../http/deadlines.ts";
 import { asInputError, type ErrorMapper } from "./error-mapper.ts";
 import { reasonOf } from "./errors.ts";
@@ -21,7 +21,7 @@ export interface Call {
    */
   signal: AbortSignal;
   /** The memory that a compressed message holds until it is parsed. */
-  readonly held: HeldBody;
+  readonly reservation: Reservation;
   /** Ends the call early. Its handler's signal is aborted, and the client gets `reason` as the error. */
   readonly abort: (reason: unknown) => void;
   /** Marks the call as ended. connect-node ends the response only after the client has read what precedes the end. */

@@ -22,7 +22,7 @@ export function createInterceptor(mapError: ErrorMapper): Interceptor {
     const call = request.contextValues.get(callKey);
     if (call !== undefined) {
       call.read = true;
-      if (method.methodKind === "unary") call.held.release();
+      if (method.methodKind === "unary") call.reservation.release();
     }
     const inner = request.stream ? { ...request, message: requestMessages(request) } : request;
     try {

@@ -153,17 +153,17 @@ async function* checkFrames(
   readLimitBytes: number,
   hold: Hold,
 ): AsyncGenerator<Uint8Array> {
-  let held: Uint8Array[] = [];
+  let buffered: Uint8Array[] = [];
   let size = 0;
   /** The bytes needed before the next check. */
   let needed = HEAD_BYTES;
   /** The remaining bytes of a frame that passes unchecked. */
   let passing = 0;
   for await (const chunk of body) {
-    held.push(chunk);
+    buffered.push(chunk);
     size += chunk.length;
     if (passing === 0 && size < needed) continue;
-    let rest = Buffer.concat(held);
+    let rest = Buffer.concat(buffered);
     needed = HEAD_BYTES;
     while (rest.length > 0) {
       if (passing > 0) {
@@ -189,10 +189,10 @@ async function* checkFrames(
         rest = rest.subarray(end);
       }
     }
-    held = rest.length > 0 ? [rest] : [];
+    buffered = rest.length > 0 ? [rest] : [];
     size = rest.length;
   }
-  yield* held;
+  yield* buffered;
 }
 
 /**

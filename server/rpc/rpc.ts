@@ -31,7 +31,7 @@ export interface RpcOptions {
   readonly routes: (router: ConnectRouter) => void;
   readonly authorize: Authorize;
   /** Runs for each authorised call of a tenant, before its body is read. It rejects to turn the call away. */
-  readonly admitTenant?: (tenant: CallerTenant, method: DescMethod, call: Call) => Promise<void>;
+  readonly limitTenant?: (tenant: CallerTenant, method: DescMethod, call: Call) => Promise<void>;
   readonly mapError: ErrorMapper;
   readonly telemetry: Telemetry;
   /** Creates a span for every call of a method that needs a token. */
@@ -94,7 +94,7 @@ export function createRpc(options: RpcOptions): Rpc {
     call.signal = signal;
     onAbort(signal, () => {
       call.markEnded();
-      call.held.release();
+      call.reservation.release();
       measureCall(options, method, call, outcomeOf(call, signal));
     });
     try {
@@ -103,10 +103,10 @@ export function createRpc(options: RpcOptions): Rpc {
       const header = context.requestHeader.get("authorization");
       const caller = await abortable(options.authorize(header, needed, forTenants.get(method)), signal);
       values.set(callerKey, caller);
-      if (caller.tenant !== undefined) await options.admitTenant?.(caller.tenant, method, call);
+      if (caller.tenant !== undefined) await options.limitTenant?.(caller.tenant, method, call);
       if (context.requestMethod === "GET") {
         const { readLimitBytes } = optionsFor(needed, header);
-        await checkQuery(context.url, method.input, readLimitBytes, call.held.hold);
+        await checkQuery(context.url, method.input, readLimitBytes, call.reservation.hold);
       }
       if (method.methodKind === "unary") return;
       const drains = options.drains?.includes(method) === true;

@@ -18,14 +18,14 @@ function setUp(own: Partial<TenantLimits>) {
   /** Starts a call. Its result is "ok" or the error's message. */
   const start = (method: DescMethod, id = "a") => {
     const call = new AbortController();
-    const result = limiter.admit({ id, limits }, method, call.signal).then(
+    const result = limiter.charge({ id, limits }, method, call.signal).then(
       () => "ok",
       (error: ConnectError) => error.rawMessage,
     );
     return { result, end: () => call.abort() };
   };
-  /** How many of `count` calls, one after the other, are admitted. */
-  const admitted = async (count: number, method: DescMethod, id?: string): Promise<number> => {
+  /** How many of `count` calls, one after the other, are allowed. */
+  const allowed = async (count: number, method: DescMethod, id?: string): Promise<number> => {
     let total = 0;
     for (let i = 0; i < count; i += 1) {
       const { result, end } = start(method, id);
@@ -34,23 +34,23 @@ function setUp(own: Partial<TenantLimits>) {
     }
     return total;
   };
-  return { clock, limiter, limits, start, admitted };
+  return { clock, limiter, limits, start, allowed };
 }
 
 test("a tenant can use ten seconds of its request rate at once, and then only the rate", async () => {
-  const { clock, start, admitted } = setUp({ requestsPerSecond: 3 });
-  expect(await admitted(40, listSubscriptions)).toBe(30);
+  const { clock, start, allowed } = setUp({ requestsPerSecond: 3 });
+  expect(await allowed(40, listSubscriptions)).toBe(30);
   expect(await start(searchEvents).result).toBe("Too many requests per second: the limit is 3. Retry later.");
-  expect(await admitted(5, pauseSubscription, "b")).toBe(3);
+  expect(await allowed(5, pauseSubscription, "b")).toBe(3);
   clock.ms += 2_000;
-  expect(await admitted(40, listSubscriptions)).toBe(6);
+  expect(await allowed(40, listSubscriptions)).toBe(6);
 });
 
 test("tests are counted by the minute", async () => {
-  const { clock, admitted } = setUp({ testsPerMinute: 7 });
-  expect(await admitted(9, testSubscription)).toBe(7);
+  const { clock, allowed } = setUp({ testsPerMinute: 7 });
+  expect(await allowed(9, testSubscription)).toBe(7);
   clock.ms += 20_000;
-  expect(await admitted(9, testSubscription)).toBe(2);
+  expect(await allowed(9, testSubscription)).toBe(2);
 });
 
 test.each([
@@ -87,9 +87,9 @@ test("a limit of 0 allows nothing, and a changed limit applies to the next call"
 });
 
 test("idle tenants are forgotten, and those with open calls are not", async () => {
-  const { clock, limiter, start, admitted } = setUp({});
+  const { clock, limiter, start, allowed } = setUp({});
   await start(exportEvents, "busy").result;
-  for (let i = 0; i < 100; i += 1) await admitted(1, searchEvents, String(i));
+  for (let i = 0; i < 100; i += 1) await allowed(1, searchEvents, String(i));
   clock.ms += 60_000;
   expect(await start(exportEvents, "busy").result).toContain("Too many");
   expect(limiter.size).toBe(1);

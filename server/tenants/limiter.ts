@@ -18,7 +18,7 @@ export interface TenantLimiter {
    *
    * @throws ConnectError TENANT_LIMIT if it exceeds one.
    */
-  admit(tenant: Pick<CallerTenant, "id" | "limits">, method: DescMethod, signal: AbortSignal): Promise<void>;
+  charge(tenant: Pick<CallerTenant, "id" | "limits">, method: DescMethod, signal: AbortSignal): Promise<void>;
   /** How many tenants it remembers. One is forgotten a minute or two after its last call has ended. */
   readonly size: number;
 }
@@ -123,7 +123,7 @@ export function createTenantLimiter(
   }
 
   return {
-    async admit({ id, limits }, method, signal) {
+    async charge({ id, limits }, method, signal) {
       const usage = usageOf(id);
       const needed = getOption(method, scope);
       const limit = LONG_CALLS.get(method) ?? (needed === "events.read" ? "searches" : "calls");

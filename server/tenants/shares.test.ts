@@ -26,10 +26,10 @@ test.each([
     const semaphore = createSharedSemaphore({ concurrency, queue: 0, waitMs: 0 }, tenantsOnly);
     // The second round finds everything released, including what a refused call had already taken.
     for (const _ of [1, 2]) {
-      const held: Disposable[][] = [];
-      for (const tenant of ["a", "b", "c", undefined]) held.push(await takeAll(semaphore, tenant));
-      expect(held.map(({ length }) => length)).toEqual(expected);
-      for (const permit of held.flat()) permit[Symbol.dispose]();
+      const permits: Disposable[][] = [];
+      for (const tenant of ["a", "b", "c", undefined]) permits.push(await takeAll(semaphore, tenant));
+      expect(permits.map(({ length }) => length)).toEqual(expected);
+      for (const permit of permits.flat()) permit[Symbol.dispose]();
     }
   },
 );

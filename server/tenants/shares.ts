@@ -32,14 +32,14 @@ export function createSharedSemaphore(options: SemaphoreOptions, tenantsOnly: bo
       };
       shares.set(tenant, share);
       share.calls += 1;
-      using held = new DisposableStack();
-      held.defer(() => {
+      using permits = new DisposableStack();
+      permits.defer(() => {
         share.calls -= 1;
         if (share.calls === 0) shares.delete(tenant);
       });
       for (const semaphore of [share.semaphore, ...shared])
-        if (held.use(await semaphore.acquire(signal, priority)) === undefined) return undefined;
-      return held.move();
+        if (permits.use(await semaphore.acquire(signal, priority)) === undefined) return undefined;
+      return permits.move();
     },
     get waiting() {
       const own = Array.from(shares.values(), ({ semaphore }) => semaphore);

@@ -52,7 +52,7 @@ export interface GroupMember extends Pick<Consumer, "reopen"> {
 }
 
 /** How often the member checks whether it has a change to report: while it is changing, and otherwise. */
-const REPORT_POLL_MS = { changing: 200, settled: 1_000 };
+const REPORT_POLL_MS = { changing: 200, stable: 1_000 };
 /** How often it reports even if nothing has changed. */
 const HEARTBEAT_MS = 3_000;
 
@@ -170,8 +170,8 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
           log.debug("Could not report the member's state", { error });
         }
       }
-      const isSettled = performance.now() - changedAt >= HEARTBEAT_MS;
-      await moved.wait(isSettled ? REPORT_POLL_MS.settled : REPORT_POLL_MS.changing, signal);
+      const isStable = performance.now() - changedAt >= HEARTBEAT_MS;
+      await moved.wait(isStable ? REPORT_POLL_MS.stable : REPORT_POLL_MS.changing, signal);
     }
   }
 

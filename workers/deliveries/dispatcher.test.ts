@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 
-import { createAdmission } from "./admission.ts";
+import { createMemoryBudget } from "./memory-budget.ts";
 import { createDispatcher, type Dispatcher, type DispatcherOptions } from "./dispatcher.ts";
 
 const LEASE_MS = 15_000;
@@ -11,7 +11,7 @@ afterEach(() => void vi.useRealTimers());
 /** It is never configured, so it needs nothing to send with. */
 function claim(): Dispatcher {
   const options: Partial<DispatcherOptions> = {
-    admission: createAdmission(() => {}),
+    budget: createMemoryBudget(() => {}),
     leaseMs: LEASE_MS,
     requestRecord: () => {},
   };

@@ -2,12 +2,12 @@ import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { SecretKeyError } from "#destinations/webhook/keyring.ts";
 import { type DispatchReport } from "#postgres/deliveries/dispatch.ts";
 import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
-import { type DispatchState, type HeldLease, type QueueLease } from "#postgres/deliveries/leases.ts";
+import { type DispatchState, type ConfirmedLease, type QueueLease } from "#postgres/deliveries/leases.ts";
 import { type QueuePosition } from "#postgres/deliveries/position.ts";
 import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
 import { type Logger } from "#runtime/log.ts";
 
-import { type Admission } from "./admission.ts";
+import { type MemoryBudget } from "./memory-budget.ts";
 import { createPrefetch } from "./prefetch.ts";
 import { createSender, type Sender, type SenderOptions } from "./sender.ts";
 
@@ -32,7 +32,7 @@ export type DispatcherState =
 
 /** What all dispatchers of a worker share. */
 export interface DispatcherOptions extends SenderOptions {
-  readonly admission: Admission;
+  readonly budget: MemoryBudget;
   readonly leaseMs: number;
   readonly log: Logger;
   /** Asks for `configure` if the dispatcher is loading, and otherwise for `beginRead`. */
@@ -69,7 +69,7 @@ export interface Dispatcher {
   beginRecord(limit: number): DispatchReport | undefined;
   endRecord(report: DispatchReport, isCommitted: boolean): void;
   /** A statement that began at this time found the lease still held. */
-  confirm(startedAt: number, held: HeldLease): void;
+  confirm(startedAt: number, held: ConfirmedLease): void;
   /** Starts whatever can be started. Every event ends here. */
   advance(): void;
   drain(): void;
@@ -83,8 +83,8 @@ export function createDispatcher(
   lease: QueueLease,
   claimedAt: number,
 ): Dispatcher {
-  const { admission, leaseMs, log, requestRead, requestRecord, onClosed } = options;
-  const prefetch = createPrefetch(admission);
+  const { budget, leaseMs, log, requestRead, requestRecord, onClosed } = options;
+  const prefetch = createPrefetch(budget);
   let state: DispatcherState = { name: "loading" };
   /** It outlives the state "sending", because its requests do. */
   let sender: Sender | undefined;
@@ -143,7 +143,7 @@ export function createDispatcher(
 
   function onUpdate(update: DeliveryUpdate): void {
     unrecorded.push(update);
-    admission.add(1);
+    budget.add(1);
     requestRecord(dispatcher, isAwaited(update));
   }
 
@@ -192,7 +192,7 @@ export function createDispatcher(
     clearTimeout(expiry);
     enter({ name: "closed" });
     sender?.abort();
-    admission.remove(unrecorded.splice(0).length);
+    budget.remove(unrecorded.splice(0).length);
     onClosed(dispatcher, prefetch.isDue);
   }
 
@@ -263,7 +263,7 @@ export function createDispatcher(
       recording = undefined;
       if (!isCommitted || state.name === "closed") return;
       const recorded = unrecorded.splice(0, report.updates.length - (cleared?.orphans.length ?? 0));
-      admission.remove(recorded.length);
+      budget.remove(recorded.length);
       for (const { delivery, transition } of recorded) prefetch.release(delivery.id, transition.delayMs);
       if (report.release) return close();
       if (report.health?.revision === revision) storedLane = report.health.lane;

@@ -38,9 +38,9 @@ export function createHeartbeat(options: HeartbeatOptions): () => Promise<void> 
   async function renew(busy: readonly Dispatcher[]): Promise<void> {
     const startedAt = performance.now();
     const leases = busy.map(({ lease }) => lease);
-    const held = await renewQueues(db, leases, leaseMs);
+    const confirmed = await renewQueues(db, leases, leaseMs);
     for (const dispatcher of busy) {
-      const lease = held.get(dispatcher.lease.id);
+      const lease = confirmed.get(dispatcher.lease.id);
       if (lease === undefined) dispatcher.close();
       else dispatcher.confirm(startedAt, lease);
       // The recorder renews too, and can wait for the lock.

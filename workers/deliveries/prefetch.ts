@@ -2,7 +2,7 @@ import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
 import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
 import { earlier, FRONT, type QueuePosition } from "#postgres/deliveries/position.ts";
 
-import { type Admission, weightOf } from "./admission.ts";
+import { type MemoryBudget, weightOf } from "./memory-budget.ts";
 
 /** Holds one subscription's due deliveries, and hands each out once until it is released. It does not use the database. */
 export interface Prefetch {
@@ -47,7 +47,7 @@ const MAX_AGE_MS = MAX_STALE_MS;
 /** Reading pauses at this many deliveries without a recorded outcome, so that one webhook cannot fill the worker. */
 const MAX_HELD = 2_500;
 
-export function createPrefetch(admission: Admission): Prefetch {
+export function createPrefetch(budget: MemoryBudget): Prefetch {
   const held = new Map<bigint, QueuePosition & Pick<DueDelivery, "orderKey">>();
   let batches: Batch[] = [];
   let batchSize = FIRST_BATCH;
@@ -74,7 +74,7 @@ export function createPrefetch(admission: Admission): Prefetch {
 
   function accept(deliveries: readonly DueDelivery[]): void {
     if (deliveries.length === 0) return;
-    for (const delivery of deliveries) admission.add(weigh(delivery));
+    for (const delivery of deliveries) budget.add(weigh(delivery));
     const expiry = setTimeout(expire, MAX_AGE_MS).unref();
     batches.push({ deliveries: deliveries.toReversed(), size: deliveries.length, expiry });
   }
@@ -98,7 +98,7 @@ export function createPrefetch(admission: Admission): Prefetch {
     for (const { deliveries, expiry } of batches) {
       clearTimeout(expiry);
       putBack(deliveries);
-      for (const delivery of deliveries) admission.remove(weigh(delivery));
+      for (const delivery of deliveries) budget.remove(weigh(delivery));
     }
     batches = [];
   }
@@ -123,7 +123,7 @@ export function createPrefetch(admission: Admission): Prefetch {
       const [batch] = batches;
       if (batch === undefined) return undefined;
       const delivery = batch.deliveries.pop()!;
-      admission.remove(weigh(delivery));
+      budget.remove(weigh(delivery));
       if (batch.deliveries.length === 0) {
         clearTimeout(batch.expiry);
         batches.shift();
@@ -160,7 +160,7 @@ export function createPrefetch(admission: Admission): Prefetch {
       accept(ready);
     },
     expect(deliveries) {
-      if (hasBacklog || !admission.hasRoom || held.size >= MAX_HELD) return false;
+      if (hasBacklog || !budget.hasRoom || held.size >= MAX_HELD) return false;
       hold(deliveries);
       for (const { id } of deliveries) reading?.expected.add(id);
       return true;

@@ -11,7 +11,7 @@ import { isProbe, readProbe } from "#postgres/deliveries/probe.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type PeriodicTask } from "../periodic.ts";
-import { type Admission } from "./admission.ts";
+import { type MemoryBudget } from "./memory-budget.ts";
 import { createBatchTask } from "./batch-task.ts";
 import { type Dispatcher } from "./dispatcher.ts";
 import { takeFirst } from "./take-first.ts";
@@ -19,7 +19,7 @@ import { takeFirst } from "./take-first.ts";
 export interface ReaderOptions extends Claimant {
   readonly db: Database;
   readonly store: EventSource;
-  readonly admission: Admission;
+  readonly budget: MemoryBudget;
   readonly log: Logger;
   /** Whether the worker still wants to lease this subscription. */
   readonly wants: (key: number) => boolean;
@@ -40,7 +40,7 @@ const QUEUES_PER_STATEMENT = 100;
 const ROWS_PER_STATEMENT = 800;
 
 export function createReader(options: ReaderOptions): Reader {
-  const { db, store, admission, log, wants, onClaimed } = options;
+  const { db, store, budget, log, wants, onClaimed } = options;
   const toClaim = new Set<number>();
   const toReload = new Set<Dispatcher>();
   const toRead = new Set<Dispatcher>();
@@ -87,7 +87,7 @@ export function createReader(options: ReaderOptions): Reader {
   }
 
   const task = createBatchTask("Reading due deliveries", log, async () => {
-    if (!admission.hasRoom) return false;
+    if (!budget.hasRoom) return false;
     await claim();
     await reload();
     await read();

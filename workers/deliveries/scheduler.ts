@@ -9,7 +9,7 @@ import { announceSubscriptionChange, wakeQueues } from "#postgres/deliveries/wak
 import { type Logger } from "#runtime/log.ts";
 
 import { createPeriodicTask } from "../periodic.ts";
-import { createAdmission } from "./admission.ts";
+import { createMemoryBudget } from "./memory-budget.ts";
 import { createDispatcher, type Dispatcher, type DispatcherOptions } from "./dispatcher.ts";
 import { createHeartbeat } from "./heartbeat.ts";
 import { createReader } from "./reader.ts";
@@ -55,11 +55,11 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
 
   const isOwn = (key: number): boolean => !isStopping && workers[key % workers.length] === workerId;
 
-  const admission = createAdmission(() => reader.task.wake());
+  const budget = createMemoryBudget(() => reader.task.wake());
   const recorder = createRecorder(db, leaseMs, log);
   const reader = createReader({
     ...options,
-    admission,
+    budget,
     wants: (key) => isOwn(key) && !dispatchers.has(key),
     onClaimed(lease, state, claimedAt) {
       const dispatcher = createDispatcher(shared, lease, claimedAt);
@@ -69,7 +69,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   });
   const shared: DispatcherOptions = {
     ...options,
-    admission,
+    budget,
     requestRead: (dispatcher) => reader.read(dispatcher),
     requestRecord: (dispatcher, isUrgent) => recorder.record(dispatcher, isUrgent),
     onClosed({ lease: { id: key } }, isDue) {
@@ -106,15 +106,15 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     for (const [key, ofQueue] of Map.groupBy(created, (each) => each.key)) {
       const dispatcher = dispatchers.get(key);
       dispatcher?.notice(ofQueue[0]!.revision);
-      const settle = dispatcher?.expect(ofQueue.map(({ delivery }) => delivery));
-      if (settle !== undefined) taken.set(key, settle);
+      const end = dispatcher?.expect(ofQueue.map(({ delivery }) => delivery));
+      if (end !== undefined) taken.set(key, end);
     }
     return {
       complete(webhooks) {
-        for (const settle of taken.values()) settle(true);
+        for (const end of taken.values()) end(true);
         return [...webhooks].filter((key) => !taken.has(key) && !wake(key));
       },
-      cancel: () => taken.forEach((settle) => settle(false)),
+      cancel: () => taken.forEach((end) => end(false)),
     };
   }
 

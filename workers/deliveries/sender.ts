@@ -51,7 +51,7 @@ export interface Sender {
   /** The circuit or a Retry-After header forbids requests for now. That is stored, so it outlasts the lease. */
   readonly isOnHold: boolean;
   /** Set while the circuit is not closed, so that the next request is a probe. */
-  readonly probe: Pick<ProbeRequest, "retriesHeldMs"> | undefined;
+  readonly probe: Pick<ProbeRequest, "retryWaitMs"> | undefined;
   /** The rate limit forbids requests for now. Only this sender knows that. */
   readonly isPacing: boolean;
   /** The state to store with the next updates. */
@@ -172,7 +172,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     },
     get probe() {
       const { state, retriesHeldUntil = 0 } = current.health.circuit;
-      return state === "CLOSED" ? undefined : { retriesHeldMs: retriesHeldUntil - Date.now() };
+      return state === "CLOSED" ? undefined : { retryWaitMs: retriesHeldUntil - Date.now() };
     },
     get isPacing() {
       return pacer.waitMs(performance.now()) > 0;

@@ -3,9 +3,9 @@ import { expect, it, vi } from "vitest";
 import { createSlotPool, type Holder, type SlotPool, slotsFor } from "./slots.ts";
 
 function takeAll(pool: SlotPool, holder: Holder, onFree = () => {}): number {
-  let held = 0;
-  for (; pool.isAvailable(holder, onFree); held += 1) pool.acquire(holder, 1);
-  return held;
+  let taken = 0;
+  for (; pool.isAvailable(holder, onFree); taken += 1) pool.acquire(holder, 1);
+  return taken;
 }
 
 it("lets each webhook take at most what it leaves free, apart from its reserved slots", () => {

@@ -34,28 +34,28 @@ export function slotsFor(payloadBytes: number): number {
 /** @param reserved every holder may have this many slots, even if the pool is exhausted. */
 export function createSlotPool(capacity: number, reserved: number): SlotPool {
   let used = 0;
-  const heldBy = new Map<Holder, number>();
+  const takenBy = new Map<Holder, number>();
   const waiting = new Set<() => void>();
   return {
     get used() {
       return used;
     },
     isAvailable(holder, onFree, isIdle = false) {
-      const held = heldBy.get(holder) ?? 0;
-      const isAtLimit = typeof holder === "string" && held >= MAX_TENANT_IN_FLIGHT && !isIdle;
-      if (!isAtLimit && (held < reserved || held < capacity - used)) return true;
+      const taken = takenBy.get(holder) ?? 0;
+      const isAtLimit = typeof holder === "string" && taken >= MAX_TENANT_IN_FLIGHT && !isIdle;
+      if (!isAtLimit && (taken < reserved || taken < capacity - used)) return true;
       waiting.add(onFree);
       return false;
     },
     acquire(holder, slots) {
       used += slots;
-      heldBy.set(holder, (heldBy.get(holder) ?? 0) + slots);
+      takenBy.set(holder, (takenBy.get(holder) ?? 0) + slots);
     },
     release(holder, slots) {
       used -= slots;
-      const held = heldBy.get(holder)! - slots;
-      if (held > 0) heldBy.set(holder, held);
-      else heldBy.delete(holder);
+      const taken = takenBy.get(holder)! - slots;
+      if (taken > 0) takenBy.set(holder, taken);
+      else takenBy.delete(holder);
       // In order of arrival. Those that still get nothing join the end again.
       for (const onFree of takeFirst(waiting, WOKEN_AT_ONCE)) onFree();
     },

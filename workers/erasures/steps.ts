@@ -57,7 +57,7 @@ export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure)
 }
 
 async function complete(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
-  if (!erasure.isSettled) return wait(options, erasure);
+  if (!erasure.isNoticed) return wait(options, erasure);
   const waitingFor = await describeUnerasedCopy(options.db, erasure.id);
   if (waitingFor !== undefined) return wait(options, erasure, { waitingFor });
   // Counted last, because retention may detach a partition before the erasure has reached it.
@@ -69,7 +69,7 @@ async function complete(options: ErasureOptions, erasure: ClaimedErasure): Promi
 async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
   const { db, admin, topic } = options;
   // The end offsets must cover every record that a worker may store without having seen the list.
-  if (erasure.endOffsets === null && !erasure.isSettled) return wait(options, erasure);
+  if (erasure.endOffsets === null && !erasure.isNoticed) return wait(options, erasure);
   const ranges = await admin.logRanges(topic);
   if (erasure.endOffsets === null) return advance(options, erasure, { endOffsets: toEndOffsets(ranges) });
   const counts = { ...erasure.counts, ...(await countNotStored(db, options, ranges, endsOf(erasure))) };

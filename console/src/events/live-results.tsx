@@ -52,8 +52,8 @@ export function LiveResults({ view: { filter, columns }, title, controls }: Live
     return () => stop.abort();
   }, [filter, paths, attempt]);
 
-  const isHeld = isPaused || (shown.rows.length > 0 && (isPointing || !isAtTop || selected !== undefined));
-  if (!isHeld && shown !== latest) setShown(latest);
+  const isFrozen = isPaused || (shown.rows.length > 0 && (isPointing || !isAtTop || selected !== undefined));
+  if (!isFrozen && shown !== latest) setShown(latest);
   const waiting = latest.received - shown.received;
   const resume = (): void => {
     setPaused(false);

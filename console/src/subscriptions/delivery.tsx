@@ -71,7 +71,7 @@ function Actions({ delivery: { name, state } }: { readonly delivery: Delivery })
   const [isResending, setResending] = useState(false);
   const retry = () => api.deliveries.retryDelivery({ name });
   // The receiver already has this event, or a later one that replaced it.
-  const isSettled = state === DeliveryState.DELIVERED || state === DeliveryState.COALESCED;
+  const isReceived = state === DeliveryState.DELIVERED || state === DeliveryState.COALESCED;
   return (
     <>
       {(state === DeliveryState.PENDING || state === DeliveryState.RETRYING) && (
@@ -85,12 +85,12 @@ function Actions({ delivery: { name, state } }: { readonly delivery: Delivery })
           Cancel delivery
         </ActionButton>
       )}
-      {isSettled && (
+      {isReceived && (
         <Button icon={RotateCcw} scope={WRITE} onClick={() => setResending(true)}>
           Send again…
         </Button>
       )}
-      {!isSettled && state !== DeliveryState.PENDING && (
+      {!isReceived && state !== DeliveryState.PENDING && (
         <ActionButton
           variant="primary"
           icon={RotateCcw}

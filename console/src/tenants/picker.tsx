@@ -6,7 +6,7 @@ import { useState } from "react";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
-import { useSettled } from "../subscriptions/form/use-settled.ts";
+import { useDebounced } from "../subscriptions/form/use-debounced.ts";
 import { Button } from "../ui/button.tsx";
 import { TextField } from "../ui/fields.tsx";
 import { Popover } from "../ui/popover.tsx";
@@ -22,7 +22,7 @@ interface TenantPickerProps {
 /** Narrows a page to a tenant. Until one is chosen, it is hidden if the token can list none. */
 export function TenantPicker({ value, others, onChange }: TenantPickerProps) {
   const [text, setText] = useState("");
-  const query = useSettled(text.trim());
+  const query = useDebounced(text.trim());
   const enabled = useMissingScope("tenants.read") === undefined;
   const list = TenantService.method.listTenants;
   const first = useQuery(list, { query: "", pageSize: 8 }, { enabled });

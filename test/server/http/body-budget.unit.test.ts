@@ -123,13 +123,13 @@ it.each(Object.entries(TRANSPORTS))("unfinished bodies stay within the budget: %
   const token = await createToken("events.write");
   const capacity = Math.floor(LIMIT / (bytes + 5));
   const held = Array.from({ length: capacity }, () => beginUnfinished(server, token, transport, bytes));
-  await expect.poll(() => server.bodies.heldBytes).toBeGreaterThanOrEqual(capacity * bytes);
+  await expect.poll(() => server.bodies.reservedBytes).toBeGreaterThanOrEqual(capacity * bytes);
   const received = await beginUnfinished(server, token, transport, bytes).received;
   expect(received).toMatch(type.includes("grpc") ? /grpc-status"?: ?"?14/ : /"unavailable"/);
   expect(received).toContain(REJECTION);
-  expect(server.bodies.heldBytes).toBeLessThanOrEqual(LIMIT);
+  expect(server.bodies.reservedBytes).toBeLessThanOrEqual(LIMIT);
   for (const { stream } of held) stream.close(http2.constants.NGHTTP2_CANCEL);
-  await expect.poll(() => server.bodies.heldBytes).toBe(0);
+  await expect.poll(() => server.bodies.reservedBytes).toBe(0);
   expect(server.errors).toEqual([]);
 });
 
@@ -156,9 +156,9 @@ it.each(
     const zeros = Buffer.alloc(450_000);
     // About 450 kB compressed and 900 kB decompressed.
     expect(await send(Buffer.concat([randomBytes(450_000), zeros]))).toContain(REJECTION);
-    await expect.poll(() => server.bodies.heldBytes).toBe(0);
+    await expect.poll(() => server.bodies.reservedBytes).toBe(0);
     expect(await send(Buffer.concat([zeros, zeros]))).not.toContain(REJECTION);
-    await expect.poll(() => server.bodies.heldBytes).toBe(0);
+    await expect.poll(() => server.bodies.reservedBytes).toBe(0);
     expect(server.errors).toEqual([]);
   },
 );
@@ -169,10 +169,10 @@ it.each(Object.entries(TRANSPORTS))(
     const { bytes = 600_000 } = transport;
     const server = stack.use(await startRpcServer({ routes, httpRoutes: [ROUTE], readLimitBytes: LIMIT }));
     const { socket } = beginUnfinished(server, await createToken("events.write"), transport, bytes);
-    await expect.poll(() => server.bodies.heldBytes).toBeGreaterThanOrEqual(bytes);
+    await expect.poll(() => server.bodies.reservedBytes).toBeGreaterThanOrEqual(bytes);
     // What TCP does when a process exits: no GOAWAY, no reset.
     socket.end();
-    await expect.poll(() => server.bodies.heldBytes).toBe(0);
+    await expect.poll(() => server.bodies.reservedBytes).toBe(0);
     expect(server.errors).toEqual([]);
   },
 );
@@ -196,7 +196,7 @@ it("anonymous callers cannot use up the budget of authenticated ones", async () 
     );
     if (count === 19) await once(socket, "data");
   }
-  expect(server.bodies.heldBytes).toBe(0);
+  expect(server.bodies.reservedBytes).toBe(0);
   expect(await post(server, "/grpc.health.v1.Health/Check", " ".repeat(500))).toBe(503);
   expect(await post(server, CREATE, `{}${" ".repeat(9_000)}`)).toBe(200);
 });

@@ -20,7 +20,7 @@ import {
   webhookOf,
 } from "../../subscriptions/form/draft.ts";
 import { STARTERS, TemplateField } from "../../subscriptions/form/template-field.tsx";
-import { useSettled } from "../../subscriptions/form/use-settled.ts";
+import { useDebounced } from "../../subscriptions/form/use-debounced.ts";
 import { SecretDialog } from "../../subscriptions/secret.tsx";
 import { Button } from "../../ui/button.tsx";
 import { ErrorNotice } from "../../ui/feedback.tsx";
@@ -140,7 +140,7 @@ function Form({ types, type, back, ...props }: FormProps) {
   const { change, errorAt, stored } = fields;
   const violations = (weirErrorOf(save.error)?.violations ?? []).map(({ description }) => description);
   const messages = isChecked && problems.size > 0 ? [...problems.values()] : violations;
-  const template = useSettled(draft.template) || draft.template;
+  const template = useDebounced(draft.template) || draft.template;
   const sample = withExamples(types).find((each) => includesType(patterns, each.type));
   const [hasAdvanced] = useState(
     condition !== "" ||

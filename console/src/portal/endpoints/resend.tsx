@@ -7,7 +7,7 @@ import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_
 import { api } from "../../admin/clients.ts";
 import { fromTimeInput, TimeField, toTimeInput } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
-import { useSettled } from "../../subscriptions/form/use-settled.ts";
+import { useDebounced } from "../../subscriptions/form/use-debounced.ts";
 import { queuedBy } from "../../subscriptions/recoveries.tsx";
 import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
@@ -49,8 +49,8 @@ function ResendDialog({
 }) {
   const { name, state, health } = endpoint;
   const [text, setText] = useState(() => toTimeInput(Date.now() - 24 * HOUR_MS));
-  const settled = useSettled(text);
-  const since = fromTimeInput(settled);
+  const debounced = useDebounced(text);
+  const since = fromTimeInput(debounced);
   const recover = (dryRun: boolean) =>
     api.deliveries.startRecovery({
       subscription: name,
@@ -59,7 +59,7 @@ function ResendDialog({
       dryRun,
     });
   const plan = useQuery({
-    queryKey: ["resend", name, settled],
+    queryKey: ["resend", name, debounced],
     queryFn: () => recover(true),
     enabled: since !== undefined,
     staleTime: "static",
@@ -80,7 +80,7 @@ function ResendDialog({
       title="Resend everything that failed"
       description="Each request keeps its webhook-id, so your endpoint can skip those that it already has."
       action="Resend"
-      disabled={settled !== text || plan.data === undefined || (!hasFailed && waiting === 0n)}
+      disabled={debounced !== text || plan.data === undefined || (!hasFailed && waiting === 0n)}
       run={resend}
       onSuccess={onClose}
       onClose={onClose}

@@ -15,16 +15,20 @@ import { Time } from "../../ui/time.tsx";
 import { ownEvents } from "../names.ts";
 import { type Draft } from "./draft.ts";
 import { RequestPreview } from "./request-preview.tsx";
-import { useSettled } from "./use-settled.ts";
+import { useDebounced } from "./use-debounced.ts";
 
 /** The newest stored events that match the filter, and a webhook's request for one of them. Both follow the form. */
 export function Preview({ draft, tenant }: { readonly draft: Draft; readonly tenant: string | undefined }) {
-  const settled = useSettled(draft.filter);
+  const debounced = useDebounced(draft.filter);
   const missing = useMissingScope("events.read");
-  const isValid = problemsOf(settled).length === 0;
+  const isValid = problemsOf(debounced).length === 0;
   const query = useQuery(
     SearchService.method.searchEvents,
-    { filter: and(ownEvents(settled, tenant), "time >= now-24h"), pageSize: 12, summaries: [Summary.TOTAL] },
+    {
+      filter: and(ownEvents(debounced, tenant), "time >= now-24h"),
+      pageSize: 12,
+      summaries: [Summary.TOTAL],
+    },
     { enabled: isValid && missing === undefined, refetchInterval: 5000, placeholderData: keepPreviousData },
   );
   return (

@@ -10,7 +10,7 @@ import { Notice } from "../../ui/feedback.tsx";
 import { Select } from "../../ui/fields.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { type Draft } from "./draft.ts";
-import { useSettled } from "./use-settled.ts";
+import { useDebounced } from "./use-debounced.ts";
 
 interface Props {
   readonly draft: Draft;
@@ -24,10 +24,10 @@ export function RequestPreview({ draft: { format, template }, events }: Props) {
   const [chosen, setChosen] = useState<Event>();
   const choices = new Map([...events, ...(chosen ? [chosen] : [])].map((each) => [each.name, each]));
   const event = (chosen ?? events[0])?.name ?? "";
-  const settled = useSettled(template);
+  const debounced = useDebounced(template);
   const query = useQuery(
     SubscriptionService.method.previewWebhook,
-    { webhook: { format, template: format === WebhookFormat.TEMPLATE ? settled : "" }, event },
+    { webhook: { format, template: format === WebhookFormat.TEMPLATE ? debounced : "" }, event },
     { placeholderData: keepPreviousData },
   );
   const problem = weirErrorOf(query.error)?.violations[0]?.description;

@@ -3,7 +3,7 @@
  * read while it is full, so a worker sends only as fast as it can record. Requests in flight do not count, or hanging
  * endpoints would fill it.
  */
-export interface Admission {
+export interface MemoryBudget {
   readonly hasRoom: boolean;
   add(weight: number): void;
   remove(weight: number): void;
@@ -19,7 +19,7 @@ export function weightOf(payloadBytes: number): number {
 }
 
 /** @param onRoom is called whenever it stops being full. */
-export function createAdmission(onRoom: () => void): Admission {
+export function createMemoryBudget(onRoom: () => void): MemoryBudget {
   let used = 0;
   return {
     get hasRoom() {
