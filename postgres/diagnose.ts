@@ -1,6 +1,5 @@
 import pg from "pg";
 
-import { DETACHED_USAGE } from "#event-store/postgres/joins.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
@@ -19,7 +18,7 @@ type Result =
   | { readonly status: "note" | "problem"; readonly message: string; readonly remedy: string };
 
 /** The checks of one database by name, in the order in which they run. */
-type Checks = Readonly<
+export type Checks = Readonly<
   Record<string, (client: pg.Client, facts: ConnectionFacts) => Result | Promise<Result>>
 >;
 
@@ -50,8 +49,10 @@ const problem = (message: string, remedy: string): Result => ({ status: "problem
 /**
  * Checks Weir's database and the read replica. It changes nothing, not even a session setting, takes
  * about 15 s at most, and never rejects.
+ *
+ * @param storeChecks what the event store checks in the primary.
  */
-export async function diagnosePostgres(settings: PostgresSettings): Promise<Finding[]> {
+export async function diagnosePostgres(settings: PostgresSettings, storeChecks: Checks): Promise<Finding[]> {
   const { database, search } = settings;
   const [primary, replica] = await Promise.all([
     diagnose("PostgreSQL", "WEIR_DATABASE_URL", database.url, {
@@ -61,7 +62,7 @@ export async function diagnosePostgres(settings: PostgresSettings): Promise<Find
       clock: checkClock,
       "connection limit": (client) => checkConnectionLimit(client, settings),
       durability: checkDurability,
-      retention: checkDetached,
+      ...storeChecks,
     }),
     search.databaseUrl === undefined
       ? undefined
@@ -202,7 +203,8 @@ function unmet(facts: ConnectionFacts, name: "version" | "encoding" | "pooler"):
   return requirement && { status: "problem", ...requirement };
 }
 
-function inspect<Row extends pg.QueryResultRow>(client: pg.Client, text: string): Promise<Row> {
+/** Returns the first row of a query, within the time limit of a check. */
+export function inspect<Row extends pg.QueryResultRow>(client: pg.Client, text: string): Promise<Row> {
   return queryRow(client, text, STEP_TIMEOUT_MS);
 }
 
@@ -349,17 +351,5 @@ async function checkDurability(client: pg.Client, facts: ConnectionFacts): Promi
     facts.synchronousCommit === "off"
       ? "Commits are durable: synchronous_commit is off, but Weir turns it on for its own connections."
       : "Commits are durable.",
-  );
-}
-
-async function checkDetached(client: pg.Client): Promise<Result> {
-  const { count, size } = await inspect<{ count: number; size: string }>(
-    client,
-    `select count, pg_size_pretty(bytes::int8) as size from (${DETACHED_USAGE}) as detached`,
-  );
-  if (count === 0) return ok("No table partition is detached.");
-  return note(
-    `Detached table partitions are piling up: ${count}, with ${size} of expired events.`,
-    "Archive and drop them (docs/retention.md). To have Weir drop future ones, set WEIR_RETENTION_DROP=true.",
   );
 }

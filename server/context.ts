@@ -3,11 +3,8 @@ import { type TenantLimits } from "#core/tenants/limits.ts";
 import { loadKafkaClient } from "#event-log/kafka/client.ts";
 import { type Admin, type Producer } from "#event-log/log.ts";
 import { type Topic, topicTable } from "#event-log/kafka/admin/topics.ts";
-import { type Cluster, openCluster } from "#event-store/opensearch/cluster.ts";
-import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
-import { sessionSettingsOf } from "#event-store/opensearch/catalog/installation.ts";
-// oxlint-disable-next-line no-restricted-imports -- the one place where the server chooses its event store
-import { createEventStore, SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
+import { openStoreProvider, SEARCH_SETTINGS, type StoreProvider } from "#event-store/index.ts";
+import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
 import { createPublicTypes, type PublicTypes } from "#postgres/event-types/public-types.ts";
@@ -75,7 +72,7 @@ export interface ServerContext extends ServerProcess {
   /** The pool of the admin services, on the primary. */
   readonly adminDatabase: Database;
   /** Undefined if PostgreSQL keeps the events. */
-  readonly cluster: Cluster | undefined;
+  readonly clusterHealth: StoreProvider["clusterHealth"];
   /** The event store, using the connections of a pool. */
   readonly storeOn: (database: Database) => EventStore<Tx>;
   readonly schema: SchemaWatch;
@@ -112,9 +109,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   const readDatabase = openPool(process, "read", { ...reading, probes: adminDatabase.probes });
   const progressDatabase = openPool(process, "progress", { ...reading, probes: readDatabase.probes });
 
-  const cluster = config.opensearch.cluster && resources.use(await openCluster(config.opensearch.cluster));
-  const storeOn: ServerContext["storeOn"] = (database) =>
-    cluster === undefined ? createEventStore(database) : createOpenSearchStore(cluster, database);
+  const { storeOn, clusterHealth } = resources.use(await openStoreProvider(config.opensearch.cluster));
   const schema = createSchemaWatch(readDatabase, config.search.databaseUrl !== undefined);
   const persist = { group: config.workers.persistGroup, topic: eventsTopic.name };
   const publicTypes = createPublicTypes(adminDatabase);
@@ -138,7 +133,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     readDatabase,
     progressDatabase,
     adminDatabase,
-    cluster,
+    clusterHealth,
     storeOn,
     schema,
     outboxes: openOutboxes(process),

@@ -1,4 +1,4 @@
-import { createStoreWatch } from "#event-store/opensearch/catalog/store-watch.ts";
+import { createStoreWatch } from "#event-store/watch.ts";
 import { type Service } from "#runtime/service.ts";
 
 import { createAuthorize } from "./auth/auth.ts";

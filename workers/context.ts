@@ -6,11 +6,8 @@ import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type KafkaClient, loadKafkaClient } from "#event-log/kafka/client.ts";
 import { type Admin, type Producer } from "#event-log/log.ts";
 import { topicTable } from "#event-log/kafka/admin/topics.ts";
-import { type Cluster, openCluster } from "#event-store/opensearch/cluster.ts";
-import { createOpenSearchMaintenance, createOpenSearchStore } from "#event-store/opensearch/index.ts";
-import { sessionSettingsOf } from "#event-store/opensearch/catalog/installation.ts";
-// oxlint-disable-next-line no-restricted-imports -- the one place where a worker chooses its event store
-import { createEventStore, createStoreMaintenance } from "#event-store/postgres/index.ts";
+import { openStoreProvider, type StoreProvider } from "#event-store/index.ts";
+import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { observePool, workerPools } from "#postgres/db/pools.ts";
 import { type Tx } from "#postgres/db/tx.ts";
@@ -45,7 +42,7 @@ export interface WorkerContext extends WorkerProcess {
   readonly store: EventStore<Tx>;
   readonly maintenance: StoreMaintenance<Tx>;
   /** Absent if PostgreSQL keeps the events. */
-  readonly cluster?: Cluster;
+  readonly clusterHealth?: StoreProvider["clusterHealth"];
   readonly kafka: KafkaClient;
   readonly admin: Admin;
   /** The shared producer, created on first use. */
@@ -85,17 +82,12 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
 async function openStore(
   { config, log, telemetry, resources }: WorkerProcess,
   db: Database,
-): Promise<Pick<WorkerContext, "store" | "maintenance" | "cluster">> {
+): Promise<Pick<WorkerContext, "store" | "maintenance" | "clusterHealth">> {
   const { retention } = config.maintenance;
-  if (config.opensearch.cluster !== undefined) {
-    const cluster = resources.use(await openCluster(config.opensearch.cluster));
-    return {
-      cluster,
-      store: createOpenSearchStore(cluster, db, { retention }),
-      maintenance: createOpenSearchMaintenance({ cluster, db, telemetry, log }),
-    };
-  }
-  const maintenance = createStoreMaintenance({
+  const { storeOn, createMaintenance, clusterHealth } = resources.use(
+    await openStoreProvider(config.opensearch.cluster),
+  );
+  const maintenance = createMaintenance({
     db,
     telemetry,
     log,
@@ -104,5 +96,5 @@ async function openStore(
     retention,
     maxPartitions: config.maintenance.maxTablePartitions,
   });
-  return { store: createEventStore(db), maintenance };
+  return { store: storeOn(db, { retention }), maintenance, clusterHealth };
 }

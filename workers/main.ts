@@ -1,6 +1,5 @@
 import { topicTable } from "#event-log/kafka/admin/topics.ts";
-import { readHealth } from "#event-store/opensearch/health.ts";
-import { createStoreWatch } from "#event-store/opensearch/catalog/store-watch.ts";
+import { createStoreWatch } from "#event-store/watch.ts";
 import { probe } from "#postgres/db/pool.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { runProcess } from "#runtime/process.ts";
@@ -36,7 +35,7 @@ const FEATURES: Readonly<Record<Exclude<RoleName, "deliver">, Feature>> = {
  */
 async function start(worker: WorkerProcess): Promise<readonly (Service | readonly Service[])[]> {
   const context = await createWorkerContext(worker);
-  const { config, log, telemetry, stopping, db, admin, cluster } = context;
+  const { config, log, telemetry, stopping, db, admin, clusterHealth } = context;
   // It comes first, because storing hands new deliveries to its scheduler.
   const deliver = config.workers.roles.includes("deliver") ? deliverFeature(context) : undefined;
   const roles = [...new Set(config.workers.roles)].map((name) =>
@@ -53,7 +52,7 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
     dependencies: {
       kafka: () => admin.probe(topicTable(config.topics).map(({ name }) => name)),
       postgresql: () => probe(db),
-      ...(cluster && { opensearch: async () => (await readHealth(cluster)).reason }),
+      ...(clusterHealth && { opensearch: async () => (await clusterHealth()).reason }),
     },
     notes: () => (schema.ahead === undefined ? [] : [schema.ahead]),
     telemetry,

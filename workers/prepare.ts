@@ -13,13 +13,9 @@ import {
   type TopicSettings,
   TopicsMissingError,
 } from "#event-log/kafka/admin/topics.ts";
-import { openCluster } from "#event-store/opensearch/cluster.ts";
-import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
-import { describeMismatch, readStoreChoice } from "#event-store/opensearch/catalog/installation.ts";
+import { migrate, prepareStore } from "#event-store/setup.ts";
 import { certificateRemedy, classify } from "#postgres/db/errors.ts";
-import { migrate, openMigrationPool } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
-import { OperatorError } from "#runtime/service.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 /** Options for {@link prepare}. */
@@ -93,22 +89,6 @@ export async function prepare({
     ),
   ]);
   return errors.filter((error) => error !== undefined);
-}
-
-/** Sets OpenSearch up if it is configured, and otherwise checks that the installation does not use it. */
-async function prepareStore(
-  url: string,
-  opensearch: OpenSearchConfig | undefined,
-  log: Logger,
-): Promise<void> {
-  await using db = openMigrationPool(url, log);
-  if (opensearch === undefined) {
-    const mismatch = describeMismatch(await readStoreChoice(db.pool), undefined);
-    if (mismatch !== undefined) throw new OperatorError(mismatch);
-    return;
-  }
-  await using cluster = await openCluster(opensearch);
-  await setUpOpenSearch(cluster, db, log);
 }
 
 function isOutage(error: unknown): boolean {

@@ -1,6 +1,6 @@
 import pg from "pg";
 
-import { migrate } from "#postgres/schema/migrate.ts";
+import { migrate } from "#event-store/setup.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 
 import { createServiceFolder, startLocalPostgres } from "../../test/support/local-services.ts";

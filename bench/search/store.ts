@@ -5,9 +5,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import pg from "pg";
 
+import { migrate } from "#event-store/setup.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { encodeRows } from "#event-store/postgres/write/event-columns.ts";
-import { migrate, MigrationError } from "#postgres/schema/migrate.ts";
+import { MigrationError } from "#postgres/schema/migrate.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 import { createDatabase, type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
 import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";

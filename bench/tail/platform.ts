@@ -6,9 +6,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, createClient, type Transport } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 
+import { migrate } from "#event-store/setup.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 
 import { startChild } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";

@@ -4,7 +4,7 @@ import { type EventSearch } from "./search.ts";
 import { type EventWriter } from "./writer.ts";
 
 // The event store keeps events and nothing else. Checkpoints, duplicates, dead letters, skips and deliveries are in
-// PostgreSQL whichever store is used. test/store/ states what every implementation must do.
+// PostgreSQL whichever store is used. test/event-store/ states what every implementation must do.
 //
 // Times are microseconds since 1970 unless noted. An event's time is its `occurredAt`.
 

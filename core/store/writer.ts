@@ -1,5 +1,5 @@
 import { type LogPosition, type StoredEvent } from "../event.ts";
-import { type OffsetRange } from "./log.ts";
+import { type OffsetRange, type PartitionRange } from "./log.ts";
 
 /**
  * Stores events, and reads them back for deliveries. Each operation takes part in the caller's transaction. A store
@@ -23,6 +23,8 @@ export interface EventWriter<Tx> {
   ): Promise<ReadonlyMap<StoredEvent, string>>;
   /** Returns these events with their payloads, in order. Undefined means that one is gone, never that a read failed. */
   fetch(tx: Queryable<Tx>, keys: readonly FullKey[]): Promise<readonly (StoredEvent | undefined)[]>;
+  /** Lets a statement read events without the round trip of `fetch`. Only a store in the transaction's database has it. */
+  readonly join?: EventJoin;
   /** Lists up to `limit` events after a key and before a time, in the order of time, source and id. */
   listKeys(tx: Tx, range: KeyRange, limit: number): Promise<readonly ListedKey[]>;
   /**
@@ -31,6 +33,29 @@ export interface EventWriter<Tx> {
    * Events that are not stored, or are erased already, are left alone. The keys are distinct.
    */
   erase(tx: Tx, keys: readonly ErasedKey[]): Promise<void>;
+  /**
+   * Returns the offsets of a range that committed writes account for, as the fewest ranges, in order. They include those
+   * of all its stored events. It needs nothing but the transaction.
+   */
+  listCommitted(tx: Tx, range: PartitionRange): Promise<readonly OffsetRange[]>;
+  /** Returns an offset before which `listCommitted` finds nothing in a range. The cost does not grow with the range. */
+  seekCommitted(tx: Tx, range: PartitionRange): Promise<bigint>;
+  /**
+   * Waits for the store's background work that follows the checkpoints, and blocks it until the transaction ends. Call it
+   * before moving checkpoints back or clearing them.
+   */
+  lockLog(tx: Tx): Promise<void>;
+}
+
+/** Joins events to another table in SQL. */
+export interface EventJoin {
+  /**
+   * SQL: a lateral subquery for the event with a key, which is looked up only if `when` holds. The arguments are SQL
+   * expressions. Its columns include the attributes, `principal` and the position, under their own names.
+   */
+  byKey(key: Readonly<Record<"time" | "source" | "id", string>> & { readonly when?: string }): string;
+  /** Returns the event in a row that has the subquery's columns, or undefined if an outer join found none. */
+  eventOf(row: object): StoredEvent | undefined;
 }
 
 /** A transaction, or anything else that runs statements in the same way. */

@@ -7,7 +7,7 @@ import { OperatorError } from "#runtime/service.ts";
 
 import { openCluster } from "../opensearch/cluster.ts";
 import { assertCanBegin } from "../opensearch/setup.ts";
-import { readStoreChoice } from "../opensearch/catalog/installation.ts";
+import { readStoreChoice } from "../installation.ts";
 import { lockMove, type Move, readMove } from "../opensearch/catalog/move.ts";
 import { formatCount, type MoveContext, oldStore } from "./context.ts";
 import { cancelMove, cleanUp, copyAndVerify, switchStores } from "./move.ts";

@@ -10,7 +10,7 @@ import { OperatorError } from "#runtime/service.ts";
 import { MissingIndexError } from "../opensearch/errors.ts";
 import { finishRemovals, readAliases, recordExistingIndices } from "../opensearch/indices.ts";
 import { beginRemoval, listIndices } from "../opensearch/catalog/indices.ts";
-import { switchToOpenSearch } from "../opensearch/catalog/installation.ts";
+import { switchToOpenSearch } from "../installation.ts";
 import {
   blockChanges,
   deleteMove,

@@ -4,7 +4,7 @@ import { type Logger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 import { listIndices } from "./catalog/indices.ts";
-import { chooseOpenSearch, describeMismatch, readStoreChoice } from "./catalog/installation.ts";
+import { chooseOpenSearch, describeMismatch, readStoreChoice } from "../installation.ts";
 import { readMove } from "./catalog/move.ts";
 import { type Cluster } from "./cluster.ts";
 import { ClusterUnavailableError } from "./errors.ts";

@@ -3,6 +3,7 @@ import { type EventWriter } from "#core/store/writer.ts";
 import { type Database, statementTimeoutOf } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
+import { listCommitted } from "./catalog/committed-offsets.ts";
 import { type Cluster } from "./cluster.ts";
 import { fetchEvents } from "./fetch.ts";
 import { type Layout } from "./index-ranges.ts";
@@ -39,5 +40,9 @@ export function createOpenSearchWriter(cluster: Cluster, db: Database, retention
     fetch: (tx, keys) => fetchEvents(cluster, tx, keys),
     listKeys: (tx, range, limit) =>
       listKeys({ cluster, db: tx, timeoutMs: statementTimeoutOf(db) }, range, limit),
+    listCommitted,
+    seekCommitted: async (tx, range) => (await listCommitted(tx, range, 1))[0]?.from ?? range.to,
+    // No background work follows the checkpoints.
+    lockLog: async () => {},
   };
 }

@@ -1,15 +1,24 @@
 import { type StoredEvent } from "#core/event.ts";
-import { type FullKey, type KeyRange, type ListedKey } from "#core/store/writer.ts";
+import { type EventJoin, type FullKey, type KeyRange, type ListedKey } from "#core/store/writer.ts";
 import { encodeArray, encodeTimestamptz } from "#postgres/db/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "#postgres/db/columns.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
-import { eventByKey, type EventRow, toStoredEvent } from "./joins.ts";
+import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "./event-row.ts";
+
+/** Implements `EventWriter.join`. */
+export const JOIN: EventJoin = {
+  // LIMIT keeps it a lookup by index, whatever the planner estimates.
+  byKey: ({ time, source, id, when = "true" }) => `select ${EVENT_COLUMNS} from events.event
+  where ${when} and occurred_at = ${time} and source = ${source} and id = ${id} limit 1`,
+  eventOf: (row: EventRow | { readonly topic: null }) =>
+    row.topic === null ? undefined : toStoredEvent(row),
+};
 
 const FETCH = `
 select nth::int, event.*
 from unnest($1::timestamptz[], $2::text[], $3::text[]) with ordinality as wanted (time, source, id, nth)
-cross join lateral (${eventByKey({ time: "wanted.time", source: "wanted.source", id: "wanted.id" })}) as event`;
+cross join lateral (${JOIN.byKey({ time: "wanted.time", source: "wanted.source", id: "wanted.id" })}) as event`;
 
 /** The times, sources and ids of the keys, as three array parameters. */
 export function encodeKeys(keys: readonly FullKey[]): unknown[] {

@@ -6,12 +6,13 @@ import { isTransientReadError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
-import { fetchEvents, listKeys } from "./fetch.ts";
+import { fetchEvents, JOIN, listKeys } from "./fetch.ts";
 import { logFloor, retained } from "./log/floor.ts";
 import { logProgress } from "./log/positions.ts";
 import { readLog } from "./log/reader.ts";
 import { offsetsOfNewest, offsetsSince } from "./log/seek.ts";
-import { areStored, countStored } from "./log/stored-offsets.ts";
+import { lockLog } from "./log/segments.ts";
+import { areStored, countStored, listCommitted, seekCommitted } from "./log/stored-offsets.ts";
 import { findAt, findByName, getEvent, timesOf, typesOf } from "./lookup.ts";
 import { readUsage } from "./partitions/usage.ts";
 import { readOverview } from "./rollups/overview.ts";
@@ -25,8 +26,6 @@ import { countEvents, histogramEvents } from "./search/summaries.ts";
 import { eraseEvents } from "./write/erase.ts";
 import { writeEvents } from "./write/events.ts";
 import { findRejected, rejectionOf } from "./write/rejected-rows.ts";
-
-// The event store in PostgreSQL. Only this file and joins.ts may be imported from outside the folder.
 
 export { createStoreMaintenance, setUpStore } from "./maintenance/maintenance.ts";
 export * from "./move/read.ts";
@@ -99,8 +98,12 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     rejectionOf,
     findRejected: (events, signal) => findRejected(db, events, signal),
     fetch: fetchEvents,
+    join: JOIN,
     listKeys,
     erase: eraseEvents,
+    listCommitted,
+    seekCommitted,
+    lockLog,
   };
 }
 

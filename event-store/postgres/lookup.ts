@@ -18,9 +18,9 @@ import {
   toStoredEvent,
   toSummary,
 } from "./event-row.ts";
-import { isVisibleSql } from "./filter/compile.ts";
-import { INCOMPLETE } from "./filter/text.ts";
-import { isStorable } from "./filter/values.ts";
+import { isVisibleSql } from "#postgres/filter/compile.ts";
+import { INCOMPLETE } from "#postgres/filter/text.ts";
+import { isStorable } from "#postgres/filter/values.ts";
 
 // Implements EventLookup.
 

@@ -1,9 +1,8 @@
 import { type EventLog, type OffsetRange, type PartitionRange } from "#core/store/log.ts";
-import { committedWithin } from "#event-store/opensearch/catalog/committed-offsets.ts";
-import { storedOffsets } from "#event-store/postgres/joins.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 
 import { and, eq, isNotNull, sql } from "../db/drizzle.ts";
-import { INFINITE_MICROS } from "../db/columns.ts";
+import { INFINITE_MICROS, toOffsetRange } from "../db/columns.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -45,9 +44,9 @@ const CHUNK_OFFSETS = 20_000n;
 const RANGE = { topic: "$2", partition: "$3", from: "$4", to: "$5" };
 
 // Each branch is one index range scan. A skip that starts before the chunk can extend into it.
-const accounted = (storedSpans: string): string => `
+const ACCOUNTED = `
 with accounted (kind, span) as (
-  select 1, span from (${storedSpans}) as stored
+  select 1, unnest($7::int8multirange)
   union all
   select 2, int8range("offset", "offset", '[]') from events.duplicate
   where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5 and recorded_at >= $6::timestamptz
@@ -60,7 +59,7 @@ with accounted (kind, span) as (
   union all
   select 0, unnest(${expiredWithin({ ...RANGE, logSince: "$6" })})
 )`;
-const ACCOUNT = `${accounted("select unnest($7::int8multirange) as span")}, counted as (
+const ACCOUNT = `${ACCOUNTED}, counted as (
   select count(*) filter (where kind = 2) as duplicates,
     count(*) filter (where kind = 3) as dead_letters,
     coalesce(range_agg(span) filter (where kind >= 4), '{}') as skips,
@@ -140,13 +139,9 @@ export async function accountFor(
   };
 }
 
-// Events in OpenSearch count by their committed offsets, so that skipping does not depend on the cluster.
-const COMMITTED = committedWithin({ ...RANGE, logSince: "$6" });
-
 const NEXT_ACCOUNTED = `
 select least(
-  lower(${COMMITTED}),
-  (${storedOffsets(RANGE)} order by "offset" limit 1),
+  $7::int8,
   (select "offset" from events.duplicate
     where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5 order by "offset" limit 1),
   (select "offset" from consumer.dead_letter
@@ -157,39 +152,50 @@ select least(
     where topic = $2 and partition = $3 and log_since = $6::timestamptz and to_offset > $4 order by to_offset limit 1)
 ) as "offset"`;
 
-const STORED_SPANS = `select int8range("offset", "offset", '[]') as span from (${storedOffsets({ ...RANGE, since: "$6" })}) as stored
-  union all select unnest(${COMMITTED})`;
-const UNACCOUNTED = `${accounted(STORED_SPANS)}
-select lower(gap) as start, upper(gap) as end
+const UNACCOUNTED = `${ACCOUNTED}
+select lower(gap) as from, upper(gap) as to
 from unnest(int8multirange(int8range($4, $5)) - (select coalesce(range_agg(span), '{}') from accounted)) as gap order by lower(gap)`;
 
 /**
  * Returns the parts of a range that are not accounted for, in order. A gap of any length costs only one index probe.
  */
-export async function findUnaccounted(tx: Tx, range: ConsumedRange): Promise<readonly OffsetRange[]> {
+export async function findUnaccounted(
+  tx: Tx,
+  store: EventWriter<Tx>,
+  range: ConsumedRange,
+): Promise<readonly OffsetRange[]> {
   const { group, topic, partition, to, logSince } = range;
   const found: OffsetRange[] = [];
-  const add = (from: bigint, end: bigint): void => {
+  const add = (gap: OffsetRange): void => {
     const last = found.at(-1);
     // Merge a range that a chunk boundary has split.
-    if (last?.to === from) found[found.length - 1] = { from: last.from, to: end };
-    else if (from < end) found.push({ from, to: end });
+    if (last?.to === gap.from) found[found.length - 1] = { from: last.from, to: gap.to };
+    else if (gap.from < gap.to) found.push(gap);
   };
   for (let from = range.from; from < to;) {
-    const probe = await tx.query<{ offset: string | null }>({
+    const probe = await tx.query<{ offset: string }>({
       name: "log-audit.next-accounted",
       text: NEXT_ACCOUNTED,
-      values: [group, topic, partition, from, to, logSince],
+      values: [
+        group,
+        topic,
+        partition,
+        from,
+        to,
+        logSince,
+        await store.seekCommitted(tx, { ...range, from }),
+      ],
     });
-    const next = BigInt(probe.rows[0]?.offset ?? to);
-    add(from, next);
+    const next = BigInt(probe.rows[0]!.offset);
+    add({ from, to: next });
     from = next + CHUNK_OFFSETS < to ? next + CHUNK_OFFSETS : to;
-    const { rows } = await tx.query<{ start: string; end: string }>({
+    const stored = await store.listCommitted(tx, { ...range, from: next, to: from });
+    const { rows } = await tx.query<Record<"from" | "to", string>>({
       name: "log-audit.unaccounted",
       text: UNACCOUNTED,
-      values: [group, topic, partition, next, from, logSince],
+      values: [group, topic, partition, next, from, logSince, toMultirange(stored)],
     });
-    for (const row of rows) add(BigInt(row.start), BigInt(row.end));
+    rows.map(toOffsetRange).forEach(add);
   }
   return found;
 }

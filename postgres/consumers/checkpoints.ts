@@ -1,4 +1,4 @@
-import { lockLog } from "#event-store/postgres/joins.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 
 import { eq, sql } from "../db/drizzle.ts";
 import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "../persist/claims.ts";
@@ -112,10 +112,11 @@ interface CheckpointWrite extends Pick<
  */
 export async function moveCheckpoints(
   tx: Tx,
+  store: EventWriter<Tx>,
   { group, moves }: { readonly group: string; readonly moves: readonly CheckpointMove[] },
 ): Promise<bigint> {
   await adoptClearedCheckpoints(tx, group, moves);
-  const existing = await lockCheckpoints(tx, group);
+  const existing = await lockCheckpoints(tx, store, group);
   const moved = new Map(moves.map((move) => [keyOf(move), move]));
   const writes = existing
     .filter((each) => !moved.has(keyOf(each)))
@@ -137,8 +138,9 @@ export async function moveCheckpoints(
   for (const { topic, partition, from, to, logStart } of gaps) {
     const logSince = written.get(keyOf({ topic, partition }))!;
     const range = { group, topic, partition, logSince };
-    if (from < logStart) await skipUnaccounted(tx, { ...range, from, to: logStart }, "LOST");
-    if (from < to) await skipUnaccounted(tx, { ...range, from: maxOffset(from, logStart), to }, "RESTART");
+    if (from < logStart) await skipUnaccounted(tx, store, { ...range, from, to: logStart }, "LOST");
+    if (from < to)
+      await skipUnaccounted(tx, store, { ...range, from: maxOffset(from, logStart), to }, "RESTART");
   }
   return generation;
 }
@@ -148,8 +150,14 @@ export async function moveCheckpoints(
  * consuming. The rows are kept so that their owners stay fenced. Afterwards the group resumes from Kafka's committed
  * offsets, or another group can take over the topic.
  */
-export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
-  const existing = (await lockCheckpoints(tx, group)).filter(({ nextOffset }) => nextOffset !== undefined);
+export async function clearCheckpoints(
+  tx: Tx,
+  store: EventWriter<Tx>,
+  group: string,
+): Promise<readonly Checkpoint[]> {
+  const existing = (await lockCheckpoints(tx, store, group)).filter(
+    ({ nextOffset }) => nextOffset !== undefined,
+  );
   await tx.query({
     // The generation increases because the group may resume at an earlier offset.
     text: `update consumer.checkpoint
@@ -162,9 +170,13 @@ export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly 
 }
 
 /** Waits for running batch commits and the store's background work, and blocks new ones until the transaction ends. */
-async function lockCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
+async function lockCheckpoints(
+  tx: Tx,
+  store: EventWriter<Tx>,
+  group: string,
+): Promise<readonly Checkpoint[]> {
   const rows = await selectCheckpoints(orm(tx), group).for("update");
-  await lockLog(tx);
+  await store.lockLog(tx);
   return rows.map(toCheckpoint);
 }
 

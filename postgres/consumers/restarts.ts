@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 
 import { type GroupRejection } from "#core/consumers/state.ts";
 import { type Reason, REASONS } from "#core/reason.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 
 import { and, desc, eq, getTableColumns, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { createLeases, fromNow, type Lease } from "../db/lease.ts";
@@ -165,12 +166,13 @@ export function beginMoving(
  */
 export function beginStarting(
   db: Database,
+  store: EventWriter<Tx>,
   held: HeldRestart & Pick<Restart, "seeks">,
 ): Promise<Restart | undefined> {
   return transaction(db, async (tx) => {
     const { group, startedBy: by, seeks } = held;
     if (!(await lockRestart(tx, held))) return undefined;
-    const generation = await moveCheckpoints(tx, { group, moves: seeks });
+    const generation = await moveCheckpoints(tx, store, { group, moves: seeks });
     await commandGroup(tx, { group, command: "MOVED", by });
     return updateHeld(tx, held, { step: "STARTING", generation });
   });

@@ -1,4 +1,5 @@
 import { type OffsetRange } from "#core/store/log.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { findUnaccounted, type ConsumedRange } from "../accounting/log-audit.ts";
 import { type Tx } from "../db/tx.ts";
@@ -99,8 +100,13 @@ export async function trimSkips(
  * Records a skip for every part of a range that is not accounted for yet, under any checkpoint. Returns the number of
  * offsets skipped.
  */
-export async function skipUnaccounted(tx: Tx, range: ConsumedRange, kind: SkipKind): Promise<bigint> {
-  const skips = (await findUnaccounted(tx, range)).map((each): Skip => ({ ...each, kind }));
+export async function skipUnaccounted(
+  tx: Tx,
+  store: EventWriter<Tx>,
+  range: ConsumedRange,
+  kind: SkipKind,
+): Promise<bigint> {
+  const skips = (await findUnaccounted(tx, store, range)).map((each): Skip => ({ ...each, kind }));
   await insertSkips(tx, range, skips);
   return skips.reduce((offsets, { from, to }) => offsets + to - from, 0n);
 }

@@ -1,3 +1,5 @@
+import { type OffsetRange } from "#core/store/log.ts";
+
 import { bigint, customType } from "./drizzle.ts";
 import { encodeTimestamptz } from "./binary-format.ts";
 
@@ -46,4 +48,9 @@ function parseMicros(text: string): bigint {
 /** SQL: a timestamp as microseconds since 1970. */
 export function microsSql(timestamp: string): string {
   return `(extract(epoch from ${timestamp}) * 1000000)::int8`;
+}
+
+/** Converts a row with two bigint columns, `from` and `to`. */
+export function toOffsetRange({ from, to }: Readonly<Record<"from" | "to", string>>): OffsetRange {
+  return { from: BigInt(from), to: BigInt(to) };
 }

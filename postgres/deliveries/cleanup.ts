@@ -19,10 +19,12 @@ import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { attempts, deliveries, deliveryWorkers, queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
+import { type EventSource } from "./due.ts";
+import { markUserEvents } from "./own-events.ts";
 import { queuesWithPrivateTypes, TYPE_NOT_PUBLIC } from "./private-types.ts";
 import { expireLeases, IS_LEASE_EXPIRED } from "./pull.ts";
 import { type LockedQueue, withQueue } from "./queue.ts";
-import { finish, QUEUED_DELIVERY } from "./transitions.ts";
+import { applyUpdates, endWithoutAttempt, finish, QUEUED_DELIVERY } from "./transitions.ts";
 import { wakeQueues } from "./wakeups.ts";
 
 /** How long deliveries are kept, in milliseconds. */
@@ -42,12 +44,12 @@ const RETENTION_PAGE = 5_000;
 export const IS_UNFINISHED: SQL = inArray(deliveries.state, ["PENDING", "RETRYING"]);
 
 /** Records expired pull leases, even if nobody pulls any more. */
-export async function expirePullLeases(db: Database, signal: AbortSignal): Promise<void> {
+export async function expirePullLeases(db: Database, store: EventSource, signal: AbortSignal): Promise<void> {
   const found = await orm(db.pool)
     .selectDistinct({ key: deliveries.subscription })
     .from(deliveries)
     .where(IS_LEASE_EXPIRED);
-  await drain(db, found, expireLeases, signal);
+  await drain(db, found, (locked) => expireLeases(locked, store), signal);
 }
 
 /** Cancels the unfinished deliveries of deleted subscriptions. */
@@ -77,6 +79,7 @@ export async function cancelPrivate(db: Database, signal: AbortSignal): Promise<
  */
 export async function applyRetention(
   db: Database,
+  store: EventSource,
   retention: DeliveryRetention,
   signal: AbortSignal,
   after = 0,
@@ -93,8 +96,12 @@ export async function applyRetention(
     olderThan(["PENDING", "RETRYING"], deliveries.queuedAt, retention.expiryMs),
     isNull(deliveries.leasedAt),
   )!;
-  const expire = async (locked: LockedQueue): Promise<number> =>
-    finish(locked, await selectBatch(locked, isExpired), { state: "FAILED", failureReason: "EXPIRED" });
+  const expire = async (locked: LockedQueue): Promise<number> => {
+    const updates = (await selectBatch(locked, isExpired)).map((delivery) =>
+      endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EXPIRED" }),
+    );
+    return applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
+  };
   await drain(db, await subscriptionsWith(db, isExpired, inPage), expire, signal);
 
   for (const isOld of [

@@ -1,9 +1,8 @@
 import { type DeliveryState, EVENT_ERASED } from "#core/deliveries/delivery.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type EventWriter } from "#core/store/writer.ts";
+import { isOwnEvent } from "#core/own-events.ts";
+import { type EventJoin, type EventWriter } from "#core/store/writer.ts";
 import { tenantOf } from "#core/tenants/tenant.ts";
-import { USES_POSTGRES } from "#event-store/opensearch/catalog/installation.ts";
-import { eventByKey, type EventRow, toStoredEvent } from "#event-store/postgres/joins.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
@@ -24,7 +23,7 @@ export interface DueDelivery extends QueuedDelivery {
 }
 
 /** Where the events of deliveries are. */
-export type EventSource = Pick<EventWriter<Tx>, "fetch">;
+export type EventSource = Pick<EventWriter<Tx>, "fetch" | "join">;
 
 /** What to read of one queue. */
 export interface DueRequest {
@@ -56,7 +55,7 @@ const MAX_READ_BYTES = 4 * 1024 * 1024;
 /** A new delivery is due from the start of its transaction, so the next read starts this long before the present. */
 const COMMIT_MARGIN_MICROS = 1_000_000n;
 
-interface Row extends Omit<EventRow, "topic"> {
+interface Row {
   readonly key: number;
   readonly revision: number | null;
   /** The subscription's tenant, and the type for which its delivery was created. Both are null for the operator. */
@@ -80,16 +79,22 @@ interface Row extends Omit<EventRow, "topic"> {
   readonly is_private: boolean;
   /** It is within the size limit. */
   readonly fits: boolean;
-  /** Null if the event was not found or not looked up. */
-  readonly topic: string | null;
 }
 
+const EVENT_KEY = {
+  time: "due.occurred_at",
+  source: "due.source",
+  id: "due.event_id",
+  when: "fits and not is_blocked",
+};
+
 // The subqueries around the parameters hide the lengths of the arrays, so that PostgreSQL keeps one plan for all calls.
-const READ = `
+const dueSql = (join: EventJoin | undefined): string => `
 select key, revision, owner, event_type, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
   due.id as delivery, position, ${microsSql("due_at")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
   ${microsSql("due.occurred_at")} as event_time,
-  due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, fits, event.*
+  due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, fits
+  ${join ? ", event.*" : ""}
 from (
   select key, revision, owner, next_due_ms, front.*,
     sum(case when is_blocked then 0 else data_size end) over (rows unbounded preceding) - data_size < ${MAX_READ_BYTES} as fits
@@ -112,9 +117,7 @@ from (
     order by due_at, position limit queue.size
   ) as front on true
 ) as due
-left join lateral (
-  ${eventByKey({ time: "due.occurred_at", source: "due.source", id: "due.event_id", when: `fits and not is_blocked and ${USES_POSTGRES}` })}
-) as event on true`;
+${join ? `left join lateral (${join.byKey(EVENT_KEY)}) as event on true` : ""}`;
 
 /**
  * Reads the due deliveries of several subscriptions in one statement, longest due first, and returns a batch for each
@@ -129,8 +132,8 @@ export async function readDue(
   const times = column(({ from }) => from.time);
   const skipped = requests.flatMap(({ skip }) => skip);
   const { rows } = await db.query<Row>({
-    name: "deliveries.due",
-    text: READ,
+    name: store.join ? "deliveries.due" : "deliveries.due-unjoined",
+    text: dueSql(store.join),
     values: [
       column(({ key }) => key),
       column(({ limit }) => limit),
@@ -140,20 +143,20 @@ export async function readDue(
     ],
   });
   const rowsOfQueue = Map.groupBy(rows, ({ key }) => key);
-  const fetched = await fetchUnjoined(db, store, rows);
-  return column((request) => toBatch(request, rowsOfQueue.get(request.key)!, fetched));
+  const events = await readEvents(db, store, rows);
+  return column((request) => toBatch(request, rowsOfQueue.get(request.key)!, events));
 }
 
-/** Reads the events that the join did not find, each once: those in a store outside PostgreSQL, and expired ones. */
-async function fetchUnjoined(
+/** Returns each row's event. Those that no join found are fetched, each once: from the store, or else from the held events. */
+async function readEvents(
   db: Pick<Tx, "query">,
   store: EventSource,
   rows: readonly Row[],
 ): Promise<ReadonlyMap<Row, StoredEvent | undefined>> {
-  const unjoined = rows.filter(
-    (row) => row.delivery !== null && row.topic === null && row.fits && !row.is_blocked,
-  );
-  if (unjoined.length === 0) return new Map();
+  const wanted = rows.filter((row) => row.delivery !== null && row.fits && !row.is_blocked);
+  const events = new Map(wanted.map((row) => [row, store.join?.eventOf(row)]));
+  const unjoined = wanted.filter((row) => events.get(row) === undefined);
+  if (unjoined.length === 0) return events;
   const groups = [
     ...Map.groupBy(unjoined, (row) => `${row.event_time}\0${row.event_source}\0${row.event_id}`).values(),
   ];
@@ -168,14 +171,17 @@ async function fetchUnjoined(
     keys.filter((_, index) => stored[index] === undefined),
   );
   let next = 0;
-  const events = stored.map((event) => event ?? held[next++]);
-  return new Map(groups.flatMap((group, index) => group.map((row) => [row, events[index]] as const)));
+  for (const [index, group] of groups.entries()) {
+    const event = stored[index] ?? held[next++];
+    for (const row of group) events.set(row, event);
+  }
+  return events;
 }
 
 function toBatch(
   { limit }: DueRequest,
   rows: readonly Row[],
-  fetched: ReadonlyMap<Row, StoredEvent | undefined>,
+  events: ReadonlyMap<Row, StoredEvent | undefined>,
 ): DueBatch {
   const { revision, next_due_ms: nextDueMs, read_at: readAt, delivery: first } = rows[0]!;
   const found = first === null ? [] : rows;
@@ -193,10 +199,13 @@ function toBatch(
       attemptCount: row.attempt_count,
       scheduleStart: row.schedule_start,
     };
-    const stored = row.topic === null ? fetched.get(row) : toStoredEvent(row as EventRow);
+    const stored = events.get(row);
     if (row.is_private) orphans.push(endWithoutAttempt(delivery, TYPE_NOT_PUBLIC));
     else if (stored === undefined || isReplaced(row, stored))
-      orphans.push(endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EVENT_REMOVED" }));
+      orphans.push({
+        ...endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EVENT_REMOVED" }),
+        isUserEvent: stored !== undefined && !isOwnEvent(stored),
+      });
     else if (stored.eraseTime !== undefined) orphans.push(endWithoutAttempt(delivery, EVENT_ERASED));
     else
       ready.push({

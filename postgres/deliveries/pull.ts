@@ -7,6 +7,7 @@ import { deliveries } from "../schema/tables/deliveries.ts";
 import { coalesce } from "./coalescing.ts";
 import { type DueDelivery, type EventSource, readDue } from "./due.ts";
 import { parkBlocked } from "./ordering.ts";
+import { markUserEvents } from "./own-events.ts";
 import { FRONT } from "./position.ts";
 import { type LockedQueue } from "./queue.ts";
 import { applyUpdates, QUEUED_DELIVERY } from "./transitions.ts";
@@ -37,7 +38,7 @@ export async function pull(
 ): Promise<Pulled> {
   const { tx } = locked;
   const { key } = locked.subscription;
-  await expireLeases(locked);
+  await expireLeases(locked, store);
   for (let round = 1; ; round += 1) {
     const batch = (await readDue(tx, store, [{ key, limit: maxCount, from: FRONT, skip: [] }]))[0]!;
     const { orphans, blockedFrom } = batch;
@@ -70,11 +71,12 @@ export interface Acknowledgement extends Pick<Attempt, "error"> {
  */
 export async function acknowledge(
   locked: LockedQueue,
+  store: EventSource,
   leases: readonly PullLease[],
   acknowledgement: Acknowledgement,
 ): Promise<readonly PullLease[]> {
   const current = await findCurrent(locked, leases);
-  await endLeases(locked, current, acknowledgement);
+  await endLeases(locked, store, current, acknowledgement);
   return current;
 }
 
@@ -99,9 +101,9 @@ export const IS_LEASE_EXPIRED: SQL = and(
 )!;
 
 /** Records a failed attempt for a batch of expired leases, and returns how many. */
-export async function expireLeases(locked: LockedQueue): Promise<number> {
+export async function expireLeases(locked: LockedQueue, store: EventSource): Promise<number> {
   const expired = await selectLeased(locked, IS_LEASE_EXPIRED).limit(MAX_EXPIRED_AT_ONCE);
-  await endLeases(locked, expired, {
+  await endLeases(locked, store, expired, {
     outcome: "RETRYABLE",
     error: LEASE_EXPIRED,
   });
@@ -130,6 +132,7 @@ async function findCurrent(locked: LockedQueue, leases: readonly PullLease[]): P
 
 async function endLeases(
   locked: LockedQueue,
+  store: EventSource,
   leased: readonly Leased[],
   { outcome, error, delayMs }: Acknowledgement,
 ): Promise<void> {
@@ -147,7 +150,7 @@ async function endLeases(
       transition: withDelay(afterAttempt(delivery, attempt, locked.subscription.retry), delayMs),
     };
   });
-  await applyUpdates(locked, updates);
+  await applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
 }
 
 function withIds(rows: readonly { readonly id: bigint }[]): SQL {

@@ -135,13 +135,14 @@ export async function commitBatches(
  */
 export async function skipRange(
   db: Database,
+  store: EventWriter<Tx>,
   claim: Claim,
   { from, to, kind }: Skip,
 ): Promise<bigint | undefined> {
   return transaction(db, async (tx) => {
     const batch = { events: [], deadLetters: [], skips: [], nextOffset: to };
     const isOwner = await advanceCheckpoints(tx, [{ claim, batch }]);
-    return isOwner ? skipUnaccounted(tx, { ...claim, from, to }, kind) : undefined;
+    return isOwner ? skipUnaccounted(tx, store, { ...claim, from, to }, kind) : undefined;
   });
 }
 

@@ -4,29 +4,30 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import pg from "pg";
 
-import { type Age } from "#core/store/age.ts";
-import { areEventsHidden, setUpStore } from "#event-store/postgres/index.ts";
-import { USES_OPENSEARCH } from "#event-store/opensearch/catalog/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";
 
-/** Options for {@link migrate}. */
-export interface MigrateOptions {
+/** Options for {@link applyMigrations}. */
+export interface MigrationOptions {
   /** `postgres://user:password@host:port/database`, as a user who may create schemas. */
   readonly url: string;
-  /** Logs every migration applied and what the event store sets up. */
+  /** Logs every migration applied. */
   readonly logger: Logger;
-  /** The time that the event store is prepared for. Default: now. */
-  readonly now?: Date;
-  /** How long events are kept, which decides how the event store divides time. Default: forever. */
-  readonly retention?: Age | undefined;
   /** The folder with the SQL files. Default: Weir's migrations/. */
   readonly folder?: string;
   /** How long to wait for another process that is migrating. Default 60,000. */
   readonly lockWaitMs?: number;
+}
+
+/** The event store's part in migrating. */
+interface StoreSetup {
+  /** PostgreSQL settings for the session that applies the files. */
+  readonly settings: Readonly<Record<string, string>>;
+  /** Runs after the last file, before another process can migrate. */
+  setUp(): Promise<void>;
 }
 
 /** The database cannot be migrated. The message is one line that says what to do. */
@@ -51,7 +52,7 @@ create table if not exists migration.applied (
 )`;
 
 /**
- * Applies the pending migrations, prepares the event store, and returns the names of the files applied.
+ * Applies the pending migrations, sets up the event store, and returns the names of the files applied.
  * Only one process migrates at a time.
  *
  * Files run in name order, each in its own transaction. A file whose first line is `-- no transaction` runs outside
@@ -61,7 +62,10 @@ create table if not exists migration.applied (
  * @throws MigrationError if a file fails. Also, before anything changes, if the database is unsupported or ahead of the
  * code, or an applied file has changed.
  */
-export async function migrate(options: MigrateOptions): Promise<readonly string[]> {
+export async function applyMigrations(
+  options: MigrationOptions,
+  store: StoreSetup,
+): Promise<readonly string[]> {
   const { url, logger } = options;
   const migrations = await readMigrations(options.folder ?? MIGRATIONS);
   const client = new pg.Client({
@@ -73,7 +77,7 @@ export async function migrate(options: MigrateOptions): Promise<readonly string[
   client.on("error", () => {}); // the running statement reports the error
   try {
     await client.connect();
-    await setUp(client, url);
+    await setUp(client, url, store.settings);
     await lock(client, options.lockWaitMs ?? 60_000);
     await client.query(CREATE_HISTORY);
     const pending = await findPending(client, migrations);
@@ -81,7 +85,7 @@ export async function migrate(options: MigrateOptions): Promise<readonly string[
       await apply(client, migration);
       logger.info("Migration applied", { name: migration.name });
     }
-    await prepareStore(options);
+    await store.setUp();
     return pending.map(({ name }) => name);
   } finally {
     await client.end(); // also releases the advisory lock
@@ -120,11 +124,6 @@ export async function compareSchema(db: Pick<Database, "probes">): Promise<Schem
   };
 }
 
-async function prepareStore({ url, now = new Date(), logger, retention }: MigrateOptions): Promise<void> {
-  await using db = openMigrationPool(url, logger);
-  if (!(await areEventsHidden(db))) await setUpStore(db, now, logger, retention);
-}
-
 /** Opens a pool for the work that follows the migrations. */
 export function openMigrationPool(url: string, logger: Logger): Database {
   return createDatabase({
@@ -137,10 +136,9 @@ export function openMigrationPool(url: string, logger: Logger): Database {
   });
 }
 
-async function setUp(client: pg.Client, url: string): Promise<void> {
+async function setUp(client: pg.Client, url: string, own: StoreSetup["settings"]): Promise<void> {
   try {
-    // Migrations may change any table, whichever store is used.
-    const settings = { lock_timeout: "10s", ...USES_OPENSEARCH };
+    const settings = { lock_timeout: "10s", ...own };
     await setUpSession(client, { url, timeoutMs: CONNECT_TIMEOUT_MS, settings });
   } catch (error) {
     // Without its cause, so that callers do not take it for an outage and wait.

@@ -1,8 +1,5 @@
-import { WEIR_SOURCE } from "#core/deliveries/change-events.ts";
 import { describeFailure, type FailureReason, withoutReceiverText } from "#core/deliveries/delivery.ts";
-import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
-import { eventByKey } from "#event-store/postgres/joins.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { and, eq, sql } from "../db/drizzle.ts";
@@ -10,6 +7,7 @@ import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { addSubscriptionEvent } from "../deliveries/notices.ts";
+import { mayBeOwnEvent } from "../deliveries/own-events.ts";
 import { type LockedQueue, withQueue } from "../deliveries/queue.ts";
 import { type QueueUpdates } from "../deliveries/transitions.ts";
 import { replaceNul, truncateText } from "../persist/record-values.ts";
@@ -38,12 +36,6 @@ on conflict (subscription) do update set
   unreported = stored.unreported + excluded.unreported,
   unreported_reason = coalesce(excluded.unreported_reason, stored.unreported_reason),
   report_at = case when stored.unreported = 0 then greatest(stored.report_at, excluded.report_at) else stored.report_at end`;
-
-// The join finds no event that has expired or is in OpenSearch. Its source alone then decides.
-const OF_OWN_EVENTS = `
-select delivery.id from delivery.delivery
-left join lateral (${eventByKey({ time: "delivery.occurred_at", source: "delivery.source", id: "delivery.event_id" })}) as event on true
-where delivery.id = any($1::int8[]) and coalesce(event.principal = $2, true)`;
 
 const IS_REPORT_DUE = "unreported > 0 and report_at <= now()";
 const HAS_RECOVERED = `announced_at is not null and (
@@ -74,8 +66,7 @@ export async function recordFailures(
   queues: readonly QueueUpdates[],
   changed: ReadonlySet<bigint>,
 ): Promise<void> {
-  const own = await findOwnFailures(tx, queues);
-  const rows = queues.flatMap((queue) => summarize(queue, (id) => changed.has(id) && !own.has(id)));
+  const rows = queues.flatMap((queue) => summarize(queue, changed));
   if (rows.length === 0) return;
   const column = <T>(valueOf: (row: (typeof rows)[number]) => T): T[] => rows.map(valueOf);
   await tx.query({
@@ -101,26 +92,14 @@ export async function recordFailures(
   });
 }
 
-/** The failed deliveries of Weir's own events. A report is such an event: if these were reported, reports would never end. */
-async function findOwnFailures(tx: Tx, queues: readonly QueueUpdates[]): Promise<ReadonlySet<bigint>> {
-  // Anyone can send this source, so it only narrows the look-up.
-  const ids = queues
-    .flatMap(({ updates }) => updates)
-    .filter(({ delivery, transition }) => transition.state === "FAILED" && delivery.source === WEIR_SOURCE)
-    .filter(({ isUserEvent }) => !isUserEvent)
-    .map(({ delivery }) => delivery.id);
-  if (ids.length === 0) return new Set();
-  const { rows } = await tx.query<{ id: string }>({ text: OF_OWN_EVENTS, values: [ids, WEIR_PRINCIPAL] });
-  return new Set(rows.map(({ id }) => BigInt(id)));
-}
-
 function summarize(
   { subscription: { key }, isPull = false, updates }: QueueUpdates,
-  isReported: (delivery: bigint) => boolean,
+  changed: ReadonlySet<bigint>,
 ) {
   const attempt = updates.findLast((each) => each.attempt && each.attempt.outcome !== "SUCCEEDED")?.attempt;
   const failed = updates.filter(
-    ({ delivery, transition }) => transition.state === "FAILED" && isReported(delivery.id),
+    (update) =>
+      update.transition.state === "FAILED" && changed.has(update.delivery.id) && !mayBeOwnEvent(update),
   );
   const last = failed.at(-1);
   if (attempt === undefined && last === undefined) return [];

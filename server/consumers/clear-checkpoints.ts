@@ -2,6 +2,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
 
 import { formatConsumerName } from "#core/consumers/name.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 import { type Admin, type LogRange } from "#event-log/log.ts";
 import {
   type ClearCheckpointsRequest,
@@ -12,7 +13,7 @@ import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { lockIfStopped, readControl } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { terminateStalledSessionsDuring } from "#postgres/consumers/stalled-sessions.ts";
-import { transaction } from "#postgres/db/tx.ts";
+import { transaction, type Tx } from "#postgres/db/tx.ts";
 
 import { toConnectError } from "../rpc/errors.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
@@ -23,13 +24,20 @@ import { describeForeignMember } from "./restart-runner.ts";
 /** Options for {@link createClearCheckpoints}. */
 export interface ClearOptions {
   readonly database: Database;
+  readonly store: EventWriter<Tx>;
   readonly admin: Pick<Admin, "committedOffsets" | "groupMembers" | "logRanges">;
   readonly withPermit: AdminLimiter;
   readonly requireKnownGroup: (group: string) => Promise<void>;
 }
 
 /** The ClearCheckpoints handler. The group must be stopped and have no members, even for a dry run. */
-export function createClearCheckpoints({ database, admin, withPermit, requireKnownGroup }: ClearOptions) {
+export function createClearCheckpoints({
+  database,
+  store,
+  admin,
+  withPermit,
+  requireKnownGroup,
+}: ClearOptions) {
   return (
     { name, dryRun }: ClearCheckpointsRequest,
     context: HandlerContext,
@@ -99,7 +107,7 @@ export function createClearCheckpoints({ database, admin, withPermit, requireKno
   function clear(group: string, committed: Committed, logs: Logs): Promise<readonly Checkpoint[]> {
     const cleared = transaction(database, async (tx) => {
       if (!(await lockIfStopped(tx, group))) throw hasMembers(group, "is not stopped");
-      const held = await clearCheckpoints(tx, group);
+      const held = await clearCheckpoints(tx, store, group);
       requireNothingSkipped(group, held, committed, logs);
       return held;
     });

@@ -9,8 +9,10 @@ import { createConsumerAdmin } from "./service.ts";
 /** Lets operators inspect, pause, resume and restart consumers. */
 export function consumersFeature(context: ServerContext): FeatureParts {
   const { config, adminDatabase: database, kafkaAdmin: admin } = context;
+  const store = context.storeOn(database);
   const runner = createRestartRunner({
     database,
+    store,
     admin,
     owner: `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`,
     log: context.log.scope("restarts"),
@@ -18,6 +20,7 @@ export function consumersFeature(context: ServerContext): FeatureParts {
   const service = createConsumerAdmin({
     ...context.persist,
     database,
+    store,
     admin,
     clientId: config.kafka.clientId,
     runner,

@@ -1,7 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Reason } from "#core/reason.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 import { type Admin, KafkaError } from "#event-log/log.ts";
+import { type Tx } from "#postgres/db/tx.ts";
 import { OtherGroupError } from "#postgres/persist/claims.ts";
 import { listMembers, readControl } from "#postgres/consumers/control.ts";
 import { classify } from "#postgres/db/errors.ts";
@@ -23,6 +25,7 @@ import { refreshSeeks } from "./restart-plan.ts";
 /** Options for {@link createRestartRunner}. */
 export interface RestartRunnerOptions {
   readonly database: Database;
+  readonly store: EventWriter<Tx>;
   readonly admin: Pick<Admin, "groupMembers" | "moveOffsets">;
   /** The unique id of this server process. */
   readonly owner: string;
@@ -118,7 +121,8 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     const until = performance.now() + moveMs;
     for (;;) {
       const [reason, error] = await moveOffsets(group, seeks);
-      if (reason === undefined) return write(restart, signal, () => beginStarting(database, restart));
+      if (reason === undefined)
+        return write(restart, signal, () => beginStarting(database, options.store, restart));
       if (performance.now() > until) return giveUp(restart, reason, error);
       await sleep(POLL_MS, undefined, { signal });
     }

@@ -12,7 +12,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { callerOf } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
-import { createClearCheckpoints } from "./clear-checkpoints.ts";
+import { type ClearOptions, createClearCheckpoints } from "./clear-checkpoints.ts";
 import { type SnapshotSources, takeSnapshot, type GroupRecord } from "./snapshot.ts";
 import {
   type ControlRequest,
@@ -30,6 +30,7 @@ import { createRestartConsumer, type RestartOptions } from "./restart-consumer.t
 export interface ConsumerAdminOptions extends Omit<SnapshotSources, "admin">, DoAndWaitOptions {
   readonly admin: SnapshotSources["admin"] & Pick<Admin, "offsetAt">;
   readonly runner: RestartOptions["runner"];
+  readonly store: ClearOptions["store"];
 }
 
 type Command = Extract<GroupCommand, "PAUSE" | "RESUME" | "STOP" | "START">;

@@ -155,14 +155,14 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
 
     ackDeliveries: (request, context) =>
       withLeases(request, createViolationCollector(), context, (locked, leases) =>
-        acknowledge(locked, leases, { outcome: "SUCCEEDED" }),
+        acknowledge(locked, store, leases, { outcome: "SUCCEEDED" }),
       ),
 
     nackDeliveries(request, context) {
       const violations = createViolationCollector();
       const delayMs = readDuration(request.delay, "delay", RETRY_DELAY_RANGE, violations);
       return withLeases(request, violations, context, (locked, leases) =>
-        acknowledge(locked, leases, { outcome: "RETRYABLE", error: request.error, delayMs }),
+        acknowledge(locked, store, leases, { outcome: "RETRYABLE", error: request.error, delayMs }),
       );
     },
 

@@ -6,7 +6,7 @@ import { type Finding } from "#runtime/finding.ts";
 
 import { checkIssuerClock } from "./issuer-clock.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
-import { checkStore } from "./store.ts";
+import { checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
 import { checkTokens } from "./tokens.ts";
 
 /** Runs every check whose settings are valid, concurrently, and returns the findings in a fixed order. Changes nothing. */
@@ -16,7 +16,9 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
   const findings = await Promise.all([
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
-    run("PostgreSQL", ["database", "search", "tail", "admin", "delivery"], diagnosePostgres),
+    run("PostgreSQL", ["database", "search", "tail", "admin", "delivery"], (config) =>
+      diagnosePostgres(config, DATABASE_CHECKS),
+    ),
     run("Event store", ["database", "opensearch"], checkStore),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
     run("Kafka", ["kafka", "topics", "deliveryTopics", "delivery", "workers"], diagnoseKafka),

@@ -38,7 +38,7 @@ export function createHealth(
   { rpcServices, topics, keys, notes }: HealthSubjects,
 ): HealthParts {
   const { kafkaAdmin, producer, eventsTopic, schema } = context;
-  const opensearch = context.cluster && watchCluster(context.cluster, context);
+  const opensearch = context.clusterHealth && watchCluster(context.clusterHealth, context);
   const isUsed = (name: Dependency): boolean => name !== "opensearch" || opensearch !== undefined;
   const readiness = createReadiness({
     dependencies: {

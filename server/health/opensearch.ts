@@ -1,5 +1,4 @@
-import { type Cluster } from "#event-store/opensearch/cluster.ts";
-import { type ClusterHealth, readHealth } from "#event-store/opensearch/health.ts";
+import { type ClusterHealth } from "#event-store/index.ts";
 import { type Probe } from "#runtime/service.ts";
 
 import { type ServerProcess } from "../context.ts";
@@ -8,7 +7,7 @@ const STATUSES = ["green", "yellow", "red", "unreachable"] as const;
 
 /** Returns the cluster's probe for /readyz, and reports what it last found in a note and a gauge. */
 export function watchCluster(
-  cluster: Cluster,
+  readHealth: () => Promise<ClusterHealth>,
   { resources, telemetry }: ServerProcess,
 ): { readonly probe: Probe; readonly note: () => string | undefined } {
   let last: ClusterHealth | undefined;
@@ -17,5 +16,5 @@ export function watchCluster(
       last === undefined ? [] : STATUSES.map((status) => [{ status }, Number(status === last!.status)]),
     ),
   );
-  return { probe: async () => (last = await readHealth(cluster)).reason, note: () => last?.note };
+  return { probe: async () => (last = await readHealth()).reason, note: () => last?.note };
 }

@@ -8,7 +8,7 @@ import { printFilter } from "#core/filter/print.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Result } from "#core/reason.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
-import { compileFilter } from "#event-store/postgres/filter/compile.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 
 import { createRandom } from "../server/fuzz/random.ts";

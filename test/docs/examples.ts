@@ -238,7 +238,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "/readyz", prints: /"status":"ready"/ },
   ],
   "docs/opensearch-move.md": [
-    { notRun: "It needs a cluster. test/opensearch/move.slow.test.ts runs the same commands." },
+    { notRun: "It needs a cluster. test/event-store/opensearch/move.slow.test.ts runs the same commands." },
   ],
   "docs/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operations.md": [{ runBy: "test/deploy/runbook.slow.test.ts" }],

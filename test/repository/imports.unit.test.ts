@@ -24,6 +24,7 @@ const FOLDERS = [
   "runtime",
   "event-log",
   "postgres",
+  "event-store",
   "destinations",
   "sdk",
   "cli",
@@ -39,17 +40,19 @@ const MAY_IMPORT: Readonly<Record<Folder, readonly Folder[]>> = {
   runtime: ["core"],
   "event-log": ["core", "runtime"],
   postgres: ["core", "runtime"],
+  "event-store": ["core", "runtime", "postgres"],
   destinations: ["core", "runtime"],
   sdk: ["core"],
   cli: ["sdk"],
-  server: ["core", "runtime", "event-log", "postgres", "destinations", "sdk"],
-  workers: ["core", "runtime", "event-log", "postgres", "destinations"],
+  server: ["core", "runtime", "event-log", "postgres", "event-store", "destinations", "sdk"],
+  workers: ["core", "runtime", "event-log", "postgres", "event-store", "destinations"],
   dev: ["core", "runtime"],
   test: [
     "core",
     "runtime",
     "event-log",
     "postgres",
+    "event-store",
     "destinations",
     "sdk",
     "cli",
@@ -62,17 +65,37 @@ const MAY_IMPORT: Readonly<Record<Folder, readonly Folder[]>> = {
 const PACKAGES: readonly Folder[] = ["sdk", "cli"];
 
 const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
-  "node:fs": ["cli", "destinations", "runtime", "event-log", "postgres", "server", "workers", "dev"],
-  "node:fs/promises": ["cli", "destinations", "runtime", "event-log", "postgres", "server", "workers", "dev"],
+  "node:fs": [
+    "cli",
+    "destinations",
+    "runtime",
+    "event-log",
+    "postgres",
+    "event-store",
+    "server",
+    "workers",
+    "dev",
+  ],
+  "node:fs/promises": [
+    "cli",
+    "destinations",
+    "runtime",
+    "event-log",
+    "postgres",
+    "event-store",
+    "server",
+    "workers",
+    "dev",
+  ],
   fs: [],
   kafkajs: ["event-log"],
   "@platformatic/kafka": ["event-log"],
-  pg: ["postgres", "cli"],
+  pg: ["postgres", "event-store", "cli"],
   "@opensearch-project/opensearch": [],
   undici: [],
   "ipaddr.js": ["destinations"],
-  "drizzle-orm": ["postgres"],
-  "drizzle-orm/pg-core": ["postgres"],
+  "drizzle-orm": ["postgres", "event-store"],
+  "drizzle-orm/pg-core": ["postgres", "event-store"],
   commander: ["cli"],
   zod: ["runtime", "dev"],
   pino: ["runtime"],
@@ -192,16 +215,9 @@ describe("between folders", () => {
     expect(compiled).toContain(`${fileOf(pair)} TS6307`);
   });
 
-  // To the linter, this path looks like one to postgres/opensearch/.
-  const isAmbiguous = ({ from, specifier }: (typeof PAIRS)[number]): boolean =>
-    from === "postgres" && specifier.startsWith("../opensearch/");
-
-  it.each(PAIRS.filter((pair) => !pair.allowed && !isAmbiguous(pair)))(
-    "the linter rejects $specifier in $from",
-    (pair) => {
-      expect(linted).toContain(`${fileOf(pair)} no-restricted-imports`);
-    },
-  );
+  it.each(PAIRS.filter((pair) => !pair.allowed))("the linter rejects $specifier in $from", (pair) => {
+    expect(linted).toContain(`${fileOf(pair)} no-restricted-imports`);
+  });
 
   it("the compiler accepts all others", () => {
     const files = PAIRS.filter((pair) => pair.allowed).map(fileOf);
@@ -258,7 +274,9 @@ describe("globals and other restrictions", () => {
     "runtime/config.ts": "export const x: unknown = process.env;\n",
     "server/imports-planner.ts": 'export * from "#event-store/postgres/search/planner/plan.ts";\n',
     "workers/imports-store.ts": 'export * from "#event-store/postgres/index.ts";\n',
-    "postgres/journey/imports-joins.ts": 'export * from "../store/joins.ts";\n',
+    "workers/imports-cluster.ts": 'export * from "#event-store/opensearch/cluster.ts";\n',
+    "event-store/postgres/imports-client.ts": 'export * from "@opensearch-project/opensearch";\n',
+    "event-store/opensearch/imports-client.ts": 'export * from "@opensearch-project/opensearch";\n',
     "server/prints.ts": 'console.log("x");\nexport {};\n',
   };
   let errors: readonly string[];
@@ -280,6 +298,8 @@ describe("globals and other restrictions", () => {
     ["event-log/reads-environment.ts", "no-process-env"],
     ["server/imports-planner.ts", "no-restricted-imports"],
     ["workers/imports-store.ts", "no-restricted-imports"],
+    ["workers/imports-cluster.ts", "no-restricted-imports"],
+    ["event-store/postgres/imports-client.ts", "no-restricted-imports"],
     ["server/prints.ts", "no-console"],
   ])("%s is rejected with %s", (file, rule) => {
     expect(errors).toContain(`${file} ${rule}`);
@@ -293,8 +313,8 @@ describe("globals and other restrictions", () => {
     expect(errors.filter((error) => error.startsWith("console/src/imports-filter.ts "))).toEqual([]);
   });
 
-  it("other SQL may use the event store's joins", () => {
-    expect(errors).not.toContain("postgres/journey/imports-joins.ts no-restricted-imports");
+  it("the OpenSearch store may import its client", () => {
+    expect(errors).not.toContain("event-store/opensearch/imports-client.ts no-restricted-imports");
   });
 
   it("only runtime/config.ts reads the environment", () => {

@@ -17,7 +17,7 @@ function tablesNamedIn(pattern: string, exclude: readonly string[] = []): readon
 }
 
 test("no SQL outside event-store/postgres/ uses the event store's tables", () => {
-  expect(tablesNamedIn("event-store/postgres/joins.ts")).not.toEqual([]);
+  expect(tablesNamedIn("event-store/postgres/fetch.ts")).not.toEqual([]);
   expect(tablesNamedIn("{postgres,event-store,server,workers}/**/*.ts", ["event-store/postgres"])).toEqual(
     [],
   );

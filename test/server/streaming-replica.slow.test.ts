@@ -3,9 +3,9 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 
+import { migrate } from "#event-store/setup.ts";
 import { type Event, Stage } from "#gen/weir/v1/event_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 
 import { openDatabase } from "../postgres/fixture.ts";
 import { createServiceFolder, type LocalPostgres, startLocalPostgres } from "../support/local-services.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import pg from "pg";
 import { inject } from "vitest";
 
-import { migrate } from "#postgres/schema/migrate.ts";
+import { migrate } from "#event-store/setup.ts";
 
 import { silentLogger } from "./logger.ts";
 

@@ -2,15 +2,15 @@ import { randomBytes, randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
 
+import { migrate } from "#event-store/setup.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readMove } from "#event-store/opensearch/catalog/move.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 
 import { type Child } from "../../dev/process/child.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { rewind, textOf, until, untilCompleted } from "../erasures/fixture.ts";
-import { runStoreCommand, startStoreCommand } from "../opensearch/store-command.ts";
+import { runStoreCommand, startStoreCommand } from "../event-store/opensearch/store-command.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";

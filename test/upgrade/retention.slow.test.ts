@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 
+import { migrate } from "#event-store/setup.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 
 import { freePort } from "../../dev/process/ports.ts";
 import { createClients } from "../server/clients.ts";

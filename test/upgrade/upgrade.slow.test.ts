@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it, vi } from "vitest";
 
+import { migrate } from "#event-store/setup.ts";
 import { DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 
 import { type Child } from "../../dev/process/child.ts";
 import { startCommand } from "../cli/command.ts";

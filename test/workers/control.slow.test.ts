@@ -292,7 +292,9 @@ test("a worker that is suspended during a restart is fenced when it resumes, and
     logStart: 0n,
     topicId: undefined,
   }));
-  const generation = await transaction(bench.db, (tx) => moveCheckpoints(tx, { group, moves }));
+  const generation = await transaction(bench.db, (tx) =>
+    moveCheckpoints(tx, createEventStore(bench.db), { group, moves }),
+  );
   await command("MOVED");
   await underLoad(() => sleep(200));
   process.kill(worker!.child.pid, "SIGCONT");

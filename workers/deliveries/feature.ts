@@ -1,5 +1,5 @@
 import { createWebhooks } from "#destinations/webhook/index.ts";
-import { sessionSettingsOf } from "#event-store/opensearch/catalog/installation.ts";
+import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { workerPools } from "#postgres/db/pools.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
@@ -60,7 +60,7 @@ export function deliverFeature(context: WorkerContext): {
   const role = createDeliverRole({
     scheduler,
     tasks: [
-      ...createHousekeeping(db, settings, webhooks.keyring, log),
+      ...createHousekeeping(db, context.store, settings, webhooks.keyring, log),
       ...createRecoveryTasks(context, db, log),
       ...createNoticeTasks(context, db, log),
     ],

@@ -8,6 +8,7 @@ import {
   type DeliveryRetention,
   expirePullLeases,
 } from "#postgres/deliveries/cleanup.ts";
+import { type EventSource } from "#postgres/deliveries/due.ts";
 import { reencryptSecrets } from "#postgres/subscriptions/reencrypt.ts";
 import { type Logger } from "#runtime/log.ts";
 
@@ -20,6 +21,7 @@ const POLL_MS = 5_000;
 /** The background tasks that keep the delivery tables correct and small. Any number of workers can run them. */
 export function createHousekeeping(
   db: Database,
+  store: EventSource,
   retention: DeliveryRetention,
   keyring: Keyring,
   log: Logger,
@@ -45,7 +47,7 @@ export function createHousekeeping(
   }
 
   return [
-    createPeriodicTask("Expiring pull leases", POLL_MS, log, (signal) => expirePullLeases(db, signal)),
+    createPeriodicTask("Expiring pull leases", POLL_MS, log, (signal) => expirePullLeases(db, store, signal)),
     createPeriodicTask("Cancelling the deliveries of deleted subscriptions", POLL_MS, log, (signal) =>
       cancelDeleted(db, signal),
     ),
@@ -53,7 +55,7 @@ export function createHousekeeping(
       cancelPrivate(db, signal),
     ),
     createPeriodicTask("Delivery retention", retentionIntervalMs, log, async (signal) => {
-      retainedUpTo = await applyRetention(db, retention, signal, retainedUpTo);
+      retainedUpTo = await applyRetention(db, store, retention, signal, retainedUpTo);
     }),
     createPeriodicTask("Re-encrypting secrets", MINUTE_MS, log, async () => {
       if (keyring.currentKeyId !== undefined) await reencryptSecrets(db, keyring.currentKeyId, reencrypt);

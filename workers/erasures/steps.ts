@@ -1,7 +1,7 @@
 import { type ErasureQuery } from "#core/erasures/erasure.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { describeUnerasedCopy } from "#event-store/opensearch/catalog/move.ts";
+import { describeUnerasedCopy } from "#event-store/index.ts";
 import {
   type Changes,
   type ClaimedErasure,

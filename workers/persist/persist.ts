@@ -104,7 +104,7 @@ export function createPersist(options: PersistOptions): Persist {
     const { topic, partition, nextOffset: checkpoint } = claim;
     const { start: logStart, committed } = range;
     const kind = start > logStart ? "ELSEWHERE" : "LOST";
-    const records = await skipRange(db, claim, { from: start - gap, to: start, kind });
+    const records = await skipRange(db, options.store, claim, { from: start - gap, to: start, kind });
     if (records === undefined) throw new FencedError(claim);
     hints.passed(partition, start);
     if (records === 0n) return;

@@ -1,6 +1,6 @@
 import { type LogPosition } from "#core/event.ts";
 import { type OffsetRange, type PartitionRange } from "#core/store/log.ts";
-import { microsSql } from "#postgres/db/columns.ts";
+import { microsSql, toOffsetRange } from "#postgres/db/columns.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
 
@@ -70,11 +70,19 @@ export async function isAnyCommitted(
   return rows.length > 0;
 }
 
-/** SQL: the committed offsets within a range, as an int8multirange or null. The arguments are SQL expressions. */
-export function committedWithin(range: Readonly<Record<keyof PartitionRange, string>>): string {
-  const since = `greatest(${range.logSince}::timestamptz, 'epoch')`;
-  return `(select offsets * int8multirange(int8range(${range.from}, ${range.to})) from events.committed_offsets
-    where topic = ${range.topic} and partition = ${range.partition} and log = ${microsSql(since)})`;
+const WITHIN = `
+select lower(span) as from, upper(span) as to
+from events.committed_offsets, unnest(offsets * int8multirange(int8range($3, $4))) as span
+where topic = $1 and partition = $2 and log = ${microsSql("greatest($5::timestamptz, 'epoch')")} order by span limit $6`;
+
+/** Implements `EventWriter.listCommitted`, or returns the first `limit` of its ranges. */
+export async function listCommitted(
+  tx: Tx,
+  { topic, partition, from, to, logSince }: PartitionRange,
+  limit?: number,
+): Promise<readonly OffsetRange[]> {
+  const values = [topic, partition, from, to, logSince, limit];
+  return (await tx.query<Record<"from" | "to", string>>({ text: WITHIN, values })).rows.map(toOffsetRange);
 }
 
 /** Returns a value that changes whenever events are committed. */

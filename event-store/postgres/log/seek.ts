@@ -6,7 +6,7 @@ import { createParameters } from "#postgres/db/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
-import { compileFilter } from "../filter/compile.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
 import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
 // A binary search over the offsets of all partitions at once: about 40 steps at most, each one probe of event_log_idx.

@@ -137,3 +137,8 @@ export function rangeValues(ranges: readonly SegmentRange[]): unknown[][] {
 export const ROWS_OF_RANGE = `from events.event
     where event.partition = offset_range.partition and "offset" >= from_offset and "offset" < to_offset
       and event.topic = offset_range.topic and stored_at >= since and stored_at < until`;
+
+/** Implements `EventWriter.lockLog`. Moving a checkpoint fires a trigger that could otherwise deadlock with this file's work. */
+export async function lockLog(tx: Tx): Promise<void> {
+  await tx.query({ text: "select from events.rollup_era where end_offset is null order by era for update" });
+}

@@ -2,12 +2,12 @@ import { type LogPosition } from "#core/event.ts";
 import { type OffsetRange, type PartitionRange, type StoredOffsets } from "#core/store/log.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { encodeArray } from "#postgres/db/binary-format.ts";
+import { toOffsetRange } from "#postgres/db/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
 
-import { storedOffsets } from "../joins.ts";
 import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
 const ARE_STORED = `
@@ -33,36 +33,48 @@ export async function areStored(
   return rows.map((row) => row.is_stored);
 }
 
-/** Implements `EventLog.countStored`. */
-export async function countStored(db: Database, range: PartitionRange): Promise<StoredOffsets> {
-  const { topic, partition, from, to, logSince } = range;
+const IN_RANGE = `events.event where topic = $1 and partition = $2 and "offset" >= $3 and "offset" < $4`;
+
+type RangeRow = Readonly<Record<"count" | "from" | "to", string>>;
+
+function storedRanges({ topic, partition, from, to, logSince }: PartitionRange) {
   // A topic's first log needs no storing times, so the index alone has the answer.
   const isFirst = logSince === "-infinity";
-  const stored = storedOffsets({
-    topic: "$1",
-    partition: "$2",
-    from: "$3",
-    to: "$4",
-    ...(!isFirst && { since: "$5" }),
-  });
-  const rows = await read<{ count: string; from: string; to: string }>(db, {
-    name: isFirst ? "stored-offsets.count" : "stored-offsets.count-since",
-    text: `select count, lower(span) as from, upper(span) as to
-      from (select count(*), range_agg(int8range("offset", "offset", '[]')) as spans from (${stored}) as stored) as counted,
-        unnest(spans) as span order by span`,
-    values: [topic, partition, from, to, ...(isFirst ? [] : [logSince])],
-  });
   return {
-    count: BigInt(rows[0]?.count ?? 0),
-    ranges: rows.map((row) => ({ from: BigInt(row.from), to: BigInt(row.to) })),
+    name: isFirst ? "stored-offsets.count" : "stored-offsets.count-since",
+    text: `select count, lower(span) as from, upper(span) as to from (
+        select count(*), range_agg(int8range("offset", "offset", '[]')) as spans
+        from ${IN_RANGE} ${isFirst ? "" : "and stored_at >= $5::timestamptz"}
+      ) as counted, unnest(spans) as span order by span`,
+    values: [topic, partition, from, to, ...(isFirst ? [] : [logSince])],
   };
+}
+
+/** Implements `EventLog.countStored`. */
+export async function countStored(db: Database, range: PartitionRange): Promise<StoredOffsets> {
+  const rows = await read<RangeRow>(db, storedRanges(range));
+  return { count: BigInt(rows[0]?.count ?? 0), ranges: rows.map(toOffsetRange) };
+}
+
+/** Implements `EventWriter.listCommitted`. */
+export async function listCommitted(tx: Tx, range: PartitionRange): Promise<readonly OffsetRange[]> {
+  return (await tx.query<RangeRow>(storedRanges(range))).rows.map(toOffsetRange);
+}
+
+/** Implements `EventWriter.seekCommitted`. It may stop at an event of an earlier log. */
+export async function seekCommitted(tx: Tx, { topic, partition, from, to }: PartitionRange): Promise<bigint> {
+  const { rows } = await tx.query<{ offset: string }>({
+    name: "stored-offsets.first",
+    text: `select "offset" from ${IN_RANGE} order by "offset" limit 1`,
+    values: [topic, partition, from, to],
+  });
+  return BigInt(rows[0]?.offset ?? to);
 }
 
 const LIST_OFFSETS = `
 select lower(span) as from, upper(span) as to from unnest((
   select range_agg(int8range("offset", "offset", '[]')) from (
-    select "offset" from events.event
-    where topic = $1 and partition = $2 and "offset" >= $3 and "offset" < $4 and stored_at >= $5::timestamptz
+    select "offset" from ${IN_RANGE} and stored_at >= $5::timestamptz
       and occurred_at >= $6 and occurred_at < $7
     order by "offset" limit $8
   ) as stored
@@ -79,5 +91,5 @@ export async function listOffsets(
     text: LIST_OFFSETS,
     values: [topic, partition, from, to, logSince, new Date(period.from), new Date(period.before), limit],
   });
-  return rows.map((row) => ({ from: BigInt(row.from), to: BigInt(row.to) }));
+  return rows.map(toOffsetRange);
 }

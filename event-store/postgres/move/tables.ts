@@ -1,7 +1,7 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
-import { USES_POSTGRES } from "../../opensearch/catalog/installation.ts";
+import { USES_POSTGRES } from "../../installation.ts";
 
 /** The size of the store's events. */
 export interface TableSize {

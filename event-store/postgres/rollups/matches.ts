@@ -5,7 +5,7 @@ import { encodeTimestamptz } from "#postgres/db/binary-format.ts";
 import { type Parameters } from "#postgres/db/parameters.ts";
 
 import { estimateRows } from "../search/planner/estimates.ts";
-import { compileFilter } from "../filter/compile.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
 import { countedRows, type KINDS, MAX_TAIL, dailyRollups, hourlyRollups } from "./counts.ts";
 import { type RollupFilter, rollupFilter } from "./filter.ts";
 import { type StoreStatistics } from "../search/planner/statistics.ts";

@@ -6,7 +6,7 @@ import { type EventOrder, type SearchQuery } from "#core/store/search.ts";
 import { encodeTimestamptz } from "#postgres/db/binary-format.ts";
 import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
 
-import { compileFilter } from "../filter/compile.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
 import { PAGE_INDEX_PREDICATE, compilePageIndexConditions } from "./planner/page-index.ts";
 import {
   estimateEvents,

@@ -4,7 +4,7 @@ import { foldCase } from "#core/filter/fold-case.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { matchText } from "#event-store/postgres/filter/text.ts";
+import { matchText } from "#postgres/filter/text.ts";
 
 /** Letters with several spellings, and text that means something in a regular expression. */
 const AWKWARD = [

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
 
-import { migrate } from "#postgres/schema/migrate.ts";
+import { migrate } from "#event-store/setup.ts";
 
 import { createEmptyDatabase, createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";

@@ -1,3 +1,4 @@
+import { DATABASE_CHECKS } from "#event-store/diagnose.ts";
 import { diagnosePostgres } from "#postgres/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
@@ -8,6 +9,9 @@ export async function diagnose(
   env: Readonly<Record<string, string>> = {},
 ): Promise<Record<string, Finding>> {
   const groups = ["database", "search", "tail", "admin", "delivery"] as const;
-  const findings = await diagnosePostgres(loadConfig(groups, { WEIR_DATABASE_URL: url, ...env }));
+  const findings = await diagnosePostgres(
+    loadConfig(groups, { WEIR_DATABASE_URL: url, ...env }),
+    DATABASE_CHECKS,
+  );
   return Object.fromEntries(findings.map((finding) => [finding.check, finding]));
 }

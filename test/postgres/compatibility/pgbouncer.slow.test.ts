@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
+import { migrate } from "#event-store/setup.ts";
 import { createChannelListener } from "#postgres/db/listener.ts";
 import { probe } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 import { SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 
 import { openBroker } from "../../kafka/broker.ts";

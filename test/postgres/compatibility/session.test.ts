@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 
+import { migrate } from "#event-store/setup.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 import { safeRetentionTime } from "#event-store/postgres/partitions/retention.ts";
 
 import { silentLogger } from "../../support/logger.ts";

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { outboxUninstallSql } from "#core/outbox/install-sql.ts";
+import { migrate } from "#event-store/setup.ts";
 import { probe } from "#postgres/db/pool.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 import { renderSchema } from "#postgres/schema/snapshot.ts";
 
 import { openBroker } from "../../kafka/broker.ts";

@@ -45,9 +45,13 @@ const store = (claim: Claim, from: number, to: number) =>
 
 const restart = ({ group, topic }: Claim, to: bigint, log: Partial<CheckpointMove> = {}): Promise<bigint> =>
   transaction(suite.db, (tx) =>
-    moveCheckpoints(tx, { group, moves: [{ topic, partition: 0, to, ...LOG, ...log }] }),
+    moveCheckpoints(tx, createEventStore(suite.db), {
+      group,
+      moves: [{ topic, partition: 0, to, ...LOG, ...log }],
+    }),
   );
-const clear = ({ group }: Claim) => transaction(suite.db, (tx) => clearCheckpoints(tx, group));
+const clear = ({ group }: Claim) =>
+  transaction(suite.db, (tx) => clearCheckpoints(tx, createEventStore(suite.db), group));
 
 /** Accounts for everything below the high-water mark, and asserts that nothing is unaccounted or contradicted. */
 async function audit({ group, topic }: Claim, from = 0n): Promise<Partial<OffsetAccounting>> {
@@ -125,7 +129,7 @@ test("a restart fences the owner of every partition, even one that does not move
 test("a partition that was never read can be moved to any offset", async () => {
   const { group, topic } = await join();
   const moves = [4, 5].map((partition) => ({ topic, partition, to: 50n, logStart: 20n, topicId: "log" }));
-  await transaction(suite.db, (tx) => moveCheckpoints(tx, { group, moves }));
+  await transaction(suite.db, (tx) => moveCheckpoints(tx, createEventStore(suite.db), { group, moves }));
   const found = await listCheckpoints(suite.db, group);
   expect(found.slice(1)).toMatchObject([
     { partition: 4, nextOffset: 50n, highWater: 50n, generation: 2n, logId: "log" },
@@ -175,7 +179,8 @@ test("another group's restart can take over cleared checkpoints, including that 
   await store(claim, 0, 30);
   const group = `${claim.group}-other`;
   const moves = [claim, empty].map(({ topic, partition }) => ({ topic, partition, to: 30n, ...LOG }));
-  const move = () => transaction(suite.db, (tx) => moveCheckpoints(tx, { group, moves }));
+  const move = () =>
+    transaction(suite.db, (tx) => moveCheckpoints(tx, createEventStore(suite.db), { group, moves }));
   const rejection = await move().catch((error: unknown) => error);
   expect(rejection).toBeInstanceOf(OtherGroupError);
   expect((rejection as Error).message).toContain(`The consumer group ${claim.group} stores ${claim.topic}`);
@@ -199,7 +204,9 @@ test.each(["worker", "restart"])(
     else await takeOver(suite.db, other).catch(() => {});
     const claim = await takeOver(suite.db, other);
     expect(claim.logId).toBe("another");
-    expect(await skipRange(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" })).toBe(10n);
+    expect(
+      await skipRange(suite.db, createEventStore(suite.db), claim, { from: 0n, to: 10n, kind: "ELSEWHERE" }),
+    ).toBe(10n);
     expect(await audit(claim)).toEqual({ stored: 0n, skipped: 10n });
     // The rollups' log segment moves to the new group too.
     const segments = await suite.db.pool.query(
@@ -247,12 +254,20 @@ test("skipping without a checkpoint records only the offsets that are not accoun
   await clear(previous);
   const claim = await join(previous);
   // Kafka's committed offset is 25,040: everything from 30 on was stored in another database.
-  expect(await skipRange(suite.db, claim, { from: 0n, to: 25_040n, kind: "ELSEWHERE" })).toBe(25_010n);
+  expect(
+    await skipRange(suite.db, createEventStore(suite.db), claim, {
+      from: 0n,
+      to: 25_040n,
+      kind: "ELSEWHERE",
+    }),
+  ).toBe(25_010n);
   expect(await skips(claim)).toEqual([
     { kind: "RESTART", from: 10, to: 20 },
     { kind: "ELSEWHERE", from: 30, to: 25_040 },
   ]);
   expect(await audit(claim)).toEqual({ stored: 20n, skipped: 25_020n });
   await takeOver(suite.db, { ...claim, owner: "b" });
-  expect(await skipRange(suite.db, claim, { from: 0n, to: 9n, kind: "LOST" })).toBeUndefined();
+  expect(
+    await skipRange(suite.db, createEventStore(suite.db), claim, { from: 0n, to: 9n, kind: "LOST" }),
+  ).toBeUndefined();
 });

@@ -107,7 +107,7 @@ describe("fan-out", () => {
   it("covers an event that was skipped and later stored below the high-water mark", async () => {
     const { event, store, subscribe, claim, batch } = await setUp();
     const key = await subscribe();
-    await skipRange(suite.db, claim, { from: 0n, to: 1n, kind: "ELSEWHERE" });
+    await skipRange(suite.db, createEventStore(suite.db), claim, { from: 0n, to: 1n, kind: "ELSEWHERE" });
     await store(event("later", 1));
     await persistBatch(suite.db, { ...claim, highWater: 2n }, batch(event("skipped", 0), event("later", 1)));
     expect(await eventIdsOf(key)).toEqual(["later", "skipped"]);
@@ -213,12 +213,17 @@ describe("retention", () => {
     const key = await subscribe();
     await store(event("old", 0, { time: "2020-06-01T00:00:00Z" }));
 
-    await applyRetention(suite.db, KEEP, NEVER);
+    await applyRetention(suite.db, createEventStore(suite.db), KEEP, NEVER);
     expect(await rowsOf(key)).toMatchObject([{ state: "PENDING" }]);
-    await applyRetention(suite.db, { ...KEEP, expiryMs: 0, deliveredMs: 0 }, NEVER);
+    await applyRetention(
+      suite.db,
+      createEventStore(suite.db),
+      { ...KEEP, expiryMs: 0, deliveredMs: 0 },
+      NEVER,
+    );
     expect(await rowsOf(key)).toMatchObject([{ state: "FAILED", failureReason: "EXPIRED" }]);
 
-    await applyRetention(suite.db, { ...KEEP, failedMs: 0 }, NEVER);
+    await applyRetention(suite.db, createEventStore(suite.db), { ...KEEP, failedMs: 0 }, NEVER);
     expect(await rowsOf(key)).toEqual([]);
     expect(
       (await suite.db.pool.query("select from delivery.subscription where deleted_at is not null")).rowCount,

@@ -190,8 +190,8 @@ it("delivery retention reaches every subscription, 5,000 at a time", async () =>
   await store(["a", "last", "late"]);
   const retention = { expiryMs: 0, deliveredMs: 86_400_000, failedMs: 86_400_000 };
 
-  const after = await applyRetention(suite.db, retention, NEVER);
+  const after = await applyRetention(suite.db, createEventStore(suite.db), retention, NEVER);
   expect(await deliveriesOf(key)).toEqual(["a"]);
-  expect(await applyRetention(suite.db, retention, NEVER, after)).toBe(0);
+  expect(await applyRetention(suite.db, createEventStore(suite.db), retention, NEVER, after)).toBe(0);
   expect(await deliveriesOf(key)).toEqual(["a EXPIRED"]);
 });

@@ -166,9 +166,9 @@ test("a skip has one row, which grows if the range is skipped again with other b
 
 test("a dead letter inside a skip contradicts it only if the skip is NO_RECORD", async () => {
   const claim = await claimFresh();
-  await skipRange(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" });
-  await skipRange(suite.db, claim, { from: 10n, to: 20n, kind: "RESTART" });
-  await skipRange(suite.db, claim, { from: 20n, to: 30n, kind: "NO_RECORD" });
+  await skipRange(suite.db, createEventStore(suite.db), claim, { from: 0n, to: 10n, kind: "ELSEWHERE" });
+  await skipRange(suite.db, createEventStore(suite.db), claim, { from: 10n, to: 20n, kind: "RESTART" });
+  await skipRange(suite.db, createEventStore(suite.db), claim, { from: 20n, to: 30n, kind: "NO_RECORD" });
   // As reconciliation indexes dead letters whose batches were never committed.
   const letters = [5n, 15n, 25n].map((offset) => letterOf(claim, offset));
   await transaction(suite.db, (tx) => insertDeadLetters(tx, claim.group, letters));

@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import pg from "pg";
 import { expect, test, vi } from "vitest";
 
+import { createEventStore } from "#event-store/postgres/index.ts";
 import { type Claim, OtherGroupError, takeOver } from "#postgres/persist/claims.ts";
 import { type PersistResult, type StoredCounts } from "#postgres/persist/commit.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
@@ -158,7 +159,7 @@ test("a second group cannot store a topic until the first group's checkpoints ar
   );
 
   expect(message).toContain("npm run weir -- consumers clear-checkpoints weir.persist.v1");
-  await transaction(suite.db, (tx) => clearCheckpoints(tx, partition.group));
+  await transaction(suite.db, (tx) => clearCheckpoints(tx, createEventStore(suite.db), partition.group));
   const second = await takeOver(suite.db, another);
   expect(await persistBatch(suite.db, first, batchOf(partition.topic, 10n, 1))).toEqual({
     outcome: "fenced",

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { migrate } from "#postgres/schema/migrate.ts";
+import { migrate } from "#event-store/setup.ts";
 
 import { createDatabaseBefore } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";

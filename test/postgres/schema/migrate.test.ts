@@ -4,7 +4,8 @@ import { join } from "node:path";
 import pg from "pg";
 import { afterEach, beforeEach, expect, inject, test, vi } from "vitest";
 
-import { migrate, type MigrateOptions, MigrationError, pendingMigrations } from "#postgres/schema/migrate.ts";
+import { migrate, type MigrateOptions } from "#event-store/setup.ts";
+import { MigrationError, pendingMigrations } from "#postgres/schema/migrate.ts";
 
 import { createEmptyDatabase, createTestDatabase, type TestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";

@@ -12,8 +12,8 @@ import {
 import { INCOMPLETE_TERM, termsOf } from "#core/search/terms.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 import { getEvent } from "#event-store/postgres/lookup.ts";
+import { migrate } from "#event-store/setup.ts";
 
 import { createEmptyDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";

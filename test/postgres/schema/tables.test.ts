@@ -8,7 +8,7 @@ import { useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 
-const FOLDER = new URL("../../../postgres/", import.meta.url);
+const FOLDER = new URL("../../../", import.meta.url);
 
 interface Column {
   readonly type: string;
@@ -38,7 +38,7 @@ from pg_class c join pg_namespace n on n.oid = relnamespace
 where relkind in ('r', 'p') and not relispartition and nspname <> 'information_schema' and nspname !~ '^pg_'`;
 
 async function definedTables(): Promise<Table[]> {
-  const files = globSync("*/tables/*.ts", { cwd: FOLDER });
+  const files = globSync("{postgres/schema,event-store/*}/tables/*.ts", { cwd: FOLDER });
   const modules = await Promise.all(
     files.map((file) => import(new URL(file, FOLDER).href) as Promise<object>),
   );
@@ -76,6 +76,6 @@ test("the Drizzle definitions and the migrated database have the same tables, co
   expect(migrated.map(({ name }) => name)).toContain("events.event");
   expect(
     byName(await definedTables()),
-    "The migrations are authoritative: update postgres/*/tables/ to match them.",
+    "The migrations are authoritative: update the tables/ folders to match them.",
   ).toEqual(byName(migrated));
 });

@@ -1,6 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { createEventStore } from "#event-store/postgres/index.ts";
 import { ConsumerState, DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 
 import { createRecordingLogger } from "../../kafka/broker.ts";
@@ -109,6 +110,7 @@ test("if a member does not leave, the restart fails naming it and the step, and 
   await expect.poll(() => foreignMember.consumer.assignment.length, soon).toBeGreaterThan(0);
   const before = (await survivor.consumers.getConsumer({ name: cluster.name })).consumer!;
   const runner = createRestartRunner({
+    store: createEventStore(bench.db),
     database: bench.db,
     admin: bench.broker.admin,
     owner: "impatient",
@@ -144,6 +146,7 @@ test("if a member does not leave, the restart fails naming it and the step, and 
 test("a restart that the database rejects is abandoned with the reason, and the group accepts commands again", async () => {
   const { bench, name } = cluster;
   const runner = createRestartRunner({
+    store: createEventStore(bench.db),
     database: bench.db,
     admin: bench.broker.admin,
     owner: "refused",

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
+import { migrate } from "#event-store/setup.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
-import { migrate } from "#postgres/schema/migrate.ts";
 
 import { type Child, untilReady } from "../../../dev/process/child.ts";
 import { cacheFolder, fetchKafkaJars } from "../../../dev/broker/jars.ts";

@@ -1,6 +1,7 @@
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { expect, test } from "vitest";
 
+import { createEventStore } from "#event-store/postgres/index.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -23,7 +24,8 @@ const DAY_MS = 86_400_000;
 const fromTime = (time: number) => ({ case: "fromTime" as const, value: timestampFromMs(time) });
 
 /** Clears the checkpoints as ClearCheckpoints does. */
-const clear = () => transaction(suite.db, (tx) => clearCheckpoints(tx, groupOf(suite.weir)));
+const clear = () =>
+  transaction(suite.db, (tx) => clearCheckpoints(tx, createEventStore(suite.db), groupOf(suite.weir)));
 const untilNobodyFollows = () => expect.poll(() => suite.metric("weir_tail_streams")).toBe(0);
 
 // Must run first, because the server caches the retention floor for a few seconds.

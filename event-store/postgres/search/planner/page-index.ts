@@ -1,7 +1,7 @@
 import { type Filter } from "#core/filter/tree.ts";
 import { type Parameters } from "#postgres/db/parameters.ts";
 
-import { compileFilter } from "../../filter/compile.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
 import { type RequiredTerms, requiredTerms } from "./required-terms.ts";
 import { requiredValue } from "./time-blocks.ts";
 

@@ -3,8 +3,8 @@ import { costOf } from "#core/filter/cost.ts";
 import { type Condition, type Filter } from "#core/filter/tree.ts";
 import { type Parameters } from "#postgres/db/parameters.ts";
 
-import { compileFilter } from "../../filter/compile.ts";
-import { isStorable } from "../../filter/values.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
+import { isStorable } from "#postgres/filter/values.ts";
 import { isDecidedByShape, impliedShapeCondition, UNKNOWN_SHAPE } from "./shape.ts";
 import { bindRange, isWithin, occursWithin, type TimeRange } from "./time-range.ts";
 import { requiredTerms } from "./required-terms.ts";

@@ -2,7 +2,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import { attributeTerms } from "#core/search/terms.ts";
 import { type Parameters } from "#postgres/db/parameters.ts";
 
-import { isStorable } from "../../filter/values.ts";
+import { isStorable } from "#postgres/filter/values.ts";
 import { type TimeRange } from "./time-range.ts";
 import { type RequiredTerms } from "./required-terms.ts";
 
@@ -105,7 +105,7 @@ export function bindBlocks(
 /**
  * SQL: a join that computes the block keys from the columns of {@link bindBlocks}. It must not be a subquery of {@link
  * IN_BLOCKS}: in a plan with a single period, PostgreSQL 18.4 evaluates that subquery once and uses the first range's
- * blocks for all ranges (test/postgres/store/search/time-blocks.test.ts).
+ * blocks for all ranges (test/event-store/postgres/search/time-blocks.test.ts).
  */
 export const JOIN_KEYS =
   "cross join lateral (select array_agg(key) as keys from generate_series(first_key + (hashtext(shard_value) & (shards - 1)), end_key - 1, key_step) as key) as blocks";

@@ -6,7 +6,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
 import { pendingSegments, pendingRows } from "../../log/segments.ts";
-import { compileFilter } from "../../filter/compile.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
 import { type GroupCache, cacheOf, loadGroups, severityColumn, shareValues, storedIn } from "./cache.ts";
 import { allRows, type RowIndexes } from "./row-indexes.ts";
 import { boundedText, createColumn, TAGS_TEXT } from "./columns.ts";

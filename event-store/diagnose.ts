@@ -1,0 +1,37 @@
+import { diagnoseOpenSearch } from "./opensearch/diagnose.ts";
+import { listIndices } from "./opensearch/catalog/indices.ts";
+import { describeMismatch, readStoreChoice } from "./installation.ts";
+import { createDatabase } from "#postgres/db/pool.ts";
+import { type Config } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
+import { silentLogger } from "#runtime/log.ts";
+
+export { DATABASE_CHECKS } from "./postgres/diagnose.ts";
+
+const TIMEOUT_MS = 5_000;
+
+/** Checks that the settings choose the installation's event store, and then OpenSearch if they choose that. */
+export async function checkStore({
+  database,
+  opensearch: { cluster },
+}: Pick<Config, "database" | "opensearch">): Promise<readonly Finding[]> {
+  await using db = createDatabase({
+    url: database.url,
+    poolSize: 1,
+    applicationName: "weir doctor",
+    statementTimeoutMs: TIMEOUT_MS,
+    connectTimeoutMs: TIMEOUT_MS,
+    logger: silentLogger,
+  });
+  // The PostgreSQL checks report a database that is unavailable or not migrated.
+  const mismatch = await readStoreChoice(db.pool).then(
+    (installed) => describeMismatch(installed, cluster),
+    () => undefined,
+  );
+  const message = "These settings do not choose this installation's store, so no process would start.";
+  const findings: readonly Finding[] =
+    mismatch === undefined ? [] : [{ check: "Event store", status: "problem", message, remedy: mismatch }];
+  if (cluster === undefined) return findings;
+  const listed = mismatch === undefined ? await listIndices(db.pool).catch(() => []) : [];
+  return [...findings, ...(await diagnoseOpenSearch(cluster, listed))];
+}

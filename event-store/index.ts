@@ -1,0 +1,43 @@
+import { type StoreMaintenance } from "#core/store/maintenance.ts";
+import { type EventStore } from "#core/store/store.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
+
+import { openCluster } from "./opensearch/cluster.ts";
+import { type ClusterHealth, readHealth } from "./opensearch/health.ts";
+import { createOpenSearchMaintenance, createOpenSearchStore } from "./opensearch/index.ts";
+import { createEventStore, createStoreMaintenance } from "./postgres/index.ts";
+
+export { describeUnerasedCopy } from "./opensearch/catalog/move.ts";
+export { type ClusterHealth } from "./opensearch/health.ts";
+export { SEARCH_SETTINGS } from "./postgres/index.ts";
+
+type MaintenanceOptions = Parameters<typeof createStoreMaintenance>[0];
+
+/** The event store that a process is configured for. Its pools need the settings of `sessionSettingsOf`. */
+export interface StoreProvider extends AsyncDisposable {
+  /** Returns the store on the connections of a pool. One that serves searches needs {@link SEARCH_SETTINGS}. */
+  readonly storeOn: (db: Database, options?: Pick<MaintenanceOptions, "retention">) => EventStore<Tx>;
+  readonly createMaintenance: (options: MaintenanceOptions) => StoreMaintenance<Tx>;
+  /** Absent if PostgreSQL keeps the events. It never rejects. */
+  readonly clusterHealth?: () => Promise<ClusterHealth>;
+}
+
+/** Chooses OpenSearch if it is configured, and otherwise PostgreSQL. Neither needs to be available yet. */
+export async function openStoreProvider(opensearch: OpenSearchConfig | undefined): Promise<StoreProvider> {
+  if (opensearch === undefined) {
+    return {
+      storeOn: (db) => createEventStore(db),
+      createMaintenance: createStoreMaintenance,
+      async [Symbol.asyncDispose]() {},
+    };
+  }
+  const cluster = await openCluster(opensearch);
+  return {
+    storeOn: (db, options) => createOpenSearchStore(cluster, db, options),
+    createMaintenance: (options) => createOpenSearchMaintenance({ ...options, cluster }),
+    clusterHealth: () => readHealth(cluster),
+    [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
+  };
+}

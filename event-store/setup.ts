@@ -1,0 +1,47 @@
+import { type Age } from "#core/store/age.ts";
+import { applyMigrations, type MigrationOptions, openMigrationPool } from "#postgres/schema/migrate.ts";
+import { type Logger } from "#runtime/log.ts";
+import { OperatorError } from "#runtime/service.ts";
+import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
+
+import { describeMismatch, readStoreChoice, USES_OPENSEARCH } from "./installation.ts";
+import { openCluster } from "./opensearch/cluster.ts";
+import { setUpOpenSearch } from "./opensearch/setup.ts";
+import { areEventsHidden, setUpStore } from "./postgres/index.ts";
+
+/** Options for {@link migrate}. */
+export interface MigrateOptions extends MigrationOptions {
+  /** The time that the event store is prepared for. Default: now. */
+  readonly now?: Date;
+  /** How long events are kept, which decides how the event store divides time. Default: forever. */
+  readonly retention?: Age | undefined;
+}
+
+/** Runs {@link applyMigrations}, and creates the table partitions that PostgreSQL's store needs. */
+export function migrate(options: MigrateOptions): Promise<readonly string[]> {
+  const { url, now = new Date(), logger, retention } = options;
+  return applyMigrations(options, {
+    // Migrations may change any table, whichever store is used.
+    settings: USES_OPENSEARCH,
+    async setUp() {
+      await using db = openMigrationPool(url, logger);
+      if (!(await areEventsHidden(db))) await setUpStore(db, now, logger, retention);
+    },
+  });
+}
+
+/** Sets OpenSearch up if it is configured, and otherwise checks that the installation does not use it. */
+export async function prepareStore(
+  url: string,
+  opensearch: OpenSearchConfig | undefined,
+  log: Logger,
+): Promise<void> {
+  await using db = openMigrationPool(url, log);
+  if (opensearch === undefined) {
+    const mismatch = describeMismatch(await readStoreChoice(db.pool), undefined);
+    if (mismatch !== undefined) throw new OperatorError(mismatch);
+    return;
+  }
+  await using cluster = await openCluster(opensearch);
+  await setUpOpenSearch(cluster, db, log);
+}

@@ -1,0 +1,58 @@
+import { charactersFoldingTo, foldCase } from "#core/filter/fold-case.ts";
+import { fullTextOf } from "#core/filter/full-text.ts";
+import { INCOMPLETE_TERM } from "#core/search/terms.ts";
+import { type Parameters } from "../db/parameters.ts";
+
+import { isStorable, NO_ROWS } from "./values.ts";
+
+/** SQL: whether a row's terms are incomplete. */
+export const INCOMPLETE: string = `terms @> '{${INCOMPLETE_TERM}}'::int4[]`;
+
+/** SQL: matches a word or phrase. See {@link fullTextOf}. */
+export function matchText(text: string, parameters: Parameters): string {
+  const { terms, isPlainWord } = fullTextOf(text);
+  const needle = foldCase(text);
+  if (!isStorable(needle)) return NO_ROWS;
+  const parameter = parameters.bind(patternOf(needle), "text");
+  const occurs = occursAnywhere(parameter, JSON.stringify(needle).length > needle.length + 2);
+  if (terms.length === 0) return occurs;
+  const hasTerms = `terms @> ${parameters.bind(terms, "int4[]")}`;
+  return isPlainWord
+    ? `case when ${INCOMPLETE} then ${occurs} else ${hasTerms} end`
+    : `((${hasTerms} or ${INCOMPLETE}) and ${occurs})`;
+}
+
+/** The only character that folds to two: "i" and a combining dot. A match may start or end between them. */
+const DOTTED_I = "İ";
+const DOT = "\u0307";
+
+/**
+ * A regular expression that matches wherever the folded text would contain `needle`. It lists every spelling of each
+ * letter, because PostgreSQL's own case mapping depends on its version, its locale and its ICU library.
+ */
+function patternOf(needle: string): string {
+  const parts = needle.match(/i\u0307|./gsu) ?? [];
+  const patterns = parts.map((part, index) => {
+    if (part === `i${DOT}`) return `(?:[iI]${DOT}|${DOTTED_I})`;
+    const isHalfOfDottedI = (part === DOT && index === 0) || (part === "i" && index === parts.length - 1);
+    const others = charactersFoldingTo(part) + (isHalfOfDottedI ? DOTTED_I : "");
+    return others === "" ? part.replace(/[$()*+.?[\\\]^{|}]/, "\\$&") : `[${part}${others}]`;
+  });
+  return patterns.join("");
+}
+
+/** SQL: whether the bound pattern matches any of the event's strings. */
+function occursAnywhere(parameter: string, isEscapedInJson: boolean): string {
+  const occursIn = (text: string): string => `${text} collate "C" ~ ${parameter}`;
+  const attributes = ["id", "source", "type", "subject"].map(occursIn);
+  const extensions = `exists (select from jsonb_each_text(extensions) as extension where ${occursIn("extension.value")})`;
+  const strings = `jsonb_path_query(convert_from(data, 'UTF8')::jsonb, 'strict $.** ? (@.type() == "string")')`;
+  const inStrings = `exists (select from ${strings} as string where ${occursIn("(string #>> '{}')")})`;
+  // Parse the JSON only if it may contain the text, either literally or escaped.
+  const payload = "convert_from(data, 'UTF8')";
+  const may = isEscapedInJson
+    ? `position('\\x5c'::bytea in data) > 0`
+    : `(${occursIn(payload)} or position('\\x5c'::bytea in data) > 0)`;
+  const data = `case data_form when 'j' then ${may} and ${inStrings} when 't' then ${occursIn(payload)} else false end`;
+  return `(${[...attributes, extensions, data].join(" or ")})`;
+}

@@ -1,0 +1,31 @@
+import { beforeAll } from "vitest";
+
+import { type Database } from "#postgres/db/pool.ts";
+
+import { useDatabase } from "../../postgres/fixture.ts";
+import { createTestCluster, type TestCluster } from "../../support/opensearch.ts";
+
+/** Gives the suite its own migrated database, and its own index prefix in the run's OpenSearch. */
+export function useOpenSearch(): {
+  readonly url: string;
+  readonly db: Database;
+  readonly cluster: TestCluster;
+} {
+  const database = useDatabase();
+  let cluster: TestCluster;
+  beforeAll(async () => {
+    cluster = await createTestCluster();
+    return () => cluster[Symbol.asyncDispose]();
+  });
+  return {
+    get url() {
+      return database.url;
+    },
+    get db() {
+      return database.db;
+    },
+    get cluster() {
+      return cluster;
+    },
+  };
+}

@@ -1,0 +1,143 @@
+import { beforeAll, expect, test } from "vitest";
+
+import { filterOf } from "#core/testing/event-sketch.ts";
+import { restrictFilter } from "#core/filter/restrict.ts";
+import { type Field, type Filter } from "#core/filter/tree.ts";
+import { withoutField } from "#core/filter/without-field.ts";
+import { type FacetField } from "#core/store/search.ts";
+import { facetEvents } from "#event-store/postgres/search/facets.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
+import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
+import { createParameters } from "#postgres/db/parameters.ts";
+import { countEvents, histogramEvents } from "#event-store/postgres/search/summaries.ts";
+
+import { recordStatements } from "../../../support/recorded-statements.ts";
+import { sketchEvent, useDatabase } from "../../../postgres/fixture.ts";
+import { claim, store } from "../rollups/fixture.ts";
+
+// For many events in a short range, facets, histogram and total come from row groups, which count every event without
+// reading its row.
+
+const suite = useDatabase();
+const NOW = Date.UTC(2026, 10, 28, 10, 20, 30);
+const DAY_MS = 86_400_000;
+const EVENTS = 16_000;
+const FIELDS: readonly FacetField[] = ["type", "source", "subject", "severity", "tags", "ext.tenant"];
+
+beforeAll(async () => {
+  const events = Array.from({ length: EVENTS }, (_, index) =>
+    sketchEvent({
+      offset: BigInt(index),
+      time: new Date(NOW - 1 - ((index * 7_919_777) % DAY_MS)).toISOString(),
+      type: `t.${index % 7}`,
+      source: `/s/${index % 40}`,
+      subject: `${[" ü", "\ue000", "😀"][index % 3]!}${index % 4_001}`,
+      extensions: new Map([
+        ["tenant", `x${index % 4 === 0 ? 0 : index % 30}`],
+        ...(index % 26 === 0 ? [] : [["severitynumber", String(index % 26)] as const]),
+        ...(index % 5 === 0 ? [] : [["tags", index % 2 === 0 ? "a,b,a" : `b,c${index % 25}`] as const]),
+      ]),
+      datacontenttype: "application/json",
+      data: Buffer.from(JSON.stringify({ note: index % 3 === 0 ? "heron" : "egret" })),
+    }),
+  );
+  await store(suite.db, await claim(suite.db), events, BigInt(EVENTS));
+  await suite.db.pool.query("analyze events.event");
+  while ((await groupRows(suite.db, { extensions: ["tenant"] }))!.lag > 0) continue;
+});
+
+/** Runs a query over the matching rows directly in PostgreSQL. */
+async function select(what: string, filter: Filter | undefined): Promise<readonly object[]> {
+  const parameters = createParameters();
+  const matches = filter === undefined ? "true" : compileFilter(filter, { parameters, now: NOW });
+  const { rows } = await suite.db.pool.query<object>(
+    `with found as (select * from events.event where ${matches}) ${what}`,
+    [...parameters.values],
+  );
+  return rows;
+}
+
+const VALUES: Readonly<Record<string, string>> = {
+  severity: "(severity - 1) / 4 * 4 + 1",
+  "ext.tenant": `(extensions ->> 'tenant') collate "C"`,
+};
+
+function countValues(text: string, field: FacetField): Promise<readonly object[]> {
+  const own = (
+    field === "severity" || field === "tags"
+      ? { kind: field }
+      : field.startsWith("ext.")
+        ? { kind: "extension", name: field.slice(4) }
+        : { kind: "string", name: field }
+  ) as Field;
+  const values =
+    field === "tags"
+      ? "lateral (select distinct unnest(tags) as each) as one"
+      : `lateral (select ${VALUES[field] ?? field} as each) as one`;
+  return select(
+    `select each::text as value, count(*)::int as count from found, ${values} where each is not null group by each order by count desc, each limit 20`,
+    withoutField(filterOf(text), own),
+  );
+}
+
+test.each([
+  "time >= now-1d",
+  "type = t.1 time >= now-1d",
+  "source = /s/1* severity >= WARN time >= now-20h time < now-2h",
+  "ext.tenant = x1* -tags:b time >= now-1d",
+  "heron (severity < 9 OR tags:*) time >= now-1d",
+])("the facets, histogram and total of %j count all events", async (text) => {
+  const query = { filter: filterOf(text), now: NOW };
+  const db = recordStatements(suite.db);
+  const facets = await facetEvents(db, {
+    ...query,
+    fields: FIELDS,
+    candidates: 100,
+    sample: 10,
+    values: 20,
+  });
+  const expected = FIELDS.map(async (field) => ({
+    field,
+    values: await countValues(text, field),
+    capped: false,
+  }));
+  expect(facets).toEqual(await Promise.all(expected));
+  const histogram = (await histogramEvents(db, query))!;
+  const bySeverity = histogram.buckets.flatMap(({ start, bySeverity: counts }) =>
+    Array.from(counts, ([severity, count]) => ({ start: String(start), severity: severity ?? null, count })),
+  );
+  const interval = `interval '${histogram.interval} seconds'`;
+  expect(
+    bySeverity.toSorted(
+      (a, b) => Number(BigInt(a.start) - BigInt(b.start)) || (a.severity ?? 0) - (b.severity ?? 0),
+    ),
+  ).toEqual(
+    await select(
+      `select (extract(epoch from date_bin(${interval}, occurred_at, '1970-01-01Z')) * 1000000)::int8::text as start,
+        (severity - 1) / 4 * 4 + 1 as severity, count(*)::int as count from found group by 1, 2 order by 1, coalesce((severity - 1) / 4 * 4 + 1, 0)`,
+      query.filter,
+    ),
+  );
+  const [{ count } = { count: 0 }] = (await select(
+    "select count(*)::int as count from found",
+    query.filter,
+  )) as {
+    count: number;
+  }[];
+  expect(await countEvents(db, { ...query, limit: 100_000 })).toBe(count);
+  expect(await countEvents(db, { ...query, limit: 11 })).toBe(11);
+  // Only the few ungrouped rows were read from the event table.
+  for (const statement of db.statements) expect(statement.text).toMatch(/row_group|rollup_era/);
+});
+
+test("a tenant's summaries count only what it sees, and its facets are capped as they are without row groups", async () => {
+  const visibility = { tenant: "x0", publicTypes: new Set(["t.1", "t.2"]) };
+  const query = { filter: restrictFilter(filterOf("time >= now-1d"), visibility), now: NOW };
+  const same = "ext.tenant = x0 (type = t.1 OR type = t.2) time >= now-1d";
+  const [db, facet] = [recordStatements(suite.db), { fields: ["source"], sample: 10, values: 20 } as const];
+  expect(await facetEvents(db, { ...query, ...facet, candidates: EVENTS })).toEqual([
+    { field: "source", values: await countValues(same, "source"), capped: false },
+  ]);
+  for (const statement of db.statements) expect(statement.text).toMatch(/row_group|rollup_era/);
+  expect(await facetEvents(db, { ...query, ...facet, candidates: 100 })).toMatchObject([{ capped: true }]);
+});

@@ -1,0 +1,77 @@
+import fc from "fast-check";
+import { beforeAll, expect, test } from "vitest";
+
+import { type StoredEvent } from "#core/event.ts";
+import { createEvaluator } from "#core/filter/evaluate.ts";
+import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
+import { INCOMPLETE_TERM } from "#core/search/terms.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
+import {
+  compileTermLookup,
+  type RequiredTerms,
+  requiredTerms,
+} from "#event-store/postgres/search/planner/required-terms.ts";
+import { transaction } from "#postgres/db/tx.ts";
+
+import { filters, storedEvents } from "../../event-store/filter-cases.ts";
+import { NOW } from "../../event-store/filter-values.ts";
+import { useDatabase } from "../fixture.ts";
+
+const suite = useDatabase();
+const EVENTS = 300;
+const RUNS = 2_000;
+
+let stored: readonly { readonly offset: number; readonly examined: ExaminedEvent }[];
+
+beforeAll(async () => {
+  const [events = []] = fc.sample(storedEvents(EVENTS), 1);
+  const half = events.length / 2;
+  const written: StoredEvent[] = [];
+  for (const part of [events.slice(0, half), events.slice(half)])
+    written.push(...(await transaction(suite.db, (tx) => insertEvents(tx, part))).written);
+  stored = written.map((each) => ({ offset: Number(each.position.offset), examined: examine(each) }));
+});
+
+/** The offsets of the rows that satisfy a condition. */
+async function selected(compile: (parameters: Parameters) => string): Promise<readonly number[]> {
+  const parameters = createParameters();
+  const condition = compile(parameters);
+  const { rows } = await suite.db.pool.query<{ offset: string }>(
+    `select "offset" from events.event where ${condition} order by "offset"`,
+    [...parameters.values],
+  );
+  return rows.map(({ offset }) => Number(offset));
+}
+
+function matching(matches: (event: ExaminedEvent) => boolean): readonly number[] {
+  return stored.filter(({ examined }) => matches(examined)).map(({ offset }) => offset);
+}
+
+function fulfils(terms: ReadonlySet<number>, required: RequiredTerms): boolean {
+  if (required.kind === "terms") return required.all.every((term) => terms.has(term));
+  return required.of[required.kind === "and" ? "every" : "some"]((each) => fulfils(terms, each));
+}
+
+test("every match has the filter's required terms, and the SQL lookup finds all events that have them", async () => {
+  let [narrowing, selective] = [0, 0];
+  await fc.assert(
+    fc.asyncProperty(filters, async (filter) => {
+      const required = requiredTerms(filter);
+      if (required === undefined) return;
+      const matches = createEvaluator(filter);
+      const candidates = matching((event) => {
+        const terms = event.terms();
+        const isCandidate = terms.has(INCOMPLETE_TERM) || fulfils(terms, required);
+        expect(isCandidate || !matches(event, NOW)).toBe(true);
+        return isCandidate;
+      });
+      expect(await selected((parameters) => compileTermLookup(required, parameters))).toEqual(candidates);
+      narrowing += 1;
+      if (candidates.length < stored.length / 2) selective += 1;
+    }),
+    { numRuns: RUNS },
+  );
+  expect(narrowing).toBeGreaterThan(RUNS / 4);
+  expect(selective).toBeGreaterThan(narrowing / 2);
+}, 120_000);
