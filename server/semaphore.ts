@@ -24,6 +24,9 @@ export interface Semaphore {
   readonly waiting: number;
 }
 
+/** A semaphore, or a share of one, as those who take its permits see it. */
+export type Permits = Pick<Semaphore, "acquire">;
+
 /** Ends a wait, with or without a permit. */
 type Waiter = (permit?: Disposable) => void;
 

@@ -15,7 +15,6 @@ import { createServing } from "./http/serving.ts";
 import { addReflection } from "./rpc/reflection.ts";
 import { createRpc } from "./rpc/rpc.ts";
 import { createTenantLimiter } from "./tenants/limiter.ts";
-import { chargeToTenant } from "./tenants/shares.ts";
 import { rejectOthers } from "./tenants/tokens.ts";
 import { createTopicSetup } from "./topic-setup.ts";
 
@@ -68,7 +67,6 @@ export async function createServer(process: ServerProcess, features: readonly Fe
     },
     limitTenant(tenant, method, call) {
       context.tenantTokens.watch(tenant, call);
-      chargeToTenant(call.signal, tenant.id);
       return tenantLimiter.charge(tenant, method, call.signal);
     },
     fastPaths: parts.flatMap((part) => part.fastPath ?? []),

@@ -24,12 +24,12 @@ export function createAuditService({
   withPermit,
 }: AuditServiceOptions): ServiceImpl<typeof AuditService> {
   return {
-    async listAuditEntries({ pageSize, pageToken }, { signal }) {
+    async listAuditEntries({ pageSize, pageToken }, context) {
       const size = readPageSize(pageSize);
       const after = pageToken === "" ? undefined : decodePageToken(pageToken, PAGE_QUERY);
       const violations = [...size.violations, ...(after?.ok === false ? after.violations : [])];
       if (violations.length > 0 || after?.ok === false) throw toConnectError(failureOf(violations as never));
-      const found = await withPermit(signal, () =>
+      const found = await withPermit(context, () =>
         // The extra row shows whether there is a next page.
         listEntries(database, { before: after?.value.offset, limit: size.value + 1 }),
       );

@@ -43,7 +43,7 @@ export function createClearCheckpoints({
     context: HandlerContext,
   ): Promise<MessageInitShape<typeof ClearCheckpointsResponseSchema>> => {
     const group = readName(name);
-    return withPermit(context.signal, async () => {
+    return withPermit(context, async () => {
       await requireKnownGroup(group);
       const held = (await listCheckpoints(database, group)).filter(
         ({ nextOffset }) => nextOffset !== undefined,

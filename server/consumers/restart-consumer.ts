@@ -44,21 +44,20 @@ export function createRestartConsumer(
   const { database, runner, withPermit, requireKnownGroup, describe } = options;
   return async (request, context) => {
     const { group, wait } = readControlRequest(request);
-    const { signal } = context;
     const audit = (seeks: readonly Seek[]): void => {
       const entry = context.values.get(auditKey);
       if (entry !== undefined) entry.outcome = summarise(seeks);
     };
     const respond = async (seeks: readonly Seek[]): Promise<RestartResponse> => ({
       seeks: seeks.map(toSeekMessage),
-      consumer: await withPermit(signal, () => describe(group, signal)),
+      consumer: await withPermit(context, (signal) => describe(group, signal)),
     });
     const plan = async (): Promise<{ readonly kind: Restart["kind"]; readonly seeks: readonly Seek[] }> => {
       await requireKnownGroup(group);
       return resolve(options, group, request.target);
     };
     if (request.dryRun !== false) {
-      const { seeks } = await withPermit(signal, plan);
+      const { seeks } = await withPermit(context, plan);
       audit(seeks);
       return respond(seeks);
     }
@@ -78,7 +77,7 @@ export function createRestartConsumer(
     });
     if (wait === 0) return respond(begun.seeks);
     // Read this restart by id, because another may have begun since.
-    const now = await withPermit(signal, () => readRestart(database, begun.id));
+    const now = await withPermit(context, () => readRestart(database, begun.id));
     if (now?.failure !== undefined) throw restartFailed(now, now.failure);
     return respond((now ?? begun).seeks);
   };

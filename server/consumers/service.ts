@@ -84,18 +84,18 @@ export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<
       return { done: { from, changed }, isReached };
     });
     if (seen !== undefined && seen.desired !== WANTED[what]) throw superseded(group, seen);
-    const consumer = await withPermit(context.signal, () => describe(group, context.signal));
+    const consumer = await withPermit(context, () => describe(group, context.signal));
     return { changed: done.changed, from: DESIRED[done.from], consumer };
   };
 
   return {
-    listConsumers: (_request, { signal }) =>
-      withPermit(signal, async () => ({
+    listConsumers: (_request, context) =>
+      withPermit(context, async (signal) => ({
         consumers: await Promise.all((await knownGroups()).map((group) => describe(group, signal))),
       })),
-    getConsumer({ name }, { signal }) {
+    getConsumer({ name }, context) {
       const group = readName(name);
-      return withPermit(signal, async () => {
+      return withPermit(context, async (signal) => {
         await requireKnownGroup(group);
         return { consumer: await describe(group, signal) };
       });

@@ -17,7 +17,7 @@ const database = {
 async function waited(wait: number, deadline: number): Promise<number> {
   const doAndWait = createDoAndWait({
     database,
-    withPermit: (_signal, work) => work(),
+    withPermit: (context, work) => work(context.signal),
     maxWaiting: 1,
     stopping: new AbortController().signal,
   });

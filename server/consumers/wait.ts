@@ -47,11 +47,12 @@ const DESCRIPTION_MS = 3_500;
 export function createDoAndWait({ database, withPermit, maxWaiting, stopping }: DoAndWaitOptions): DoAndWait {
   const watch = createConsumerWatch((group) => readGroup(database, group));
   const waits = createSemaphore({ concurrency: maxWaiting, queue: 0, waitMs: 0 });
-  return async (group, wait, { signal, timeoutMs }, work) => {
+  return async (group, wait, context, work) => {
+    const { signal, timeoutMs } = context;
     // Acquire before the work, so that a rejected call has changed nothing.
     using permit = wait > 0 ? await waits.acquire(signal) : undefined;
     if (wait > 0 && permit === undefined) throw capacityReached();
-    const { done, isReached } = await withPermit(signal, work);
+    const { done, isReached } = await withPermit(context, work);
     if (wait === 0) return done;
     const left = Math.max(0, timeoutMs() ?? Number.POSITIVE_INFINITY);
     const limits = {
@@ -59,7 +60,7 @@ export function createDoAndWait({ database, withPermit, maxWaiting, stopping }: 
       signal: AbortSignal.any([signal, stopping]),
     };
     if (!(await watch.until(group, isReached, limits)))
-      throw notReached(group, await withPermit(signal, () => readGroup(database, group)));
+      throw notReached(group, await withPermit(context, () => readGroup(database, group)));
     return done;
   };
 }

@@ -68,7 +68,7 @@ export function createRedrives(options: RedriveOptions): Methods {
     (to: "RUNNING" | "PAUSED" | "CANCELLED") =>
     ({ name }: { readonly name: string }, context: HandlerContext) => {
       const id = readName(name);
-      return withPermit(context.signal, async () => {
+      return withPermit(context, async () => {
         const redrive = await controlRedrive(database, owner.group, id, to);
         if (redrive === undefined) throw notFound(name);
         if (redrive.state !== to && redrive.endedAt !== undefined) throw alreadyEnded(redrive);
@@ -80,7 +80,7 @@ export function createRedrives(options: RedriveOptions): Methods {
     startRedrive(request, context) {
       const { choice: selection, maxPerSecond } = readStart(request);
       const isDry = request.dryRun ?? true;
-      return withPermit(context.signal, async () => {
+      return withPermit(context, async () => {
         if (isDry) return countLetters(options, selection, maxPerSecond, context);
         const started = await startRedrive(database, {
           id: randomUUID(),
@@ -95,20 +95,20 @@ export function createRedrives(options: RedriveOptions): Methods {
         return { redrive: toMessage(started.begun) };
       });
     },
-    getRedrive({ name }, { signal }) {
+    getRedrive({ name }, context) {
       const id = readName(name);
-      return withPermit(signal, async () => {
+      return withPermit(context, async () => {
         const redrive = await getRedrive(database, owner.group, id);
         if (redrive === undefined) throw notFound(name);
         return { redrive: toMessage(redrive) };
       });
     },
-    listRedrives({ pageSize, pageToken }, { signal }) {
+    listRedrives({ pageSize, pageToken }, context) {
       const size = readPageSize(pageSize);
       const after = pageToken === "" ? undefined : decodePageToken(pageToken, PAGE_QUERY);
       rejectViolations([...size.violations, ...(after?.ok === false ? after.violations : [])]);
       const position = after?.ok ? { time: after.value.time, id: after.value.topic ?? "" } : undefined;
-      return withPermit(signal, async () => {
+      return withPermit(context, async () => {
         const { group } = owner;
         // The extra row shows whether there is a next page.
         const found = await listRedrives(database, { group, after: position, limit: size.value + 1 });

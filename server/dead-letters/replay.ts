@@ -28,7 +28,7 @@ export function createReplay(options: ReplayOptions) {
   ): Promise<MessageInitShape<typeof ReplayDeadLettersResponseSchema>> => {
     const { choice: selection, names, limit } = readRequest(request);
     const isDry = request.dryRun ?? true;
-    return options.withPermit(context.signal, async () => {
+    return options.withPermit(context, async () => {
       const { signal } = context;
       const plan =
         names.length > 0

@@ -48,7 +48,7 @@ export function createResolve(options: Options) {
       sample.push(...letters.slice(0, SAMPLE_SIZE - sample.length));
       if (audit !== undefined) audit.outcome = { resolved };
     };
-    return options.withPermit(context.signal, async () => {
+    return options.withPermit(context, async () => {
       const snapshotTime = snapshot ?? (await databaseTime(options.database));
       let nextPageToken = "";
       if (names.length > 0) await resolve(await findUnresolved(options, names));

@@ -37,14 +37,14 @@ export function createDeadLetterAdmin(
 ): ServiceImpl<typeof DeadLetterAdminService> {
   const { database, admin, withPermit, owner, letters } = options;
   return {
-    getDeadLetterDepth: ({ topic }, { signal }) =>
-      withPermit(signal, () => depth(options, topic === "" ? owner.topic : topic)),
+    getDeadLetterDepth: ({ topic }, context) =>
+      withPermit(context, () => depth(options, topic === "" ? owner.topic : topic)),
 
-    async listDeadLetters({ filter, reason, pageSize, pageToken, unresolved }, { signal }) {
+    async listDeadLetters({ filter, reason, pageSize, pageToken, unresolved }, context) {
       const size = readPageSize(pageSize);
       const selection = readSelection({ filter, reason, pageToken, order: "newest", unresolved });
       rejectViolations([...size.violations, ...selection.violations]);
-      return withPermit(signal, async () => {
+      return withPermit(context, async () => {
         const until = performance.now() + options.scanMs;
         const page = await selectDeadLetters(database, {
           ...selection.value,
@@ -63,10 +63,10 @@ export function createDeadLetterAdmin(
       });
     },
 
-    async getDeadLetter({ name }, { signal }) {
+    async getDeadLetter({ name }, context) {
       const identity = parseDeadLetterName(name);
       if (!identity.ok) throw toConnectError(failureOf(identity.violations));
-      return withPermit(signal, async () => {
+      return withPermit(context, async () => {
         const [letter] = await findDeadLetters(database, [identity.value]);
         if (letter === undefined) throw notFound(name);
         const record = await recordOf(admin, letters, letter);

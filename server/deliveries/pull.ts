@@ -53,10 +53,10 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
 
   function withPullQueue<T>(
     ref: SubscriptionRef,
-    signal: AbortSignal,
+    context: HandlerContext,
     work: (locked: LockedQueue, destination: PullDestination) => Promise<T>,
   ): Promise<T> {
-    return withPermit(signal, () =>
+    return withPermit(context, () =>
       transaction(database, async (tx) => {
         const locked = found(await lockSubscription(tx, ref), ref);
         const { destination } = locked.subscription;
@@ -69,26 +69,25 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
   function pullOnce(
     ref: SubscriptionRef,
     count: number,
-    signal: AbortSignal,
+    context: HandlerContext,
   ): Promise<Pulled & { key: number; leaseMs: number }> {
-    return withPullQueue(ref, signal, async (locked, { leaseMs }) => {
+    return withPullQueue(ref, context, async (locked, { leaseMs }) => {
       const { key, state } = locked.subscription;
       const pulled =
         state === "ACTIVE" ? await pull(locked, store, count, leaseMs) : { leased: [], nextDueMs: undefined };
       // A lease that reaches nobody would cost the delivery an attempt.
-      signal.throwIfAborted();
+      context.signal.throwIfAborted();
       return { ...pulled, key, leaseMs };
     });
   }
 
   async function pullOrWait(ref: SubscriptionRef, count: number, waitMs: number, context: HandlerContext) {
-    const { signal } = context;
     const started = performance.now();
     const limitMs = (context.timeoutMs() ?? Infinity) - DEADLINE_MARGIN_MS;
     const remaining = (ms: number): number => started + Math.min(ms, limitMs) - performance.now();
     const pullUntilClear = async () => {
       for (;;) {
-        const pulled = await pullOnce(ref, count, signal);
+        const pulled = await pullOnce(ref, count, context);
         if (
           pulled.leased.length > 0 ||
           pulled.nextDueMs !== 0 ||
@@ -102,7 +101,7 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
 
     using waiter = waiters.join(first.key);
     if (waiter === undefined) throw pullCapacityReached();
-    const ended = AbortSignal.any([signal, stopping]);
+    const ended = AbortSignal.any([context.signal, stopping]);
     for (;;) {
       const pulled = await pullUntilClear();
       if (pulled.leased.length > 0 || remaining(waitMs) <= 0) return pulled;
@@ -125,7 +124,7 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
     const ref = allowedRef(request.subscription, context);
     const leases = readAckIds(request.ackIds, violations);
     valueOf(violations.result(() => leases));
-    const { key, current } = await withPullQueue(ref, context.signal, async (locked, { leaseMs }) => ({
+    const { key, current } = await withPullQueue(ref, context, async (locked, { leaseMs }) => ({
       key: locked.subscription.key,
       current: new Set((await work(locked, leases, leaseMs)).map(formatAckId)),
     }));

@@ -73,9 +73,8 @@ export function createRecordMethods(
     context: HandlerContext,
     change: (locked: LockedQueue, delivery: DeliveryView) => Promise<void>,
   ): Promise<Delivery> {
-    const { signal } = context;
     const name = readChildName(context, "deliveries", text);
-    return withPermit(signal, async () => {
+    return withPermit(context, async (signal) => {
       const delivery = await find(name, signal);
       const { subscription: key } = delivery;
       await withQueue(database, key, async (locked) => {
@@ -89,10 +88,9 @@ export function createRecordMethods(
 
   return {
     async listDeliveries(request, context) {
-      const { signal } = context;
       const { parents, query, size, tokenAfter } = readListRequest(request, context, await viewerOf(context));
       const { only, ...set } = parents;
-      return withPermit(signal, async () => {
+      return withPermit(context, async (signal) => {
         const subscription = only && found(await findSubscription(database, only, signal), only).key;
         const rows = await listDeliveries(
           database,
@@ -112,9 +110,8 @@ export function createRecordMethods(
     },
 
     async getDelivery({ name }, context) {
-      const { signal } = context;
       const parsed = readChildName(context, "deliveries", name);
-      return { delivery: await withPermit(signal, () => show(parsed, context, signal)) };
+      return { delivery: await withPermit(context, (signal) => show(parsed, context, signal)) };
     },
 
     retryDelivery: async ({ name }, context) => ({ delivery: await repair(name, context, retry) }),

@@ -88,9 +88,8 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
 
   return {
     startErasure(request, context) {
-      const { signal } = context;
       const filter = readStart(request);
-      return withPermit(signal, async () => {
+      return withPermit(context, async (signal) => {
         const now = Date.now();
         const ranges = await admin.logRanges(topic);
         const query = {
@@ -116,14 +115,14 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
       });
     },
 
-    async getErasure({ name }, { signal }) {
+    async getErasure({ name }, context) {
       const id = valueOf(parseErasureName(name));
-      return { erasure: toErasureMessage(await withPermit(signal, () => find(id, signal))) };
+      return { erasure: toErasureMessage(await withPermit(context, (signal) => find(id, signal))) };
     },
 
-    async listErasures(request, { signal }) {
+    async listErasures(request, context) {
       const { id: before, size, tokenAt } = readPage(request, "erasures");
-      const rows = await withPermit(signal, () =>
+      const rows = await withPermit(context, (signal) =>
         listErasures(database, { before, limit: size + 1 }, signal),
       );
       const page = rows.slice(0, size);
@@ -133,9 +132,9 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
       };
     },
 
-    async cancelErasure({ name }, { signal }) {
+    async cancelErasure({ name }, context) {
       const id = valueOf(parseErasureName(name));
-      const row = await withPermit(signal, async () => {
+      const row = await withPermit(context, async () => {
         await cancelErasure(database, id);
         return find(id);
       });
@@ -144,9 +143,11 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
       return { erasure: toErasureMessage(row) };
     },
 
-    async listErasedItems(request, { signal }) {
+    async listErasedItems(request, context) {
       const { id: after = 0n, size: limit, tokenAt } = readPage(request, "erased items");
-      const { items, next } = await withPermit(signal, () => listItems(database, { after, limit }, signal));
+      const { items, next } = await withPermit(context, (signal) =>
+        listItems(database, { after, limit }, signal),
+      );
       return { items: items.map(toItemMessage), nextPageToken: tokenAt(next) };
     },
 
@@ -156,7 +157,7 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
       const items = readItems(request.items, violations);
       valueOf(violations.result(() => undefined));
       const events = items.filter(({ name }) => name.startsWith("events/")).length;
-      return withPermit(context.signal, async () => {
+      return withPermit(context, async () => {
         const planned = await plan(request.reason, Date.now(), { events }, context);
         if (request.dryRun === false) return { erasure: await start(planned, items, context) };
         return {

@@ -1,7 +1,7 @@
 import { EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
-import { createAdminLimiter } from "../rpc/admin-limiter.ts";
+import { createLimiter } from "../rpc/admin-limiter.ts";
 import { createSemaphore } from "../semaphore.ts";
 import { schemaCapacityReached } from "./schema-runner.ts";
 import { createEventTypeService } from "./service.ts";
@@ -18,7 +18,7 @@ export function eventTypesFeature(context: ServerContext): FeatureParts {
     publicTypes: context.publicTypes,
     runner: context.schemaRunner,
     withPermit: context.adminLimiter,
-    withScanPermit: createAdminLimiter(createSemaphore(SCANS), context.schema, schemaCapacityReached),
+    withScanPermit: createLimiter(createSemaphore(SCANS), context.schema, schemaCapacityReached),
   });
   return { rpcServices: [rpcService(EventTypeService, ["postgresql", "opensearch"], service)] };
 }

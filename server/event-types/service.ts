@@ -1,5 +1,5 @@
 import { create } from "@bufbuild/protobuf";
-import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
+import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { formatEventTypeName, parseEventTypeName } from "#core/event-types/name.ts";
 import { type Violation } from "#core/reason.ts";
 import { quote } from "#core/violations.ts";
@@ -7,7 +7,7 @@ import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_
 import { deleteDescription, findDescription, saveDescription } from "#postgres/event-types/descriptions.ts";
 import { type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type AdminLimiter, type Limiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { readQuery } from "../search/query.ts";
@@ -26,7 +26,7 @@ export interface EventTypeServiceOptions extends Catalogue {
   /** Limits the short statements on the catalogue. */
   readonly withPermit: AdminLimiter;
   /** Limits the calls that read many events. */
-  readonly withScanPermit: AdminLimiter;
+  readonly withScanPermit: Limiter;
 }
 
 /** An update without an etag starts again if the type changed while it was being checked. */
@@ -37,14 +37,13 @@ export function createEventTypeService(
   options: EventTypeServiceOptions,
 ): ServiceImpl<typeof EventTypeService> {
   const { database, store, runner, viewerOf, publicTypes, withPermit, withScanPermit } = options;
-  const get = (name: string, signal: AbortSignal, find = getType) => {
+  const get = (name: string, context: HandlerContext, find = getType) => {
     const type = valueOf(parseEventTypeName(name));
-    return withPermit(signal, () => find(options, type, signal));
+    return withPermit(context, (signal) => find(options, type, signal));
   };
 
   return {
     async listEventTypes({ query, pageSize, describedOnly, ...request }, context) {
-      const { signal } = context;
       const { visibility, encrypt, decrypt } = await viewerOf(context);
       const pageToken = decrypt(request.pageToken);
       const size = readPageSize(pageSize);
@@ -60,7 +59,7 @@ export function createEventTypeService(
       }
       throwIfInvalid(violations);
       const page = { after, containing: query, size: size.value, describedOnly };
-      const { eventTypes, hasMore } = await withPermit(signal, () =>
+      const { eventTypes, hasMore } = await withPermit(context, (signal) =>
         listTypes(options, page, visibility, signal),
       );
       return { eventTypes, nextPageToken: hasMore ? encrypt(tokenAfter(eventTypes.at(-1)!.type)) : "" };
@@ -68,7 +67,7 @@ export function createEventTypeService(
 
     async getEventType({ name }, context) {
       const find = tenantIdOf(context) === undefined ? getType : getPublicType;
-      return { eventType: await get(name, context.signal, find) };
+      return { eventType: await get(name, context, find) };
     },
 
     async updateEventType({ eventType = create(EventTypeSchema), updateMask, validateOnly }, context) {
@@ -76,7 +75,9 @@ export function createEventTypeService(
       const type = valueOf(parseEventTypeName(eventType.name, "event_type.name"));
       const changes = readChanges(eventType, updateMask?.paths ?? []);
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
-        const { description, count } = await withPermit(signal, () => lookUpType(options, type, signal));
+        const { description, count } = await withPermit(context, (signal) =>
+          lookUpType(options, type, signal),
+        );
         if (eventType.etag !== "" && eventType.etag !== description.etag) break;
         const changed = { ...description, ...changes };
         // Tenants can then read its events, and nobody may grant what they cannot do themselves.
@@ -84,25 +85,26 @@ export function createEventTypeService(
         if ("schema" in changes || "example" in changes) await checkSchemaAndExample(runner, changed, signal);
         const saved = validateOnly
           ? changed
-          : await withPermit(signal, () => saveDescription(database, changed));
+          : await withPermit(context, () => saveDescription(database, changed));
         publicTypes.invalidate();
         if (saved !== undefined) return { eventType: toMessage(saved, count) };
       }
       throw etagMismatch(type);
     },
 
-    async deleteEventType({ name, etag }, { signal }) {
-      const eventType = await get(name, signal);
+    async deleteEventType({ name, etag }, context) {
+      const eventType = await get(name, context);
       const isDone =
         (etag === "" || etag === eventType.etag) &&
-        (eventType.etag === "" || (await withPermit(signal, () => deleteDescription(database, eventType))));
+        (eventType.etag === "" || (await withPermit(context, () => deleteDescription(database, eventType))));
       publicTypes.invalidate();
       if (!isDone) throw etagMismatch(eventType.type);
       return { eventType };
     },
 
-    async inferSchema({ name }, { signal }) {
-      const { type } = await get(name, signal);
+    async inferSchema({ name }, context) {
+      const { signal } = context;
+      const { type } = await get(name, context);
       const inferred = await withScanPermit(signal, async () =>
         runner.infer(await samplePayloads(store, type, signal), signal),
       );
@@ -111,11 +113,13 @@ export function createEventTypeService(
       throw toConnectError({ code: Code.FailedPrecondition, reason: "NO_JSON_EVENTS", message });
     },
 
-    async checkEvents({ name, filter, pageToken, ...request }, { signal }) {
+    async checkEvents({ name, filter, pageToken, ...request }, context) {
+      const { signal } = context;
       const type = valueOf(parseEventTypeName(name));
       const query = valueOf(readQuery({ filter, pageToken, orderBy: "" }, OPERATOR));
       const schema =
-        request.schema || (await withPermit(signal, () => findDescription(database, type, signal)))?.schema;
+        request.schema ||
+        (await withPermit(context, (signal) => findDescription(database, type, signal)))?.schema;
       if (!schema) {
         const message = `The type ${quote(type)} has no schema. Give it one, or pass one in the request.`;
         throw toConnectError({ code: Code.FailedPrecondition, reason: "SCHEMA_MISSING", message });

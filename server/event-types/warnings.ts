@@ -3,7 +3,7 @@ import { type CloudEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
 import { findDescription } from "#postgres/event-types/descriptions.ts";
 import { type ServerContext } from "../context.ts";
-import { createAdminLimiter } from "../rpc/admin-limiter.ts";
+import { createLimiter } from "../rpc/admin-limiter.ts";
 import { onAbort } from "../rpc/call.ts";
 import { createSemaphore } from "../semaphore.ts";
 import { payloadOf, schemaCapacityReached } from "./schema-runner.ts";
@@ -23,7 +23,7 @@ export function createWarningFinder({
   mapError,
 }: ServerContext): FindWarnings {
   const semaphore = createSemaphore({ concurrency: 2, queue: 1_000, waitMs: LOOKUP_MS });
-  const withPermit = createAdminLimiter(semaphore, schema, schemaCapacityReached);
+  const withPermit = createLimiter(semaphore, schema, schemaCapacityReached);
   return async (event, signal) => {
     const warnings: Violation[] = [];
     try {

@@ -84,14 +84,14 @@ export function createGetEventJourney(options: JourneyOptions) {
     const { visibility } = await options.viewerOf(context);
     const target = readTarget(request, visibility.tenant);
     if (visibility.tenant !== undefined)
-      return options.runRead({ method: "journey", signal }, async () => {
+      return options.runRead({ method: "journey", tenant: visibility.tenant, signal }, async () => {
         const journey = await tenantJourney(options, target, visibility, signal);
         if (journey === undefined) throw notStored(request);
         return journey;
       });
     const showsText = hasScope(context, "subscriptions.read");
     const recorded = await options.outboxes.search(target, signal);
-    const store = await options.runRead({ method: "journey", signal }, () =>
+    const store = await options.runRead({ method: "journey", tenant: undefined, signal }, () =>
       lookUp(options, target, recorded, signal),
     );
     const lookup = createLogLookup(log, signal);

@@ -52,14 +52,21 @@ const AWAITABLE: readonly Stage[] = [Stage.UNSPECIFIED, Stage.STORED, Stage.FANN
 /** Implements SearchService/WaitForEvent. */
 export function createWaitForEvent(options: WaitForEventOptions) {
   const { database, store, runRead, group, stopping } = options;
-  const lookUp = (events: readonly EventKey[], visibility: Visibility, signal: AbortSignal) =>
-    runRead({ method: "get", signal }, () => arrivalsOf(database, store, group, events, visibility, signal));
+  const lookUp = (
+    events: readonly EventKey[],
+    visibility: Visibility,
+    signal: AbortSignal,
+    tenant?: string,
+  ) =>
+    runRead({ method: "get", tenant, signal }, () =>
+      arrivalsOf(database, store, group, events, visibility, signal),
+    );
   const watch = createArrivalWatch({ ...options, lookUp: (events) => lookUp(events, ALL_EVENTS, stopping) });
   const tenantWatch = createArrivalWatch({ ...options, lookUp: lookUpForTenants });
 
   /** One lookup serves all tenants until something is stored under a name. Only then is its tenant's view needed. */
   async function lookUpForTenants(keys: readonly TenantKey[]): Promise<readonly (Arrival | undefined)[]> {
-    const times = await runRead({ method: "get", signal: stopping }, () =>
+    const times = await runRead({ method: "get", tenant: undefined, signal: stopping }, () =>
       store.timesOf(keys, ALL_EVENTS, stopping),
     );
     const arrivals: (Arrival | undefined)[] = keys.map(() => undefined);
@@ -88,7 +95,7 @@ export function createWaitForEvent(options: WaitForEventOptions) {
     const join = () =>
       visibility.tenant === undefined ? watch.join(event) : tenantWatch.join({ ...event, viewer });
     using waiter = timeoutMs > 0 ? join() : undefined;
-    const [known] = await lookUp([event], visibility, signal);
+    const [known] = await lookUp([event], visibility, signal, visibility.tenant);
     if (known !== undefined) return toResponse(known, request.stage);
     if (timeoutMs === 0) return notArrived(event, context);
     if (waiter === undefined) throw capacityReached();

@@ -57,12 +57,12 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
 
   function withOutbox<T>(
     id: string,
-    { signal }: HandlerContext,
+    context: HandlerContext,
     work: (db: OutboxDatabase) => Promise<T>,
   ): Promise<T> {
     const db = outboxes.databases.get(id);
     if (db === undefined) throw outboxNotFound(id);
-    return withPermit(signal, () =>
+    return withPermit(context, () =>
       work(db).catch((error: unknown) => {
         throw error instanceof OutboxError ? outboxUnavailable(id, error) : error;
       }),
@@ -85,8 +85,8 @@ export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<type
   };
 
   return {
-    listOutboxes: (_request, { signal }) =>
-      withPermit(signal, async () => ({
+    listOutboxes: (_request, context) =>
+      withPermit(context, async () => ({
         outboxes: await Promise.all([...outboxes.databases.values()].map(describe)),
       })),
 

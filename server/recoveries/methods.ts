@@ -109,7 +109,7 @@ export function createRecoveryMethods(
     startRecovery(request, context) {
       requireScope(context, "events.read");
       const { ref, range } = readStart(request, context);
-      return withPermit(context.signal, async () =>
+      return withPermit(context, async () =>
         request.dryRun === false
           ? { recovery: await start(ref, range, context) }
           : dryRun(ref, range, context),
@@ -117,15 +117,16 @@ export function createRecoveryMethods(
     },
 
     async getRecovery({ name }, context) {
-      const { signal } = context;
       const ref = readChildName(context, "recoveries", name);
       return {
-        recovery: toRecoveryMessage(await withPermit(signal, () => find(ref, signal)), ref.restriction),
+        recovery: toRecoveryMessage(
+          await withPermit(context, (signal) => find(ref, signal)),
+          ref.restriction,
+        ),
       };
     },
 
     async listRecoveries({ parent, pageSize, pageToken }, context) {
-      const { signal } = context;
       const size = readPageSize(pageSize);
       throwIfInvalid(size.violations);
       const { only, ...set } = valueOf(readParents(context, parent || "subscriptions/-"));
@@ -133,7 +134,7 @@ export function createRecoveryMethods(
       const tokenQuery = { filter: only?.id ?? set.owner ?? "", order: "recoveries" };
       const before =
         pageToken === "" ? undefined : valueOf(decodePageToken(decrypt(pageToken), tokenQuery)).offset;
-      const rows = await withPermit(signal, async () => {
+      const rows = await withPermit(context, async (signal) => {
         const subscription = only && found(await findSubscription(database, only, signal), only).key;
         return listRecoveries(database, { ...set, subscription, before, limit: size.value + 1 }, signal);
       });
@@ -148,9 +149,8 @@ export function createRecoveryMethods(
     },
 
     async cancelRecovery({ name }, context) {
-      const { signal } = context;
       const ref = readChildName(context, "recoveries", name);
-      const recovery = await withPermit(signal, async () => {
+      const recovery = await withPermit(context, async (signal) => {
         await cancelRecovery(database, (await find(ref, signal)).id);
         return find(ref);
       });

@@ -1,28 +1,48 @@
-import { Code } from "@connectrpc/connect";
+import { Code, type HandlerContext } from "@connectrpc/connect";
 
 import { KafkaError } from "#event-log/log.ts";
 
+import { tenantIdOf } from "../auth/auth.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toConnectError } from "./errors.ts";
 import { toReadError } from "./read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
-import { type Semaphore } from "../semaphore.ts";
+import { type Permits } from "../semaphore.ts";
+import { type SharedSemaphore } from "../tenants/shares.ts";
 
 const RETRY_AFTER_MS = 1_000;
 
 /**
- * Runs an admin call while holding a permit.
+ * Runs work while holding a permit.
  *
  * @throws ConnectError if no permit is available, the call is aborted, or Kafka or PostgreSQL fails.
  */
-export type AdminLimiter = <T>(signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
+export type Limiter = <T>(signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
+
+/** A {@link Limiter} that takes the permit from the caller's share, and passes the call's signal on. */
+export type AdminLimiter = <T>(
+  context: HandlerContext,
+  work: (signal: AbortSignal) => Promise<T>,
+) => Promise<T>;
 
 /** Creates the concurrency limiter that all admin services share. */
 export function createAdminLimiter(
-  semaphore: Semaphore,
+  semaphore: SharedSemaphore,
   schema: Pick<SchemaWatch, "behind">,
   noPermit: () => Error = capacityReached,
 ): AdminLimiter {
+  return (context, work) => {
+    const withPermit = createLimiter(semaphore.shareOf(tenantIdOf(context)), schema, noPermit);
+    return withPermit(context.signal, () => work(context.signal));
+  };
+}
+
+/** Creates a limiter whose permits are the same for every caller. */
+export function createLimiter(
+  semaphore: Permits,
+  schema: Pick<SchemaWatch, "behind">,
+  noPermit: () => Error,
+): Limiter {
   return async (signal, work) => {
     try {
       using permit = await semaphore.acquire(signal);

@@ -38,20 +38,23 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
         (each) => Math.ceil(endHour / each) - Math.floor(firstHour / each) <= MAX_BUCKETS,
       )!;
       const advice = "Request a shorter time range.";
-      const [totals, alerts] = await runRead({ method: "overview", signal, advice }, async () => [
-        await store.overview({ ...range, visibility: ALL_EVENTS, intervalHours, values: VALUES }, signal),
-        await store.page(
-          {
-            filter: alertsOf(range),
-            visibility: ALL_EVENTS,
-            now,
-            order: "time desc",
-            after: undefined,
-            size: ALERTS,
-          },
-          signal,
-        ),
-      ]);
+      const [totals, alerts] = await runRead(
+        { method: "overview", tenant: undefined, signal, advice },
+        async () => [
+          await store.overview({ ...range, visibility: ALL_EVENTS, intervalHours, values: VALUES }, signal),
+          await store.page(
+            {
+              filter: alertsOf(range),
+              visibility: ALL_EVENTS,
+              now,
+              order: "time desc",
+              after: undefined,
+              size: ALERTS,
+            },
+            signal,
+          ),
+        ],
+      );
       const { buckets } = totals.histogram;
       const errors = buckets.map(({ bySeverity }) =>
         [...bySeverity].reduce((sum, [from = 0, count]) => (from >= ERROR.low ? sum + count : sum), 0),

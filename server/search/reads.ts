@@ -5,13 +5,14 @@ import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
-import { type Semaphore, type Priority } from "../semaphore.ts";
+import { type Priority } from "../semaphore.ts";
+import { type SharedSemaphore } from "../tenants/shares.ts";
 
 /** Dependencies of the read runner. */
 export interface ReadsOptions {
   readonly schema: ReadSource;
   /** Limits concurrent reads: one permit per connection in the read pool. */
-  readonly semaphore: Semaphore;
+  readonly semaphore: SharedSemaphore;
   readonly telemetry: Telemetry;
 }
 
@@ -19,6 +20,8 @@ export interface ReadsOptions {
 export interface Read {
   /** The `method` label of the duration metric. */
   readonly method: "search" | "get" | "facets" | "histogram" | "total" | "overview" | "journey";
+  /** Whose share the permit is taken from. Undefined for the operator, and for reads that serve many callers. */
+  readonly tenant: string | undefined;
   /** Aborted when the caller no longer needs the result. */
   readonly signal: AbortSignal;
   /** Defaults to "soon". */
@@ -38,12 +41,12 @@ const RETRY_AFTER_MS = 1_000;
 
 /** Creates a runner that limits and measures database reads. */
 export function createReadRunner({ semaphore, schema, telemetry }: ReadsOptions): RunRead {
-  return async ({ method, signal, priority = "soon", advice }, work) => {
+  return async ({ method, tenant, signal, priority = "soon", advice }, work) => {
     const startedAt = performance.now();
     const measure = (outcome: "ok" | Reason): void =>
       telemetry.record("weir.search.duration", { method, outcome }, (performance.now() - startedAt) / 1000);
     try {
-      using permit = await semaphore.acquire(signal, priority);
+      using permit = await semaphore.shareOf(tenant).acquire(signal, priority);
       if (permit === undefined) throw capacityReached();
       const value = await work();
       measure("ok");

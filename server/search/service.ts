@@ -24,8 +24,7 @@ import { exportCapacityReached, exportMessages } from "./export.ts";
 import { type SearchQuery, readQuery } from "./query.ts";
 import { createReadRunner } from "./reads.ts";
 import { readSummaries, summarize, type SummaryKind } from "./summaries.ts";
-import { type Semaphore } from "../semaphore.ts";
-import { chargeToTenant } from "../tenants/shares.ts";
+import { type SharedSemaphore } from "../tenants/shares.ts";
 import { type Viewer, type ViewerOf } from "../tenants/viewer.ts";
 import { fromMicros, shownTo, toEventMessage, toMicros, viewOf, withPreview } from "../rpc/mappers.ts";
 
@@ -39,9 +38,9 @@ export interface SearchServiceOptions {
   readonly exportStore: EventSearch;
   readonly schema: ReadSource;
   /** Limits concurrent reads: one permit per connection of `database`. */
-  readonly semaphore: Semaphore;
+  readonly semaphore: SharedSemaphore;
   /** Limits concurrent exports: one permit per connection of `exportStore`. */
-  readonly exportSemaphore: Semaphore;
+  readonly exportSemaphore: SharedSemaphore;
   /** The time budget of requests with allow_partial. */
   readonly budgetMs: number;
   /** The extension attributes that have a facet. */
@@ -69,9 +68,13 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const budgetMs = request.allowPartial ? options.budgetMs : undefined;
       using work = abortable(context.signal);
       const { signal } = work;
-      if (query.visibility.tenant !== undefined) chargeToTenant(signal, query.visibility.tenant);
       const page = runRead(
-        { method: "search", signal, advice: timeoutAdvice(store.adviceFor(query), request) },
+        {
+          method: "search",
+          tenant: query.visibility.tenant,
+          signal,
+          advice: timeoutAdvice(store.adviceFor(query), request),
+        },
         async () => {
           const found = await store.page({ ...query, size, budgetMs }, signal);
           const starts = request.withPreview
@@ -96,7 +99,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const key = readKey(request);
       const { visibility } = await viewerOf(context);
       const { signal } = context;
-      const found = await runRead({ method: "get", signal }, async () => {
+      const found = await runRead({ method: "get", tenant: visibility.tenant, signal }, async () => {
         const event = await store.get(key, visibility, signal);
         if (event === undefined) throw notStored(request);
         return event;
@@ -131,7 +134,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const query = valueOf(readQuery(request, viewer));
       const { signal } = context;
       try {
-        using permit = await exportSemaphore.acquire(signal);
+        using permit = await exportSemaphore.shareOf(viewer.visibility.tenant).acquire(signal);
         if (permit === undefined) throw exportCapacityReached();
         const budgetMs = request.allowPartial ? options.budgetMs : undefined;
         const read = (rest: ScanQuery) => exportStore.export({ ...rest, budgetMs }, signal);

@@ -31,9 +31,8 @@ export function createReportMethods(
 ): Pick<ServiceImpl<typeof SubscriptionService>, "listSubscriptions" | "getSubscriptionStats"> {
   return {
     listSubscriptions(request, context) {
-      const { signal } = context;
       const { query, after, size } = readList(request, context);
-      return withPermit(signal, async () => {
+      return withPermit(context, async (signal) => {
         const views = await listSubscriptions(database, { ...query, after, limit: size + 1 }, signal);
         const page = views.slice(0, size);
         const hasMore = views.length > size;
@@ -47,10 +46,9 @@ export function createReportMethods(
     },
 
     async getSubscriptionStats(request, context) {
-      const { signal } = context;
       const ref = valueOf(readSubscriptionName(context, request.name));
       const range = readStatsRange(request);
-      const counts = await withPermit(signal, async () => {
+      const counts = await withPermit(context, async (signal) => {
         const { key } = found(await findSubscription(database, ref, signal), ref);
         return readAttemptCounts(database, key, range, signal);
       });

@@ -36,14 +36,14 @@ export function createSampleFinder(
   async function stored(
     name: string,
     tenant: string | undefined,
-    signal: AbortSignal,
+    context: HandlerContext,
   ): Promise<OutgoingEvent> {
     const key = parseEventName(name);
     if (!key.ok) throwIfInvalid(key.violations.map((violation) => ({ ...violation, field: "event" })));
     const isStorable = key.ok && !(key.value.source + key.value.id).includes("\0");
     const found =
       isStorable &&
-      (await withPermit(signal, async () =>
+      (await withPermit(context, async (signal) =>
         store.get(key.value, await readVisibility(ormRead(database, signal), tenant), signal),
       ));
     if (found) return found.event;
@@ -54,11 +54,11 @@ export function createSampleFinder(
   async function example(
     given: string,
     tenant: string | undefined,
-    signal: AbortSignal,
+    context: HandlerContext,
   ): Promise<OutgoingEvent> {
     const name = given.startsWith("eventTypes/") ? given : formatEventTypeName(given);
     const type = valueOf(parseEventTypeName(name, "event_type"));
-    const description = await withPermit(signal, () => findDescription(database, type, signal));
+    const description = await withPermit(context, (signal) => findDescription(database, type, signal));
     if (description?.example && (tenant === undefined || description.public))
       return madeUp(type, description.example, tenant, "example");
     const message = `The event type ${quote(type)} has no example${tenant === undefined ? ". Add one, or name" : ", or is not public. Name"} a stored event instead.`;
@@ -79,7 +79,7 @@ export function createSampleFinder(
       const description = "Give either event or event_type, not both.";
       throwIfInvalid([{ field: "event_type", reason: "INVALID_REQUEST", description }]);
     }
-    return event === "" ? example(eventType, tenant, context.signal) : stored(event, tenant, context.signal);
+    return event === "" ? example(eventType, tenant, context) : stored(event, tenant, context);
   };
 }
 

@@ -62,13 +62,12 @@ export function createSubscriptionService(
   const { database, withPermit, policyFor, setup, findSample, tenantLimits } = options;
   const rulesFor = (id: string) => ({ tenant: ownerOf(id), policy: policyFor(id) });
 
-  const find = async (ref: SubscriptionRef, { signal }: HandlerContext): Promise<SubscriptionRow> =>
-    found(await withPermit(signal, () => findSubscription(database, ref, signal)), ref);
+  const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
+    found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
 
   const show = async (ref: SubscriptionRef, context: HandlerContext): Promise<Subscription> => {
-    const { signal } = context;
     return toSubscriptionMessage(
-      found(await withPermit(signal, () => getSubscription(database, ref, signal)), ref),
+      found(await withPermit(context, (signal) => getSubscription(database, ref, signal)), ref),
       context,
     );
   };
@@ -79,7 +78,7 @@ export function createSubscriptionService(
     context: HandlerContext,
     work: (locked: LockedQueue) => Promise<T>,
   ) =>
-    withPermit(context.signal, async () => {
+    withPermit(context, async () => {
       const result = found(await changeSubscription(database, ref, work), ref);
       return {
         result,
@@ -118,14 +117,14 @@ export function createSubscriptionService(
       const { spec } = read;
       checkSecret(given, spec, violations);
       valueOf(violations.result(() => spec));
-      if (await withPermit(context.signal, () => findSubscription(database, ref))) throw alreadyExists(id);
+      if (await withPermit(context, () => findSubscription(database, ref))) throw alreadyExists(id);
       const { secret, ...stored } = await prepare(
         read,
         { id, secret: given, skipHandshake: validateOnly },
         context,
       );
       if (validateOnly) return { subscription: toSpecMessage(id, spec) };
-      return withPermit(context.signal, async () => {
+      return withPermit(context, async () => {
         const limit = owner === undefined ? MAX_SUBSCRIPTIONS : (await tenantLimits(owner)).subscriptions;
         const created = await createSubscription(database, ref, { ...spec, ...stored }, limit);
         if (created === "exists") throw alreadyExists(id);
@@ -175,10 +174,7 @@ export function createSubscriptionService(
       const ref = refOf(name, context);
       const subscription = await show(ref, context);
       if (!validateOnly)
-        found(
-          await withPermit(context.signal, () => changeSubscription(database, ref, deleteSubscription)),
-          ref,
-        );
+        found(await withPermit(context, () => changeSubscription(database, ref, deleteSubscription)), ref);
       return { subscription };
     },
 

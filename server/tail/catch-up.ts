@@ -2,7 +2,7 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type EventLog, type LogFloor } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type Semaphore } from "../semaphore.ts";
+import { type SharedSemaphore } from "../tenants/shares.ts";
 import { atMost, furthest, hasReached } from "./offsets.ts";
 import { createChunk, type Chunk } from "./chunk.ts";
 import { type TailReader } from "./reader.ts";
@@ -15,7 +15,7 @@ export interface CatchUpOptions {
   readonly topic: string;
   readonly reader: Pick<TailReader, "erasureVersion">;
   /** Limits concurrent reads. */
-  readonly semaphore: Semaphore;
+  readonly semaphore: SharedSemaphore;
   readonly telemetry: Pick<Telemetry, "count">;
 }
 
@@ -35,7 +35,12 @@ export interface CatchUp {
    * Reads the next chunk from `from` towards `to`. The chunk is cached for this tail, so that the tail can continue in
    * it without holding it or reading it again.
    */
-  read(tail: object, from: LogOffsets, to: LogOffsets, signal: AbortSignal): Promise<CatchUpRead>;
+  read(
+    tail: { readonly tenant: string | undefined },
+    from: LogOffsets,
+    to: LogOffsets,
+    signal: AbortSignal,
+  ): Promise<CatchUpRead>;
   /** How far retention has advanced. May be a few seconds stale. */
   floor(): Promise<LogFloor>;
 }
@@ -88,7 +93,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
         cache.set(tail, { chunk: known, usedAt: performance.now(), version });
         return { outcome: "chunk", chunk: known };
       }
-      using permit = await semaphore.acquire(signal);
+      using permit = await semaphore.shareOf(tail.tenant).acquire(signal);
       if (permit === undefined) return { outcome: "busy" };
       const stored = atMost(to, (await store.logProgress({ group, topic })).passed);
       if (hasReached(from, stored) && !hasReached(from, to)) return { outcome: "pending" };

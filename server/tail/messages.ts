@@ -51,7 +51,7 @@ function createTail(
   { from, form, matching, viewer, start, skips, heartbeatMs }: TailQuery & { from: TailPosition; form: Form },
   signal: AbortSignal,
 ): () => Promise<TailMessage> {
-  const cacheKey = {};
+  const self = { tenant: viewer.visibility.tenant };
   const { ring } = reader;
   let { offsets, since } = from;
   // The number of the next chunk in the ring (undefined if the tail is outside the ring) and its first unread event.
@@ -166,7 +166,7 @@ function createTail(
   /** The next message from the database for a tail that is behind the ring, or undefined if there is none yet. */
   async function fromStore(to: LogOffsets): Promise<TailMessage | undefined> {
     if (maySkip && (isTenant ? sentFromStore : distance(offsets, to)) > SKIP_RECORDS) return gapTo(to, "LAG");
-    const found = await catchUp.read(cacheKey, offsets, to, signal);
+    const found = await catchUp.read(self, offsets, to, signal);
     switch (found.outcome) {
       case "busy":
         return undefined;

@@ -1,6 +1,6 @@
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
 import { type EventLog } from "#core/store/log.ts";
-import { type Semaphore } from "../semaphore.ts";
+import { type SharedSemaphore } from "../tenants/shares.ts";
 import { type CursorOf } from "./cursors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { furthest, hasReached, validOffsets } from "./offsets.ts";
@@ -17,7 +17,7 @@ export interface TailStartOptions {
   readonly reader: TailReader;
   readonly catchUp: CatchUp;
   /** Limits database reads by tails to `reads` at once. */
-  readonly semaphore: Semaphore;
+  readonly semaphore: SharedSemaphore;
   readonly reads: number;
   readonly cursorOf: CursorOf;
 }
@@ -103,7 +103,7 @@ async function search(
   now: number,
   signal: AbortSignal,
 ): Promise<LogOffsets> {
-  using permit = await semaphore.acquire(signal);
+  using permit = await semaphore.shareOf(visibility.tenant).acquire(signal);
   if (permit === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
   if (start.at === "time") return store.offsetsSince(topic, { time: start.time, to }, signal);
   if (start.at !== "last") return to;

@@ -57,44 +57,44 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
         createdAt,
         expiresAt: createdAt + BigInt(ttlMs) * 1_000n,
       };
-      const token = toTokenMessage(await withPermit(context.signal, () => createToken(database, values)));
+      const token = toTokenMessage(await withPermit(context, () => createToken(database, values)));
       context.values.get(auditKey)!.outcome = { token: token.name };
       const base = config.publicUrl ?? new URL(context.url).origin;
       return { token, secret, portalUrl: `${base}/portal/#token=${secret}` };
     },
 
-    async listTenantTokens(request, { signal }) {
+    async listTenantTokens(request, context) {
       const tenant = valueOf(parseTenantName(request.parent, "parent"));
       const { size, after } = readPage(request, (id) => /^[1-9]\d{0,17}$/.test(id));
       const page = { before: after === "" ? undefined : BigInt(after), limit: size + 1 };
-      const rows = await withPermit(signal, () => listTokens(database, tenant, page, signal));
+      const rows = await withPermit(context, (signal) => listTokens(database, tenant, page, signal));
       return { tokens: rows.slice(0, size).map(toTokenMessage), nextPageToken: nextPageToken(rows, size) };
     },
 
-    async deleteTenantToken({ name }, { signal }) {
+    async deleteTenantToken({ name }, context) {
       const token = valueOf(parseTokenName(name));
-      const row = await withPermit(signal, () => deleteToken(database, token));
+      const row = await withPermit(context, () => deleteToken(database, token));
       tokens.refresh(token.tenant);
       if (row !== undefined) return { token: toTokenMessage(row) };
       const message = `${name} does not exist. It may have been deleted, or have expired.`;
       throw toConnectError({ code: Code.NotFound, reason: "TENANT_TOKEN_NOT_FOUND", message });
     },
 
-    async listTenants(request, { signal }) {
+    async listTenants(request, context) {
       const violations = createViolationCollector();
       checkLabel(request.query, "query", violations);
       const { size, after } = readPage(request, isTenantId, violations);
       const page = { after, containing: request.query, limit: size + 1 };
-      const views = await withPermit(signal, () => listTenants(database, page, signal));
+      const views = await withPermit(context, (signal) => listTenants(database, page, signal));
       return {
         tenants: views.slice(0, size).map((view) => toTenantMessage(view, config.limits)),
         nextPageToken: nextPageToken(views, size),
       };
     },
 
-    async getTenant({ name }, { signal }) {
+    async getTenant({ name }, context) {
       const id = valueOf(parseTenantName(name));
-      const view = await withPermit(signal, () => getTenant(database, id, signal));
+      const view = await withPermit(context, (signal) => getTenant(database, id, signal));
       return { tenant: toTenantMessage(view, config.limits) };
     },
 
@@ -111,21 +111,21 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       };
     },
 
-    updateTenant({ tenant = create(TenantSchema), updateMask }, { signal }) {
+    updateTenant({ tenant = create(TenantSchema), updateMask }, context) {
       const id = valueOf(parseTenantName(tenant.name, "tenant.name"));
       const changes = readChanges(tenant, updateMask?.paths ?? []);
-      return withPermit(signal, async () => {
+      return withPermit(context, async () => {
         await updateTenant(database, id, changes);
         tokens.refresh(id);
         return { tenant: toTenantMessage(await getTenant(database, id), config.limits) };
       });
     },
 
-    deleteTenant({ name, dryRun = true }, { signal, values }) {
+    deleteTenant({ name, dryRun = true }, context) {
       const id = valueOf(parseTenantName(name));
-      return withPermit(signal, async () => {
+      return withPermit(context, async (signal) => {
         const { tokenCount, subscriptionCount } = await getTenant(database, id, signal);
-        values.get(auditKey)!.outcome = { tokenCount, subscriptionCount };
+        context.values.get(auditKey)!.outcome = { tokenCount, subscriptionCount };
         if (!dryRun) {
           // Tokens first, so that the tenant does not add subscriptions meanwhile.
           await deleteTenant(database, id);

@@ -1,17 +1,12 @@
 import { expect, test } from "vitest";
 
-import { type Semaphore } from "../semaphore.ts";
-import { chargeToTenant, createSharedSemaphore } from "./shares.ts";
+import { createSharedSemaphore, type SharedSemaphore } from "./shares.ts";
 
-function callOf(tenant?: string): AbortController {
-  const call = new AbortController();
-  if (tenant !== undefined) chargeToTenant(call.signal, tenant);
-  return call;
-}
+const { signal } = new AbortController();
 
 /** Takes permits until one is refused. */
-async function takeAll(semaphore: Semaphore, tenant?: string): Promise<Disposable[]> {
-  const permit = await semaphore.acquire(callOf(tenant).signal);
+async function takeAll(semaphore: SharedSemaphore, tenant?: string): Promise<Disposable[]> {
+  const permit = await semaphore.shareOf(tenant).acquire(signal);
   return permit === undefined ? [] : [permit, ...(await takeAll(semaphore, tenant))];
 }
 
@@ -36,17 +31,17 @@ test.each([
 
 test("a tenant that waits fills no queue but its own, and an aborted wait holds nothing", async () => {
   const semaphore = createSharedSemaphore({ concurrency: 2, queue: 1, waitMs: 60_000 }, false);
-  const first = await semaphore.acquire(callOf("a").signal);
-  using _ = await semaphore.acquire(callOf().signal);
-  const impatient = callOf("a");
-  const aborted = semaphore.acquire(impatient.signal);
-  expect(await semaphore.acquire(callOf("a").signal)).toBeUndefined();
-  const ofOperator = semaphore.acquire(callOf().signal);
+  const first = await semaphore.shareOf("a").acquire(signal);
+  using _ = await semaphore.shareOf(undefined).acquire(signal);
+  const impatient = new AbortController();
+  const aborted = semaphore.shareOf("a").acquire(impatient.signal);
+  expect(await semaphore.shareOf("a").acquire(signal)).toBeUndefined();
+  const ofOperator = semaphore.shareOf(undefined).acquire(signal);
   expect(semaphore.waiting).toBe(2);
 
   impatient.abort(new Error("gone"));
   await expect(aborted).rejects.toThrow("gone");
   first![Symbol.dispose]();
   (await ofOperator)![Symbol.dispose]();
-  expect(await semaphore.acquire(callOf("a").signal)).toBeDefined();
+  expect(await semaphore.shareOf("a").acquire(signal)).toBeDefined();
 });

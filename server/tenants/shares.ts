@@ -1,11 +1,9 @@
-import { createSemaphore, type Semaphore, type SemaphoreOptions } from "../semaphore.ts";
+import { createSemaphore, type Permits, type Semaphore, type SemaphoreOptions } from "../semaphore.ts";
 
-/** The signal stands for its call wherever a permit is taken, so no handler can forget to say whose call it is. */
-const tenantsBySignal = new WeakMap<AbortSignal, string>();
-
-/** Counts the permits that are acquired with this signal against a tenant's share. */
-export function chargeToTenant(signal: AbortSignal, tenant: string): void {
-  tenantsBySignal.set(signal, tenant);
+/** A semaphore whose permits can only be taken in someone's name. */
+export interface SharedSemaphore extends Pick<Semaphore, "waiting"> {
+  /** The permits that a tenant may take, or without one, the operator. */
+  shareOf(tenant: string | undefined): Permits;
 }
 
 /**
@@ -13,7 +11,7 @@ export function chargeToTenant(signal: AbortSignal, tenant: string): void {
  * tenants together leave a quarter to the operator, unless there is only one permit or the server is `tenantsOnly`. A
  * tenant's call waits for its share in queues of its own, for up to `waitMs` in each.
  */
-export function createSharedSemaphore(options: SemaphoreOptions, tenantsOnly: boolean): Semaphore {
+export function createSharedSemaphore(options: SemaphoreOptions, tenantsOnly: boolean): SharedSemaphore {
   const withPermits = (concurrency: number) => createSemaphore({ ...options, concurrency });
   const all = createSemaphore(options);
   const shared = tenantsOnly
@@ -22,10 +20,8 @@ export function createSharedSemaphore(options: SemaphoreOptions, tenantsOnly: bo
   /** Only the tenants that hold or await a permit. */
   const shares = new Map<string, { readonly semaphore: Semaphore; calls: number }>();
 
-  return {
+  const ofTenant = (tenant: string): Permits => ({
     async acquire(signal, priority) {
-      const tenant = tenantsBySignal.get(signal);
-      if (tenant === undefined) return all.acquire(signal, priority);
       const share = shares.get(tenant) ?? {
         semaphore: withPermits(Math.ceil(options.concurrency / 2)),
         calls: 0,
@@ -41,6 +37,10 @@ export function createSharedSemaphore(options: SemaphoreOptions, tenantsOnly: bo
         if (permits.use(await semaphore.acquire(signal, priority)) === undefined) return undefined;
       return permits.move();
     },
+  });
+
+  return {
+    shareOf: (tenant) => (tenant === undefined ? all : ofTenant(tenant)),
     get waiting() {
       const own = Array.from(shares.values(), ({ semaphore }) => semaphore);
       return [...own, ...shared].reduce((sum, { waiting }) => sum + waiting, 0);

@@ -13,7 +13,8 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { createErrorMapper } from "../../../server/rpc/error-mapper.ts";
 import { createSearchService } from "../../../server/search/service.ts";
 import { OPERATOR } from "../../../server/tenants/viewer.ts";
-import { createSemaphore, type SemaphoreOptions } from "../../../server/semaphore.ts";
+import { type SemaphoreOptions } from "../../../server/semaphore.ts";
+import { createSharedSemaphore } from "../../../server/tenants/shares.ts";
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { createTestDatabase, type TestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
@@ -90,8 +91,11 @@ async function serve(
             store: createEventStore(database),
             exportStore: createEventStore(database),
             schema: { behind: undefined },
-            semaphore: createSemaphore({ concurrency: 8, queue: 64, waitMs: 5_000, ...options.limits }),
-            exportSemaphore: createSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }),
+            semaphore: createSharedSemaphore(
+              { concurrency: 8, queue: 64, waitMs: 5_000, ...options.limits },
+              false,
+            ),
+            exportSemaphore: createSharedSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }, false),
             facetExtensions: options.facetExtensions ?? [],
             telemetry: silentTelemetry,
             viewerOf: () => Promise.resolve(OPERATOR),
