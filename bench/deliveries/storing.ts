@@ -4,7 +4,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { orm } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { writeEvents } from "#event-store/postgres/write/events.ts";
 import { subscriptionList, subscriptions } from "#postgres/schema/tables/deliveries.ts";
 import { WORKERS } from "#runtime/settings/workers.ts";

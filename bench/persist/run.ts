@@ -2,7 +2,7 @@ import { parseArgs } from "node:util";
 
 import { type StoredEvent } from "#core/event.ts";
 import { termsOf } from "#core/search/terms.ts";
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { COPY_EVENTS, encodeRows } from "#event-store/postgres/write/event-columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { mergeTerms } from "#event-store/postgres/search/term-index.ts";

@@ -1,5 +1,5 @@
 import { type StoredEvent } from "#core/event.ts";
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 
 import { migrate } from "#event-store/setup.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { encodeRows } from "#event-store/postgres/write/event-columns.ts";
 import { MigrationError } from "#postgres/schema/migrate.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";

@@ -1,13 +1,8 @@
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
+import { type LogStarts } from "../log/positions.ts";
 import { logStartTimes } from "../log/resets.ts";
-
-/** A topic with the log start offset of each partition. */
-export interface LogStarts {
-  readonly topic: string;
-  readonly starts: ReadonlyMap<number, { readonly start: bigint }>;
-}
 
 /** The parameters of {@link deleteAccountingRows}. */
 export interface AccountingRetention {

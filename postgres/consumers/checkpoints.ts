@@ -1,7 +1,7 @@
 import { type EventWriter } from "#core/store/writer.ts";
 
 import { eq, sql } from "../db/drizzle.ts";
-import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "../persist/claims.ts";
+import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "./claims.ts";
 import { type Database } from "../db/pool.ts";
 import { type Orm, orm, ormRead } from "../db/orm.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";

@@ -3,12 +3,17 @@ import { type LogPosition } from "#core/event.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 
 import { inArray } from "../db/drizzle.ts";
-import { insertDeadLetters, type DeadLetteredRecord } from "../persist/accounting.ts";
+import {
+  insertDeadLetters,
+  type DeadLetteredRecord,
+  DEAD_LETTER_TEXT_BYTES,
+  PREVIEW_BYTES,
+} from "./insert.ts";
 import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
 import { orm } from "../db/orm.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
 import { type Database } from "../db/pool.ts";
-import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from "../persist/record-values.ts";
+import { truncateText, replaceNul } from "../db/text.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
 /** The progress of a scan through one partition of the dead-letter topic. */

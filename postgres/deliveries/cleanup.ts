@@ -20,12 +20,12 @@ import { type Database } from "../db/pool.ts";
 import { attempts, deliveries, deliveryWorkers, queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
-import { markUserEvents } from "./own-events.ts";
+import { markUserEvents } from "./failures.ts";
 import { queuesWithPrivateTypes, TYPE_NOT_PUBLIC } from "./private-types.ts";
 import { expireLeases, IS_LEASE_EXPIRED } from "./pull.ts";
-import { type LockedQueue, withQueue } from "./queue.ts";
+import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
 import { applyUpdates, endWithoutAttempt, finish, QUEUED_DELIVERY } from "./transitions.ts";
-import { wakeQueues } from "./wakeups.ts";
+import { wakeQueues } from "../subscriptions/wakeups.ts";
 
 /** How long deliveries are kept, in milliseconds. */
 export interface DeliveryRetention {

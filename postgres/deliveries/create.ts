@@ -1,21 +1,12 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
-import {
-  type PullDestination,
-  type Subscription,
-  type WebhookDestination,
-} from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
+import { type Recipient } from "../subscriptions/recipients.ts";
 import { type DueDelivery } from "./due.ts";
-import { coalesceKey, eventHash, orderKey } from "./keys.ts";
-
-/** What creating a delivery needs to know of its subscription. */
-export interface Recipient extends Pick<Subscription, "key" | "tenant" | "ordered"> {
-  readonly destination: Pick<WebhookDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce">;
-}
+import { coalesceKey, eventHash, orderKey } from "../schema/keys.ts";
 
 /** An event and the subscriptions that it matches. */
 export interface Match {

@@ -9,7 +9,7 @@ import { disableSubscription } from "../subscriptions/store.ts";
 import { IS_LEASED, leaseEnd, leaseParameters, type QueueLease } from "./leases.ts";
 import { parkBlocked } from "./ordering.ts";
 import { type QueuePosition } from "./position.ts";
-import { lockQueue } from "./queue.ts";
+import { lockQueue } from "../subscriptions/queue.ts";
 import { applyToQueues, type DeliveryUpdate } from "./transitions.ts";
 
 /** What a webhook's responses have shown. */

@@ -4,9 +4,9 @@ import { type Matcher } from "#core/subscriptions/matcher.ts";
 
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { type CreatedDelivery, createDeliveries, type Match, type Recipient } from "./create.ts";
-import { lockRecipients } from "./recipients.ts";
-import { wakeQueues } from "./wakeups.ts";
+import { type CreatedDelivery, createDeliveries, type Match } from "./create.ts";
+import { lockRecipients, type Recipient } from "../subscriptions/recipients.ts";
+import { wakeQueues } from "../subscriptions/wakeups.ts";
 
 /** A scheduler in the process that stores events. It gets new deliveries without a notification or a read. */
 export interface LocalScheduler {

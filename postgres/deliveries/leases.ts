@@ -8,7 +8,7 @@ import { type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { deliveryWorkers } from "../schema/tables/deliveries.ts";
-import { toDestination } from "../subscriptions/destination.ts";
+import { toDestination } from "../schema/destination.ts";
 import { unattempted } from "./probe.ts";
 import { type QueuePosition } from "./position.ts";
 

@@ -7,9 +7,9 @@ import { deliveries } from "../schema/tables/deliveries.ts";
 import { coalesce } from "./coalescing.ts";
 import { type DueDelivery, type EventSource, readDue } from "./due.ts";
 import { parkBlocked } from "./ordering.ts";
-import { markUserEvents } from "./own-events.ts";
+import { markUserEvents } from "./failures.ts";
 import { FRONT } from "./position.ts";
-import { type LockedQueue } from "./queue.ts";
+import { type LockedQueue } from "../subscriptions/queue.ts";
 import { applyUpdates, QUEUED_DELIVERY } from "./transitions.ts";
 
 /** One lease of one delivery. The next lease of the same delivery has another `leasedAt`. */

@@ -18,7 +18,7 @@ import {
   shownBy,
   type SubscriptionSet,
 } from "../subscriptions/restriction.ts";
-import { eventHash } from "./keys.ts";
+import { eventHash } from "../schema/keys.ts";
 
 /** A delivery, with what is shown of its subscription. */
 export type DeliveryView = typeof deliveries.$inferSelect & {

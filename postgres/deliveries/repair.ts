@@ -2,16 +2,8 @@ import { and, eq, isNotNull, isNull, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
-import { type LockedQueue } from "./queue.ts";
+import { type LockedQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY, requeue } from "./transitions.ts";
-
-/** Keeps the statement well below its timeout. The others keep their schedule. */
-const MAX_RETRIED_AT_ONCE = 50_000;
-
-const RETRY_ALL = `
-update delivery.delivery set due_at = now() where id = any(array(
-  select id from delivery.delivery where subscription = $1 and due_at > now() and leased_at is null and state = 'RETRYING'
-  order by due_at desc limit ${MAX_RETRIED_AT_ONCE}))`;
 
 /** Queues a finished delivery again, or makes a waiting one due now. Returns false if it is a tenant's, of a private type. */
 export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<boolean> {
@@ -31,11 +23,6 @@ export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<bo
       ),
     );
   return true;
-}
-
-/** Makes the deliveries that wait for a retry due now, up to {@link MAX_RETRIED_AT_ONCE} of them. */
-export async function retryAllNow({ tx, subscription }: LockedQueue): Promise<void> {
-  await tx.query({ text: RETRY_ALL, values: [subscription.key] });
 }
 
 /** Cancels a delivery, unless it is finished. */

@@ -9,13 +9,13 @@ import { type Subscription } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
-import { replaceNul, truncateText } from "../persist/record-values.ts";
+import { replaceNul, truncateText } from "../db/text.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
-import { recordFailures } from "../subscriptions/failures.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
-import { addChanges } from "./notices.ts";
+import { addChanges } from "../subscriptions/notices.ts";
+import { recordFailures } from "./failures.ts";
 import { releaseKeys } from "./ordering.ts";
-import { type LockedQueue } from "./queue.ts";
+import { type LockedQueue } from "../subscriptions/queue.ts";
 
 /** An unfinished delivery, as it was read. */
 export interface QueuedDelivery extends DeliveryProgress {

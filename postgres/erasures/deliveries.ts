@@ -5,10 +5,10 @@ import { encodeArray } from "../db/binary-format.ts";
 import { and, inArray, isNull } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { eventHash } from "../deliveries/keys.ts";
-import { type LockedQueue, withQueue } from "../deliveries/queue.ts";
+import { eventHash } from "../schema/keys.ts";
+import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY } from "../deliveries/transitions.ts";
-import { wakeQueues } from "../deliveries/wakeups.ts";
+import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 
 // `offset 0` keeps it a lookup by index, whatever the planner estimates.

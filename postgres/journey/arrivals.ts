@@ -6,7 +6,7 @@ import { type Visibility } from "#core/tenants/visibility.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { eventHash } from "../deliveries/keys.ts";
+import { eventHash } from "../schema/keys.ts";
 
 /** What became of an event that the consumer has read. */
 export type Arrival =

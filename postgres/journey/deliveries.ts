@@ -4,7 +4,7 @@ import { type EventIdentity } from "#core/event-name.ts";
 import { and, eq, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { eventHash } from "../deliveries/keys.ts";
+import { eventHash } from "../schema/keys.ts";
 import { type DeliveryView, readAttempts, toView, VIEW_FIELDS } from "../deliveries/read.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { allowedBy, type Restriction } from "../subscriptions/restriction.ts";

@@ -6,8 +6,9 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { truncateText, DEAD_LETTER_TEXT_BYTES, replaceNul } from "../persist/record-values.ts";
+import { truncateText, replaceNul } from "../db/text.ts";
 import { microsSql } from "../db/columns.ts";
+import { DEAD_LETTER_TEXT_BYTES } from "../dead-letters/insert.ts";
 import { encodePositions } from "../log/positions.ts";
 
 // Queries for everything the database knows about one event. Each reads limited index ranges. Times are microseconds

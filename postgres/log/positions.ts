@@ -11,3 +11,9 @@ export function encodePositions(positions: readonly LogPosition[]): Buffer[] {
     encodeArray("int8", list("offset")),
   ];
 }
+
+/** A topic with the log start offset of each partition. */
+export interface LogStarts {
+  readonly topic: string;
+  readonly starts: ReadonlyMap<number, { readonly start: bigint }>;
+}

@@ -6,7 +6,7 @@ import { classify } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
 import { type TransactionSource, type Tx } from "../db/tx.ts";
 import { type LocalScheduler } from "../deliveries/fan-out.ts";
-import { type Claim } from "./claims.ts";
+import { type Claim } from "../consumers/claims.ts";
 import { type Batch, type ClaimedBatch, commitBatches, isReread, type PersistResult } from "./commit.ts";
 
 /** A larger batch gets its own transaction, because its rows cost more than the transaction does. */

@@ -7,8 +7,9 @@ import { type Database } from "../db/pool.ts";
 import { transaction, type TransactionOptions, type TransactionSource, type Tx } from "../db/tx.ts";
 import { beginFanOut, type LocalScheduler } from "../deliveries/fan-out.ts";
 import { findSettled, type Settled } from "../retention/rereads.ts";
-import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
-import { type Claim } from "./claims.ts";
+import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/insert.ts";
+import { type Claim } from "../consumers/claims.ts";
+import { insertDuplicates } from "./duplicates.ts";
 
 /** A processed offset range of one partition. Every offset in it is an event, a dead letter or a skip. */
 export interface Batch {

@@ -5,7 +5,7 @@ import { type TimeSpan } from "#core/store/periods.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { eventHash } from "../deliveries/keys.ts";
+import { eventHash } from "../schema/keys.ts";
 
 // The update changes nothing, but locks and returns a key that exists, also one that was committed during this
 // statement. Locking in a fixed order prevents deadlocks between workers.

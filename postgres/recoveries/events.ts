@@ -1,22 +1,16 @@
 import { type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type EventWriter, type FullKey } from "#core/store/writer.ts";
+import { type EventRef } from "#core/store/steps.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 import { isVisible, type Visibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
-import { eventHash } from "../deliveries/keys.ts";
+import { eventHash } from "../schema/keys.ts";
 import { type RecoveryRow } from "./store.ts";
-
-/** The key of an event, with the size of its payload. */
-export interface EventRef extends FullKey {
-  readonly dataSize: number;
-}
 
 /** The most rows in one step of a recovery. */
 export const STEP_ROWS = 1_000;
-/** A step ends with the event that brings its payloads to this size. */
-const STEP_BYTES = 8 * 1024 * 1024;
 
 /** An event that a recovery can queue. */
 export interface Recoverable {
@@ -32,13 +26,6 @@ left join lateral (
   select id, state from delivery.delivery where occurred_at = wanted.time and event_hash = hash and subscription = $1 limit 1
 ) as found on true
 where id is null or $4 and state in ('DELIVERED', 'FAILED') order by nth`;
-
-/** The first of `refs` whose payloads fit into one step; at least one. */
-export function withinStep<T extends Pick<EventRef, "dataSize">>(refs: readonly T[]): readonly T[] {
-  let bytes = 0;
-  const last = refs.findIndex(({ dataSize }) => (bytes += dataSize) >= STEP_BYTES);
-  return last === -1 ? refs : refs.slice(0, last + 1);
-}
 
 /**
  * Loads those events that are stored, not erased, visible, and have no delivery for the subscription, in the order given. In the mode

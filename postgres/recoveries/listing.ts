@@ -1,11 +1,12 @@
 import { type Filter } from "#core/filter/tree.ts";
 import { cursorOf } from "#core/store/search.ts";
+import { withinStep } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { type ListedKey } from "#core/store/writer.ts";
 import { ALL_EVENTS, type TenantVisibility } from "#core/tenants/visibility.ts";
 
 import { type Tx } from "../db/tx.ts";
-import { STEP_ROWS, withinStep } from "./events.ts";
+import { STEP_ROWS } from "./events.ts";
 import { type RecoveryRange } from "./store.ts";
 
 /** The sort key of the last row read; null before the first page. */

@@ -1,17 +1,18 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
+import { type EventRef } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 
 import { and, eq, gt, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Tx } from "../db/tx.ts";
-import { type SubscriptionRow } from "../deliveries/queue.ts";
+import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { deliveries, queues } from "../schema/tables/deliveries.ts";
 import { recoveries } from "../schema/tables/recoveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
-import { type EventRef, loadRecoverable, type Recoverable, STEP_ROWS } from "./events.ts";
+import { loadRecoverable, type Recoverable, STEP_ROWS } from "./events.ts";
 import { listAllEvents, listTenantEvents, type PlanCursor } from "./listing.ts";
 import { type RecoveryCounts, type RecoveryRange } from "./store.ts";
 

@@ -1,16 +1,17 @@
+import { withinStep } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { and, eq, inArray, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { createDeliveries } from "../deliveries/create.ts";
-import { type LockedQueue, lockQueue, type SubscriptionRow } from "../deliveries/queue.ts";
+import { type LockedQueue, lockQueue, type SubscriptionRow } from "../subscriptions/queue.ts";
 import { requeue } from "../deliveries/transitions.ts";
-import { wakeQueues } from "../deliveries/wakeups.ts";
+import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
-import { loadRecoverable, STEP_ROWS, withinStep } from "./events.ts";
+import { loadRecoverable, STEP_ROWS } from "./events.ts";
 import { addToCounts, type PlanItem, planPage } from "./plan.ts";
 import { IS_RUNNING, type RecoveryRow } from "./store.ts";
 

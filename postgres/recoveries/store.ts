@@ -3,7 +3,7 @@ import { announceJob } from "../db/jobs.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { type LockedQueue } from "../deliveries/queue.ts";
+import { type LockedQueue } from "../subscriptions/queue.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries } from "../schema/tables/recoveries.ts";
 import { type ChildRef, isIn, isParentOf, type SubscriptionSet } from "../subscriptions/restriction.ts";

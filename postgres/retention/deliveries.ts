@@ -1,10 +1,10 @@
 import { type TimeSpan } from "#core/store/periods.ts";
+import { type EventRef } from "#core/store/steps.ts";
 
 import { encodeTimestamptz } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { type EventRef } from "../recoveries/events.ts";
 
 // Each statement examines one page of deliveries, however few of them it is looking for.
 

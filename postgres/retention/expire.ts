@@ -1,13 +1,13 @@
 import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type PartitionRange } from "#core/store/log.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
+import { withinStep } from "#core/store/steps.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 
-import { type LogStarts } from "../accounting/retention.ts";
 import { isLockTimeout } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
-import { withinStep } from "../recoveries/events.ts";
+import { type LogStarts } from "../log/positions.ts";
 import { type DeliveryCursor, findNeeded, fromTime, purgeFinished } from "./deliveries.ts";
 import { forgetExpired, recordExpired } from "./expired-ranges.ts";
 import { holdEvents, releaseHeld } from "./held-events.ts";

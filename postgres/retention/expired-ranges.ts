@@ -1,10 +1,10 @@
 import { type LogPosition } from "#core/event.ts";
 import { type OffsetRange, type PartitionRange } from "#core/store/log.ts";
 
-import { type LogStarts } from "../accounting/retention.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
+import { type LogStarts } from "../log/positions.ts";
 
 // Retention records the offsets of events before it removes them, so an offset in an expired range may still be stored.
 

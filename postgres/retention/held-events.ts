@@ -9,7 +9,7 @@ import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
-import { eventHash } from "../deliveries/keys.ts";
+import { eventHash } from "../schema/keys.ts";
 
 // A held event is a copy of an expired event that a delivery still needs. Only deliveries and journeys read it.
 

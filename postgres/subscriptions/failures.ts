@@ -1,41 +1,17 @@
-import { describeFailure, type FailureReason, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
 import { and, eq, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { addSubscriptionEvent } from "../deliveries/notices.ts";
-import { mayBeOwnEvent } from "../deliveries/own-events.ts";
-import { type LockedQueue, withQueue } from "../deliveries/queue.ts";
-import { type QueueUpdates } from "../deliveries/transitions.ts";
-import { replaceNul, truncateText } from "../persist/record-values.ts";
+import { addSubscriptionEvent } from "./notices.ts";
+import { type LockedQueue, withQueue } from "./queue.ts";
 import { failureSummaries } from "../schema/tables/deliveries.ts";
 
-// Keeps each subscription's last error, and publishes the events that say that it has a problem or has recovered. Every
+// Publishes the events that say that a subscription has a problem or has recovered. Every
 // write holds the subscription's queue lock.
 
-const MAX_ERROR_BYTES = 1_024;
 const MAX_NOTIFIED_AT_ONCE = 100;
-
-const REASONS: Readonly<Partial<Record<FailureReason, string>>> = {
-  EXPIRED: "The delivery waited too long, and expired.",
-  EVENT_REMOVED: "The event is no longer stored.",
-};
-
-// The report waits a second, so that it counts the rest of a burst too.
-const RECORD = `
-insert into delivery.failure_summary as stored
-  (subscription, last_error_at, last_http_status, last_error, unreported, unreported_reason, report_at)
-select *, now() + interval '1 s' from unnest($1::int4[], $2::timestamptz[], $3::int2[], $4::text[], $5::int4[], $6::text[])
-on conflict (subscription) do update set
-  last_error_at = coalesce(excluded.last_error_at, stored.last_error_at),
-  last_http_status = case when excluded.last_error_at is null then stored.last_http_status else excluded.last_http_status end,
-  last_error = case when excluded.last_error_at is null then stored.last_error else excluded.last_error end,
-  unreported = stored.unreported + excluded.unreported,
-  unreported_reason = coalesce(excluded.unreported_reason, stored.unreported_reason),
-  report_at = case when stored.unreported = 0 then greatest(stored.report_at, excluded.report_at) else stored.report_at end`;
 
 const IS_REPORT_DUE = "unreported > 0 and report_at <= now()";
 const HAS_RECOVERED = `announced_at is not null and (
@@ -55,63 +31,6 @@ where subscription = $1 and ${IS_REPORT_DUE} returning count, unreported_reason 
 const TAKE_RECOVERY = `
 update delivery.failure_summary set announced_at = null, circuit_announced = false
 where subscription = $1 and ${HAS_RECOVERED}`;
-
-/**
- * Notes the failed attempts and failed deliveries among the updates. It runs no statement if there are none.
- *
- * @param changed the deliveries that the updates changed. The other updates are repeats, or came too late.
- */
-export async function recordFailures(
-  tx: Tx,
-  queues: readonly QueueUpdates[],
-  changed: ReadonlySet<bigint>,
-): Promise<void> {
-  const rows = queues.flatMap((queue) => summarize(queue, changed));
-  if (rows.length === 0) return;
-  const column = <T>(valueOf: (row: (typeof rows)[number]) => T): T[] => rows.map(valueOf);
-  await tx.query({
-    name: "deliveries.record-failures",
-    text: RECORD,
-    values: [
-      column(({ key }) => key),
-      encodeArray(
-        "timestamptz",
-        column(({ attempt }) => attempt?.time),
-      ),
-      column(({ attempt }) => attempt?.httpStatus),
-      encodeArray(
-        "text",
-        column(({ attempt }) => storable(attempt?.error)),
-      ),
-      column(({ count }) => count),
-      encodeArray(
-        "text",
-        column(({ reason }) => storable(reason)),
-      ),
-    ],
-  });
-}
-
-function summarize(
-  { subscription: { key }, isPull = false, updates }: QueueUpdates,
-  changed: ReadonlySet<bigint>,
-) {
-  const attempt = updates.findLast((each) => each.attempt && each.attempt.outcome !== "SUCCEEDED")?.attempt;
-  const failed = updates.filter(
-    (update) =>
-      update.transition.state === "FAILED" && changed.has(update.delivery.id) && !mayBeOwnEvent(update),
-  );
-  const last = failed.at(-1);
-  if (attempt === undefined && last === undefined) return [];
-  const reason = last?.attempt
-    ? describeFailure(withoutReceiverText(last.attempt, isPull))
-    : last && REASONS[last.transition.failureReason!];
-  return [{ key, attempt, count: failed.length, reason }];
-}
-
-function storable(text: string | undefined): string | undefined {
-  return text ? truncateText(replaceNul(text), MAX_ERROR_BYTES) : undefined;
-}
 
 /**
  * Publishes that a subscription was disabled or that its circuit opened. A circuit that opens again before the

@@ -3,7 +3,7 @@ import { type SubscriptionState } from "#core/subscriptions/subscription.ts";
 import { and, count, eq, gt, isNull, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { type SubscriptionRow } from "../deliveries/queue.ts";
+import { type SubscriptionRow } from "./queue.ts";
 import { deliveries, failureSummaries, queues, subscriptions } from "../schema/tables/deliveries.ts";
 import {
   EVERY_TENANT,

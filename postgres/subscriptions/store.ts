@@ -5,10 +5,9 @@ import { and, count, eq, isNull, type PgUpdateSetSource, sql } from "../db/drizz
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
-import { type LockedQueue, lockQueue, type SubscriptionRow } from "../deliveries/queue.ts";
-import { changeRecipients } from "../deliveries/recipients.ts";
-import { retryAllNow } from "../deliveries/repair.ts";
-import { announceSubscriptionChange } from "../deliveries/wakeups.ts";
+import { type LockedQueue, lockQueue, type SubscriptionRow, retryAllNow } from "./queue.ts";
+import { changeRecipients } from "./recipients.ts";
+import { announceSubscriptionChange } from "./wakeups.ts";
 import { queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { announceProblem, forgetOpenedCircuit } from "./failures.ts";
 import { type SubscriptionView, withoutDeliveries } from "./read.ts";

@@ -4,7 +4,7 @@ import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { type EventReader } from "#core/store/store.ts";
 import { type Admin, KafkaError } from "#event-log/log.ts";
 import { type AccountingService, type AuditLogResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
-import { isDifferentLog } from "#postgres/persist/claims.ts";
+import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 

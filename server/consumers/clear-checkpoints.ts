@@ -9,7 +9,7 @@ import {
   type ClearCheckpointsResponseSchema,
 } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { type Checkpoint, clearCheckpoints, listCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { isDifferentLog } from "#postgres/persist/claims.ts";
+import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { lockIfStopped, readControl } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { terminateStalledSessionsDuring } from "#postgres/consumers/stalled-sessions.ts";

@@ -1,7 +1,7 @@
 import { type Violation, type Result } from "#core/reason.ts";
 import { type LogRange } from "#event-log/log.ts";
 import { type Checkpoint } from "#postgres/consumers/checkpoints.ts";
-import { isDifferentLog } from "#postgres/persist/claims.ts";
+import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { type RestartKind, type Seek } from "#postgres/consumers/restarts.ts";
 
 /** Where a group should resume. */

@@ -4,7 +4,7 @@ import { type Reason } from "#core/reason.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { type Admin, KafkaError } from "#event-log/log.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { OtherGroupError } from "#postgres/persist/claims.ts";
+import { OtherGroupError } from "#postgres/consumers/claims.ts";
 import { listMembers, readControl } from "#postgres/consumers/control.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";

@@ -1,6 +1,6 @@
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { serverPools } from "#postgres/db/pools.ts";
-import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
+import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { openPool, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createRecoveryMethods } from "../recoveries/methods.ts";

@@ -1,5 +1,5 @@
 import { createChannelListener } from "#postgres/db/listener.ts";
-import { DELIVERIES_CHANNEL } from "#postgres/deliveries/wakeups.ts";
+import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
 

@@ -1,6 +1,6 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { type EventLog } from "#core/store/log.ts";
-import { outcomesOf } from "#postgres/log/outcomes.ts";
+import { outcomesOf } from "#postgres/accounting/outcomes.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";

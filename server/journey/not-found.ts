@@ -2,7 +2,7 @@ import { Code, type ConnectError } from "@connectrpc/connect";
 import { formatEventName } from "#core/event-name.ts";
 import { quote } from "#core/violations.ts";
 import { type EventLog } from "#core/store/log.ts";
-import { isDifferentLog } from "#postgres/persist/claims.ts";
+import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { countUnread } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
 import { accountingDeletedUntil } from "#postgres/accounting/retention.ts";

@@ -13,7 +13,7 @@ import {
   SubscriptionState,
   WebhookFormat,
 } from "#gen/weir/v1/subscription_pb.ts";
-import { type SubscriptionRow } from "#postgres/deliveries/queue.ts";
+import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
 import { tenantIdOf } from "../auth/auth.ts";
 import { visibleTo } from "../deliveries/mappers.ts";

@@ -11,7 +11,7 @@ import {
   type SubscriptionService,
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type LockedQueue, type SubscriptionRow } from "#postgres/deliveries/queue.ts";
+import { type LockedQueue, type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { findSubscription, getSubscription } from "#postgres/subscriptions/read.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import {

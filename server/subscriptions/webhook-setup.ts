@@ -12,7 +12,7 @@ import { type Webhooks } from "#destinations/webhook/index.ts";
 import { SecretKeyError, type WebhookSecrets } from "#destinations/webhook/keyring.ts";
 import { requesterFor } from "#destinations/webhook/requester.ts";
 import { generateSigningKey, webhookId } from "#destinations/webhook/signing.ts";
-import { type SubscriptionRow } from "#postgres/deliveries/queue.ts";
+import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { type SubscriptionValues } from "#postgres/subscriptions/store.ts";
 
 import { onAbort } from "../rpc/call.ts";

@@ -1,7 +1,7 @@
 import pg from "pg";
 import { afterAll, beforeAll, expect, it } from "vitest";
 
-import { DELIVERIES_CHANNEL } from "#postgres/deliveries/wakeups.ts";
+import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
 
 import { queryOnce } from "../faults/query.ts";
 import { sketch, toMessage } from "../server/events.ts";

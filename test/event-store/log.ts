@@ -6,7 +6,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches } from "#postgres/persist/commit.ts";
 
 import { type EventSketch, sketchEvent } from "../postgres/fixture.ts";

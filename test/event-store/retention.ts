@@ -7,7 +7,7 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { accountFor } from "#postgres/accounting/log-audit.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
 import { type Expiry } from "#postgres/retention/expire.ts";
 import { fetchHeld, listHeld } from "#postgres/retention/held-events.ts";

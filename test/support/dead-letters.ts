@@ -3,7 +3,7 @@ import { asReceived } from "#core/testing/kafka-message.ts";
 import { partitionFor } from "#core/partition-key.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
-import { insertDeadLetters, type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
+import { insertDeadLetters, type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 

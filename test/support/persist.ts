@@ -3,7 +3,7 @@ import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 import { type Age } from "#core/store/age.ts";
 import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Claim } from "#postgres/persist/claims.ts";
+import { type Claim } from "#postgres/consumers/claims.ts";
 import { type Batch, commitBatches, type PersistResult } from "#postgres/persist/commit.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { expireEvents, type Expiry } from "#postgres/retention/expire.ts";

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 
 import { type DeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type ReceivedRecord } from "#event-log/log.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createPersist, type Persist } from "../../workers/persist/persist.ts";

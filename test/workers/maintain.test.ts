@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 

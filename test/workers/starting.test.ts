@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { type OutgoingRecord } from "#event-log/log.ts";
 import { encodeRecord } from "#event-log/record.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 

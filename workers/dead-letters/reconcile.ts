@@ -10,7 +10,7 @@ import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type Admin, type ReceivedRecord } from "#event-log/log.ts";
 import { principalOf } from "#event-log/record.ts";
 import { type Topic } from "#event-log/kafka/admin/topics.ts";
-import { type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
+import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 import { findDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {

@@ -3,7 +3,7 @@ import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { workerPools } from "#postgres/db/pools.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
-import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
+import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { createNoticeTasks } from "../notices/tasks.ts";

@@ -1,6 +1,6 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { announceWorker, type Claimant, renewQueues } from "#postgres/deliveries/leases.ts";
-import { announceSubscriptionChange } from "#postgres/deliveries/wakeups.ts";
+import { announceSubscriptionChange } from "#postgres/subscriptions/wakeups.ts";
 
 import { type Dispatcher } from "./dispatcher.ts";
 import { type Recorder } from "./recorder.ts";

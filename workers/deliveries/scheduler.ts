@@ -5,7 +5,7 @@ import { type CreatedDelivery } from "#postgres/deliveries/create.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import { type Handover, type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { type Claimant, signOff, sweepQueues } from "#postgres/deliveries/leases.ts";
-import { announceSubscriptionChange, wakeQueues } from "#postgres/deliveries/wakeups.ts";
+import { announceSubscriptionChange, wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { createPeriodicTask } from "../periodic.ts";

@@ -9,13 +9,13 @@ import {
 } from "#core/erasures/erasure.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type EventSummary } from "#core/event.ts";
+import { withinStep } from "#core/store/steps.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
 import { judgeDeadLetters } from "#event-log/dead-letters/erased.ts";
 import { selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { matchHeldEvents } from "#postgres/erasures/held-events.ts";
 import { STEP_ITEMS } from "#postgres/erasures/list.ts";
-import { withinStep } from "#postgres/recoveries/events.ts";
 
 import { type ErasureOptions } from "./options.ts";
 

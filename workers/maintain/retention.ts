@@ -1,7 +1,8 @@
 import { type Age, subtractAge } from "#core/store/age.ts";
 import { type Task } from "#core/store/maintenance.ts";
 import { periodOfSize, periodSize } from "#core/store/periods.ts";
-import { deleteDuplicates, type LogStarts } from "#postgres/accounting/retention.ts";
+import { deleteDuplicates } from "#postgres/accounting/retention.ts";
+import { type LogStarts } from "#postgres/log/positions.ts";
 import { atMostDatabaseTime, expireEvents, type Expiry } from "#postgres/retention/expire.ts";
 import { releaseHeld } from "#postgres/retention/held-events.ts";
 import { type Logger } from "#runtime/log.ts";

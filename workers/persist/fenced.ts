@@ -1,4 +1,4 @@
-import { type Claim } from "#postgres/persist/claims.ts";
+import { type Claim } from "#postgres/consumers/claims.ts";
 
 /** The claim on a partition is no longer valid. Nothing was written, and nothing can be written under it again. */
 export class FencedError extends Error {

@@ -1,6 +1,6 @@
 import { type DeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type ConsumerHandler, type LogRange, type TopicPartition } from "#event-log/log.ts";
-import { type Claim, REJECTED_LOG, setLogId, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, REJECTED_LOG, setLogId, takeOver } from "#postgres/consumers/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createProgressHints } from "#postgres/log/progress-hints.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { type LogRange } from "#event-log/log.ts";
-import { type Claim, REJECTED_LOG } from "#postgres/persist/claims.ts";
+import { type Claim, REJECTED_LOG } from "#postgres/consumers/claims.ts";
 
 import { createFindStart } from "./starting-offset.ts";
 

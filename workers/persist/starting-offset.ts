@@ -1,5 +1,5 @@
 import { type LogRange } from "#event-log/log.ts";
-import { type Claim, REJECTED_LOG } from "#postgres/persist/claims.ts";
+import { type Claim, REJECTED_LOG } from "#postgres/consumers/claims.ts";
 
 /** Where to start reading a partition. */
 export type StartingOffset =

@@ -17,7 +17,7 @@ import {
 } from "../../db/drizzle.ts";
 import { bytea, int8, timestampMicros } from "../../db/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
-import { destinationColumn } from "../../subscriptions/destination.ts";
+import { destinationColumn } from "../destination.ts";
 
 // migrations/0038_subscriptions.sql describes the columns.
 
@@ -135,7 +135,7 @@ export const attemptCounts = schema.table(
   (table) => [primaryKey({ columns: [table.subscription, table.time, table.durationBin] })],
 );
 
-/** An outbox for Kafka. See postgres/deliveries/notices.ts for the bodies. */
+/** An outbox for Kafka. See postgres/subscriptions/notices.ts for the bodies. */
 export const notices = schema.table(
   "notice",
   {

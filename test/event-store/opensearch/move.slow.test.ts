@@ -9,7 +9,7 @@ import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { readStoreChoice, USES_OPENSEARCH } from "#event-store/installation.ts";
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 

@@ -9,7 +9,7 @@ import { createAliasedIndex } from "#event-store/opensearch/indices.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { createOpenSearchWriter } from "#event-store/opensearch/writer.ts";
 import { readStoreChoice } from "#event-store/installation.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 

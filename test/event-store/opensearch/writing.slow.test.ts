@@ -9,7 +9,7 @@ import { createOpenSearchMaintenance } from "#event-store/opensearch/index.ts";
 import { createOpenSearchWriter } from "#event-store/opensearch/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { listIndices } from "#event-store/opensearch/catalog/indices.ts";
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
 import { createSubscription } from "#postgres/subscriptions/store.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";

@@ -7,7 +7,7 @@ import {
   listCheckpoints,
   moveCheckpoints,
 } from "#postgres/consumers/checkpoints.ts";
-import { type Claim, OtherGroupError, REJECTED_LOG, setLogId, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, OtherGroupError, REJECTED_LOG, setLogId, takeOver } from "#postgres/consumers/claims.ts";
 import { type Batch, skipRange } from "#postgres/persist/commit.ts";
 import { accountFor, type OffsetAccounting, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";

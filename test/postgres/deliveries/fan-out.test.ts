@@ -10,7 +10,7 @@ import { FRONT } from "#postgres/deliveries/position.ts";
 import { listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
 import { CLOSED_CIRCUIT } from "#core/deliveries/circuit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
 import {
   changeSubscription,

@@ -5,8 +5,8 @@ import { transaction } from "#postgres/db/tx.ts";
 import { applyRetention, cancelPrivate } from "#postgres/deliveries/cleanup.ts";
 import { readDue } from "#postgres/deliveries/due.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
-import { changeRecipients } from "#postgres/deliveries/recipients.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { changeRecipients } from "#postgres/subscriptions/recipients.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { findHeld, holdEvents } from "#postgres/retention/held-events.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 

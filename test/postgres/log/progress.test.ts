@@ -1,7 +1,7 @@
 import pg from "pg";
 import { afterEach, describe, expect, test, vi } from "vitest";
 
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { createProgressHints, PROGRESS_CHANNEL } from "#postgres/log/progress-hints.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";

@@ -1,8 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
-import { insertDeadLetters, type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { insertDeadLetters, type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
 import { accountFor } from "#postgres/accounting/log-audit.ts";
 import { transaction } from "#postgres/db/tx.ts";

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { expect, test } from "vitest";
 
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest"
 
 import { Severity } from "#gen/weir/v1/event_pb.ts";
 import { type GetOverviewResponse } from "#gen/weir/v1/overview_pb.ts";
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { MAX_VALUES, rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { MAX_TAIL } from "#event-store/postgres/rollups/counts.ts";

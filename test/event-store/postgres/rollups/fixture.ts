@@ -3,7 +3,7 @@ import { afterEach, expect } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { transaction } from "#postgres/db/tx.ts";

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { filterOf } from "#core/testing/event-sketch.ts";
-import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";

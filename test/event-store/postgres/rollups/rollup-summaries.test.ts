@@ -4,7 +4,7 @@ import { withoutField } from "#core/filter/without-field.ts";
 import { type Field } from "#core/filter/tree.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { type FacetField } from "#core/store/search.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { SEVERITY_RANGE } from "#event-store/postgres/event-row.ts";
 import { facetEvents } from "#event-store/postgres/search/facets.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";

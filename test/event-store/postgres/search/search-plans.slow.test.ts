@@ -4,7 +4,7 @@ import { parseFilter } from "#core/filter/parse.ts";
 import { type FacetField, type SearchQuery } from "#core/store/search.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { facetEvents } from "#event-store/postgres/search/facets.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { exportEvents, SEARCH_SETTINGS, searchEvents } from "#event-store/postgres/search/search.ts";

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
 import { type PersistResult } from "#postgres/persist/commit.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import { findTimelessRetries } from "#event-store/postgres/write/timeless.ts";

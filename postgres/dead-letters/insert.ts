@@ -1,15 +1,29 @@
-import { occurredAt } from "#core/event-time.ts";
 import { type RecordAttributes } from "#core/dead-letters/attributes.ts";
 import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
-import { type Duplicate } from "#core/store/writer.ts";
 
 import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
-import { linkFailedReplays } from "../dead-letters/resolution.ts";
-import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from "./record-values.ts";
+import { linkFailedReplays } from "./resolution.ts";
+import { truncateText, replaceNul } from "../db/text.ts";
 import { type Tx } from "../db/tx.ts";
+
+/** How many bytes of a record's key or value the dead-letter index keeps. */
+export const PREVIEW_BYTES = 512;
+
+/**
+ * How many UTF-8 bytes of each text the dead-letter index keeps. The attribute limits equal the default ingest limits,
+ * so attributes that came through Weir are not truncated.
+ */
+export const DEAD_LETTER_TEXT_BYTES = {
+  source: 1_024,
+  id: 512,
+  type: 256,
+  subject: 1_024,
+  principal: 1_024,
+  detail: 2_048,
+} as const;
 
 /** A dead-lettered record, as written to the dead-letter index. */
 export interface DeadLetteredRecord {
@@ -131,42 +145,4 @@ export async function insertDeadLetters(
     replayOf?.group === group && replayOf.topic === position.topic ? [{ group, ...position, replayOf }] : [],
   );
   await linkFailedReplays(tx, failedReplays);
-}
-
-const INSERT_DUPLICATES = `
-insert into events.duplicate as known (topic, partition, "offset", source, id, occurred_at, differs)
-select topic, partition, "offset", source, id, occurred_at, differs = 1
-from unnest($1::text[], $2::int4[], $3::int8[], $4::text[], $5::text[], $6::timestamptz[], $7::int2[])
-  as repeat (topic, partition, "offset", source, id, occurred_at, differs)
-on conflict (topic, partition, "offset") do update
-set source = excluded.source, id = excluded.id, occurred_at = excluded.occurred_at, differs = excluded.differs, recorded_at = now()
-where known.recorded_at < $8`;
-
-/**
- * Records each duplicate. Redeliveries of the same record are left out, because their offset already has an event row.
- * Rows older than `logSince` (see `Claim`) belong to a previous log and are replaced.
- */
-export async function insertDuplicates(
-  tx: Tx,
-  duplicates: readonly Duplicate[],
-  logSince: string,
-): Promise<void> {
-  const others = duplicates.filter(({ isSamePosition }) => !isSamePosition);
-  if (others.length === 0) return;
-  const list = <T extends ElementType>(type: T, valueOf: (repeat: Duplicate) => ElementValue<T>): Buffer =>
-    encodeArray(type, others.map(valueOf));
-  await tx.query({
-    name: "accounting.duplicates",
-    text: INSERT_DUPLICATES,
-    values: [
-      list("text", ({ event }) => event.position.topic),
-      list("int4", ({ event }) => event.position.partition),
-      list("int8", ({ event }) => event.position.offset),
-      list("text", ({ event }) => event.event.source),
-      list("text", ({ event }) => event.event.id),
-      list("timestamptz", ({ event }) => occurredAt(event)),
-      list("int2", ({ differs }) => Number(differs)),
-      logSince,
-    ],
-  });
 }

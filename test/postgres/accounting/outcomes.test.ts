@@ -1,8 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
-import { takeOver } from "#postgres/persist/claims.ts";
-import { outcomesOf } from "#postgres/log/outcomes.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
+import { outcomesOf } from "#postgres/accounting/outcomes.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";

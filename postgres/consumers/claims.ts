@@ -1,7 +1,7 @@
 import { weirCommand } from "#runtime/installation.ts";
 import { isUniqueViolation } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
-import { terminateStalledSessionsDuring } from "../consumers/stalled-sessions.ts";
+import { terminateStalledSessionsDuring } from "./stalled-sessions.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** The right to write a group's checkpoint for one partition, until another member takes the partition over. */

@@ -3,7 +3,7 @@ import { type EventLog } from "#core/store/log.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { isExpired } from "../retention/expired-ranges.ts";
-import { logStartTimes } from "./resets.ts";
+import { logStartTimes } from "../log/resets.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 

@@ -4,16 +4,24 @@ import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { createMatcher, type Matcher } from "#core/subscriptions/matcher.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
-import { type Subscription } from "#core/subscriptions/subscription.ts";
+import {
+  type PullDestination,
+  type Subscription,
+  type WebhookDestination,
+} from "#core/subscriptions/subscription.ts";
 import { tenantOf } from "#core/tenants/tenant.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
-import { type Recipient } from "./create.ts";
 
 // Storing holds the subscriptions that its events could match with a shared lock, and a change takes that lock
 // exclusively. So a transaction that stores events either commits before the change does, or sees it. The operator's
 // subscriptions have one lock and are cached. Tenants' are locked by tenant and read for each batch.
+
+/** What creating a delivery needs to know of its subscription. */
+export interface Recipient extends Pick<Subscription, "key" | "tenant" | "ordered"> {
+  readonly destination: Pick<WebhookDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce">;
+}
 
 type Row = Recipient & Pick<Subscription, "id" | "filter">;
 

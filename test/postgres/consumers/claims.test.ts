@@ -3,7 +3,7 @@ import pg from "pg";
 import { expect, test, vi } from "vitest";
 
 import { createEventStore } from "#event-store/postgres/index.ts";
-import { type Claim, OtherGroupError, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, OtherGroupError, takeOver } from "#postgres/consumers/claims.ts";
 import { type PersistResult, type StoredCounts } from "#postgres/persist/commit.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { classify } from "#postgres/db/errors.ts";

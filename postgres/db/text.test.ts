@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { truncateText } from "./record-values.ts";
+import { truncateText } from "./text.ts";
 
 test("keeps text within the limit, and truncates longer text at a character boundary", () => {
   expect(truncateText("é".repeat(5), 10)).toBe("é".repeat(5));
