@@ -76,7 +76,7 @@ function commandsOf({ language, text }: Block, { replace }: Example): string {
   writeFileSync(join(cwd, file), own);
   return language === "sql"
     ? `psql "$DATABASE_URL" -v ON_ERROR_STOP=1 -f ${file}`
-    : `node --import ./examples/local.ts ${file}`;
+    : `npm run --silent example -- ${file}`;
 }
 
 describe.skipIf(findProgram("--version", ["psql"]) === undefined)("the manual", () => {
