@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 
-import { classifyResponse, retriedStatuses } from "./http-outcome.ts";
+import { retriedStatuses } from "../subscriptions/subscription.ts";
+import { classifyResponse } from "./http-outcome.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 

@@ -1,4 +1,3 @@
-import { type RetryPolicy } from "../subscriptions/subscription.ts";
 import { type AttemptOutcome } from "./delivery.ts";
 
 /** What a webhook response means for its delivery. */
@@ -11,13 +10,6 @@ export interface HttpOutcome {
 /** The lower limit keeps `Retry-After: 0`, which uses up no attempt, from becoming a busy loop. */
 const MIN_RETRY_AFTER_MS = 1_000;
 const MAX_RETRY_AFTER_MS = 10 * 3_600_000;
-
-const ALL_4XX: readonly number[] = Array.from({ length: 100 }, (_, index) => 400 + index);
-
-/** The 4xx statuses that a policy retries, for {@link classifyResponse}. */
-export function retriedStatuses({ statuses, allStatuses }: RetryPolicy): readonly number[] {
-  return allStatuses ? ALL_4XX : statuses;
-}
 
 /**
  * Classifies a webhook response.

@@ -5,7 +5,7 @@ export interface SubscriptionSpec {
   readonly filter: string;
   readonly ordered: boolean;
   readonly retry: RetryPolicy;
-  readonly destination: WebhookDestination | PullDestination;
+  readonly destination: Destination;
 }
 
 export interface RetryPolicy {
@@ -17,15 +17,50 @@ export interface RetryPolicy {
   readonly allStatuses?: boolean | undefined;
 }
 
-/** The values of WebhookFormat in proto/weir/v1/subscription.proto, in its order from 1. */
-export const WEBHOOK_FORMATS = ["structured", "binary", "thin", "json", "template"] as const;
+const ALL_4XX: readonly number[] = Array.from({ length: 100 }, (_, index) => 400 + index);
 
-export interface WebhookDestination {
-  readonly kind: "webhook";
+/** The 4xx statuses that a policy retries. */
+export function retriedStatuses({ statuses, allStatuses }: RetryPolicy): readonly number[] {
+  return allStatuses ? ALL_4XX : statuses;
+}
+
+export type Destination = PushDestination | PullDestination;
+
+/** A destination that Weir sends to. Each kind has a folder in destinations/. */
+export type PushDestination = WebhookDestination;
+
+export const PUSH_KINDS = ["webhook"] as const;
+
+export type PushKind = (typeof PUSH_KINDS)[number];
+
+/** Whether Weir sends the deliveries. Otherwise clients pull them. */
+export function isPush<T extends Pick<Destination, "kind">>(
+  destination: T,
+): destination is Extract<T, { readonly kind: PushKind }> {
+  return destination.kind !== "pull";
+}
+
+/** What every kind of {@link PushDestination} has. Code outside its folder, SQL included, needs no more. */
+export interface PushSettings {
+  readonly kind: PushKind;
   /** Only the origin if the URL is secret. */
   readonly url: string;
   /** Set if the URL is among the subscription's encrypted secrets. It is random, and changes with the URL. */
   readonly secretUrlId?: string | undefined;
+  readonly timeoutMs: number;
+  readonly maxInFlight: number;
+  readonly maxPerSecond?: number | undefined;
+  /** The rate that the receiver granted. */
+  readonly allowedPerMinute?: number | undefined;
+  /** The credentials that were erased because an origin changed. Never empty. While it is set, nothing is sent. */
+  readonly missingCredentials?: readonly string[] | undefined;
+}
+
+/** The values of WebhookFormat in proto/weir/v1/subscription.proto, in its order from 1. */
+export const WEBHOOK_FORMATS = ["structured", "binary", "thin", "json", "template"] as const;
+
+export interface WebhookDestination extends PushSettings {
+  readonly kind: "webhook";
   /** The values are among the subscription's encrypted secrets. */
   readonly headerNames: readonly string[];
   readonly format: (typeof WEBHOOK_FORMATS)[number];
@@ -34,16 +69,9 @@ export interface WebhookDestination {
   readonly signature: "hmac" | "ed25519";
   /** The current Ed25519 verification key. */
   readonly publicKey?: string | undefined;
-  readonly timeoutMs: number;
-  readonly maxInFlight: number;
-  readonly maxPerSecond?: number | undefined;
   readonly handshake: boolean;
-  /** The rate that the endpoint granted in the handshake. */
-  readonly allowedPerMinute?: number | undefined;
   readonly oauth?: WebhookOAuth | undefined;
   readonly tls?: WebhookTls | undefined;
-  /** The credentials that were erased because an origin changed. Never empty. While it is set, nothing is sent. */
-  readonly missingCredentials?: readonly string[] | undefined;
 }
 
 /** The client secret is among the subscription's encrypted secrets. */
@@ -80,12 +108,17 @@ export interface Subscription extends SubscriptionSpec {
   /** Incremented by every change. */
   readonly revision: number;
   readonly state: SubscriptionState;
-  /** A webhook's signing keys and credentials, encrypted. */
+  /** The signing keys and credentials of a push destination, encrypted. */
   readonly secrets: Uint8Array | null;
 }
 
-/** Whether two versions of a webhook have the same URL, secret or not. */
-export function isSameUrl(a: WebhookDestination, b: WebhookDestination): boolean {
+/** A subscription whose deliveries Weir sends. */
+export interface PushSubscription extends Subscription {
+  readonly destination: PushDestination;
+}
+
+/** Whether two versions of a destination have the same URL, secret or not. */
+export function isSameUrl(a: PushSettings, b: PushSettings): boolean {
   return a.url === b.url && a.secretUrlId === b.secretUrlId;
 }
 

@@ -1,51 +1,20 @@
-import { type Attempt } from "#core/deliveries/delivery.ts";
 import { classifyResponse } from "#core/deliveries/http-outcome.ts";
-import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
-import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
+import { retriedStatuses, type RetryPolicy } from "#core/subscriptions/subscription.ts";
 import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 
-import { type HttpClient } from "./http-client.ts";
-import { type WebhookSecrets } from "./keyring.ts";
+import { type Endpoint, type Outbound, type Sent } from "../driver.ts";
+import { type Exchange } from "../http-client.ts";
 import { requesterFor } from "./requester.ts";
+import { type PlainWebhook } from "./secrets.ts";
 import { createSigner } from "./signing.ts";
 
-export interface EndpointOptions {
-  readonly client: HttpClient;
-  /** Whose webhook it is; undefined for the operator's. A tenant is not sent the producer's trace context. */
-  readonly tenant: string | undefined;
-  readonly destination: WebhookDestination;
-  readonly secrets: WebhookSecrets;
-  readonly retryStatuses: readonly number[];
-  /** This installation's name in the CloudEvents handshake. */
-  readonly origin: string;
-}
-
-/** An attempt that has ended. */
-export interface Sent {
-  readonly attempt: Omit<Attempt, "probe">;
-  readonly retryAfterMs?: number | undefined;
-}
-
-/** A request in flight. */
-export interface Sending {
-  /** Never rejects. */
-  readonly sent: Promise<Sent>;
-  abort(error: string): void;
-}
-
-/** Signs an event and posts it, as one attempt. */
-export type Endpoint = (webhookId: string, event: OutgoingEvent) => Sending;
-
-export function createEndpoint({
-  client,
-  tenant,
-  destination,
-  secrets,
-  retryStatuses,
-  origin,
-}: EndpointOptions): Endpoint {
+/** Signs each event and posts it. A tenant is not sent the producer's trace context. */
+export function createEndpoint(webhook: PlainWebhook, outbound: Outbound, retry: RetryPolicy): Endpoint {
+  const { destination, secrets } = webhook;
+  const { tenant, origin } = outbound;
+  const retryStatuses = retriedStatuses(retry);
   const encoder = createEncoder(destination);
-  const request = requesterFor(client, destination, secrets, tenant);
+  const request = requesterFor(webhook, outbound);
   const keys = secrets.keys.map(({ secret, expiresAt = Infinity }) => ({
     sign: createSigner(secret),
     expiresAt,
@@ -86,12 +55,12 @@ export function createEndpoint({
         retryAfterMs,
       };
     });
-    return { sent, abort };
+    return { result: sent, abort };
   };
 }
 
 /** The event cannot be encoded, and a retry would not change that. */
-function notSent(now: number, error: string): Sending {
+function notSent(now: number, error: string): Exchange<Sent> {
   const attempt = { time: BigInt(now) * 1_000n, durationMs: 0, outcome: "REJECTED", error } as const;
-  return { sent: Promise.resolve({ attempt }), abort: () => {} };
+  return { result: Promise.resolve({ attempt }), abort: () => {} };
 }

@@ -1,24 +1,50 @@
-import { type Requester } from "./requester.ts";
+import { type Result } from "#core/reason.ts";
+import { isSameUrl, type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { reject } from "#core/violations.ts";
 
-/** The endpoint's reply to the handshake. */
-export type Consent =
-  | { readonly isGranted: true; readonly allowedPerMinute: number | undefined }
-  | { readonly isGranted: false; readonly reason: string };
+import { type Outbound } from "../driver.ts";
+import { type Exchange, type HttpResult } from "../http-client.ts";
+import { requesterFor } from "./requester.ts";
+import { type PlainWebhook } from "./secrets.ts";
 
-/** Asks an endpoint for consent, as in section 4 of the CloudEvents webhook specification. A status alone is not consent. */
-export async function requestConsent(request: Requester, origin: string): Promise<Consent> {
-  const response = await request({ method: "OPTIONS", headers: ["webhook-request-origin", origin] }).result;
-  if (response.error !== undefined) return { isGranted: false, reason: response.error };
-  const header = (name: string): string | undefined =>
-    response.headers?.[name]?.toString().trim().toLowerCase();
+/**
+ * Asks an endpoint for consent, as in section 4 of the CloudEvents webhook specification, and adds the rate that it
+ * grants. Consent lasts while the URL stays the same.
+ */
+export async function requestConsent(
+  webhook: PlainWebhook,
+  outbound: Outbound,
+  run: (start: () => Exchange) => Promise<HttpResult>,
+  before?: WebhookDestination,
+): Promise<Result<WebhookDestination>> {
+  const { destination } = webhook;
+  const { origin } = outbound;
+  const granted = (allowedPerMinute?: number) =>
+    ({ ok: true, value: { ...destination, allowedPerMinute } }) as const;
+  if (!hasHandshake(destination)) return granted();
+  if (before && hasHandshake(before) && isSameUrl(before, destination))
+    return granted(before.allowedPerMinute);
+
+  const request = requesterFor(webhook, outbound);
+  const { status, headers, error } = await run(() =>
+    request({ method: "OPTIONS", headers: ["webhook-request-origin", origin] }),
+  );
+  if (error !== undefined) return refused(error);
+  const header = (name: string): string | undefined => headers?.[name]?.toString().trim().toLowerCase();
   const allowed = header("webhook-allowed-origin");
   if (allowed !== "*" && allowed !== origin.toLowerCase())
-    return {
-      isGranted: false,
-      reason: `It returned ${response.status} without "WebHook-Allowed-Origin: ${origin}".`,
-    };
+    return refused(`It returned ${status} without "WebHook-Allowed-Origin: ${origin}".`);
   const rate = header("webhook-allowed-rate") ?? "*";
-  if (rate === "*") return { isGranted: true, allowedPerMinute: undefined };
-  if (/^[1-9]\d{0,8}$/.test(rate)) return { isGranted: true, allowedPerMinute: Number(rate) };
-  return { isGranted: false, reason: 'Its WebHook-Allowed-Rate is neither "*" nor a positive integer.' };
+  if (rate === "*") return granted();
+  if (/^[1-9]\d{0,8}$/.test(rate)) return granted(Number(rate));
+  return refused('Its WebHook-Allowed-Rate is neither "*" nor a positive integer.');
+}
+
+/** An endpoint may need credentials to consent, so the handshake waits for the update that enters them. */
+function hasHandshake({ handshake, missingCredentials }: WebhookDestination): boolean {
+  return handshake && missingCredentials === undefined;
+}
+
+function refused(reason: string): Result<never> {
+  return reject("", "HANDSHAKE_FAILED", `The endpoint did not consent to the webhook handshake. ${reason}`);
 }

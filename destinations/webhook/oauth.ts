@@ -9,8 +9,8 @@ import {
   type HttpResult,
   timeoutError,
   USER_AGENT,
-} from "./http-client.ts";
-import { createRedactor } from "./redaction.ts";
+} from "../http-client.ts";
+import { createRedactor } from "../redaction.ts";
 
 // The client credentials grant of OAuth 2.0: RFC 6749, section 4.4.
 

@@ -3,12 +3,15 @@ import {
   createPrivateKey,
   createSecretKey,
   generateKeyPairSync,
-  hash,
   randomBytes,
   sign,
 } from "node:crypto";
 
+import { type Result } from "#core/reason.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { reject } from "#core/violations.ts";
+
+import { type PlainWebhook } from "./secrets.ts";
 
 // Standard Webhooks 1.0: https://www.standardwebhooks.com
 
@@ -30,6 +33,32 @@ export function generateSigningKey(scheme: WebhookDestination["signature"]): Gen
   };
 }
 
+/** Every key adds a signature to each request. */
+const MAX_SIGNING_KEYS = 5;
+
+/** Implements `Driver.signing.addKey`. */
+export function addKey(
+  { destination, secrets }: PlainWebhook,
+  given: string,
+  oldKeysExpireAt: number,
+): Result<PlainWebhook & { readonly secret: string }> {
+  const now = Date.now();
+  const old = secrets.keys
+    .map(({ secret, expiresAt = Infinity }) => ({ secret, expiresAt: Math.min(expiresAt, oldKeysExpireAt) }))
+    .filter(({ expiresAt }) => expiresAt > now);
+  if (old.length >= MAX_SIGNING_KEYS) {
+    const description = `${MAX_SIGNING_KEYS} keys are already signing. Wait for one to expire, or rotate with an overlap of 0.`;
+    return reject("", "TOO_MANY_SECRETS", description);
+  }
+  const { secret, publicKey } = given === "" ? generateSigningKey(destination.signature) : { secret: given };
+  const value = {
+    destination: { ...destination, publicKey },
+    secrets: { ...secrets, keys: [{ secret }, ...old.filter((key) => key.secret !== secret)] },
+    secret: publicKey === undefined ? secret : "",
+  };
+  return { ok: true, value };
+}
+
 /** Returns one entry of the `webhook-signature` header. `timestamp` is in seconds since 1970. */
 export type Signer = (id: string, timestamp: number, body: Uint8Array) => string;
 
@@ -44,13 +73,4 @@ export function createSigner(secret: string): Signer {
   const key = createPrivateKey({ key: bytes, format: "der", type: "pkcs8" });
   return (id, timestamp, body) =>
     `v1a,${sign(null, Buffer.concat([Buffer.from(`${id}.${timestamp}.`), body]), key).toString("base64")}`;
-}
-
-/**
- * The `webhook-id` of an event for a subscription. It is the same for every retry and recovery.
- *
- * @param occurredAt the event's time as stored, in microseconds since 1970.
- */
-export function webhookId(subscriptionUid: string, source: string, id: string, occurredAt: bigint): string {
-  return `msg_${hash("sha256", `${subscriptionUid}\0${source}\0${id}\0${occurredAt}`, "hex").slice(0, 32)}`;
 }

@@ -1,6 +1,7 @@
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
 import { type Matcher } from "#core/subscriptions/matcher.ts";
+import { isPush } from "#core/subscriptions/subscription.ts";
 
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
@@ -38,15 +39,14 @@ const MAX_HANDOVER = 500;
 
 /** See {@link FanOut}. */
 export function beginFanOut(db: Pick<Database, "notifierOf">, scheduler: LocalScheduler | undefined): FanOut {
-  const keys = { webhook: new Set<number>(), pull: new Set<number>() };
+  const keys = { push: new Set<number>(), pull: new Set<number>() };
   let handover: Handover | undefined;
 
   // A generator, so that only one parsed payload and one statement's rows are in memory at a time.
   function* matches(match: Matcher<Recipient>, events: readonly StoredEvent[]): Generator<Match> {
     for (const stored of events) {
       const recipients = match(examine(stored));
-      for (const { key, destination } of recipients)
-        keys[destination.kind === "pull" ? "pull" : "webhook"].add(key);
+      for (const { key, destination } of recipients) (isPush(destination) ? keys.push : keys.pull).add(key);
       yield { stored, recipients };
     }
   }
@@ -59,7 +59,7 @@ export function beginFanOut(db: Pick<Database, "notifierOf">, scheduler: LocalSc
       handover = scheduler?.expect(created);
     },
     committed() {
-      wakeQueues(db, [...keys.pull, ...(handover?.complete(keys.webhook) ?? keys.webhook)]);
+      wakeQueues(db, [...keys.pull, ...(handover?.complete(keys.push) ?? keys.push)]);
       handover = undefined;
     },
     [Symbol.dispose]: () => handover?.cancel(),

@@ -1,6 +1,6 @@
 import { type Circuit } from "#core/deliveries/circuit.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
-import { type Subscription } from "#core/subscriptions/subscription.ts";
+import { type PushDestination, type PushSubscription } from "#core/subscriptions/subscription.ts";
 
 import { microsSql } from "../db/columns.ts";
 import { count, eq, gt, sql } from "../db/drizzle.ts";
@@ -8,11 +8,11 @@ import { type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { deliveryWorkers } from "../schema/tables/deliveries.ts";
-import { toDestination } from "../schema/destination.ts";
+import { IS_PUSH, toDestination } from "../schema/destination.ts";
 import { unattempted } from "./probe.ts";
 import { type QueuePosition } from "./position.ts";
 
-// A worker leases a whole webhook subscription, so its in-flight count, rate and circuit are local to that worker. These
+// A worker leases a whole push subscription, so its in-flight count, rate and circuit are local to that worker. These
 // are the leases of db/lease.ts, as prepared statements, because a quiet webhook needs one for every delivery.
 
 /** A worker's lease on a subscription. Its id is the subscription's key. */
@@ -20,7 +20,7 @@ export type QueueLease = Lease<number>;
 
 /** A subscription with the state that its dispatcher keeps. */
 export interface DispatchState {
-  readonly subscription: Subscription;
+  readonly subscription: PushSubscription;
   readonly circuit: Circuit | null;
   readonly lane: Lane;
 }
@@ -39,7 +39,7 @@ export function leaseParameters(leases: readonly QueueLease[]): [number[], bigin
   return [leases.map(({ id }) => id), leases.map(({ epoch }) => epoch)];
 }
 
-const IS_ACTIVE_WEBHOOK = `deleted_at is null and state = 'ACTIVE' and destination ->> 'kind' <> 'pull'
+const IS_SENDABLE = `deleted_at is null and state = 'ACTIVE' and ${IS_PUSH}
   and destination -> 'missingCredentials' is null`;
 
 // $1 is the worker, $2 the length of a lease, and $3 the worker's time, by which holds are measured. A lease that
@@ -48,12 +48,12 @@ const IS_CLAIMABLE = `
   (owner = $1 or lease_until is null or lease_until not between clock_timestamp() and ${leaseEnd("$2")})
   and coalesce((circuit ->> 'holdUntil')::float8, 0) <= $3
   and (coalesce((circuit ->> 'retriesHeldUntil')::float8, 0) <= $3 or (select true ${unattempted("queue.subscription")} limit 1))
-  and (select ${IS_ACTIVE_WEBHOOK} from delivery.subscription where key = queue.subscription)`;
+  and (select ${IS_SENDABLE} from delivery.subscription where key = queue.subscription)`;
 
 const SUBSCRIPTION_COLUMNS =
   "key, id, tenant, uid, revision, description, filter, ordered, retry, destination, state, secrets";
 
-type StateRow = Subscription & Omit<DispatchState, "subscription">;
+type StateRow = PushSubscription & Omit<DispatchState, "subscription">;
 
 // Each step of the recursion jumps to the next subscription in delivery_due_idx, so idle subscriptions cost nothing.
 const SWEEP = `
@@ -131,7 +131,7 @@ select epoch, circuit, lane, found.* from claimed, lateral (
 ) as found`;
 
 /**
- * Leases those of these subscriptions that are active webhooks, have a due delivery, are not on hold, and are not held by
+ * Leases those of these subscriptions that Weir sends, are active, have a due delivery, are not on hold, and are not held by
  * another worker. It fences their previous holders, and skips locked queues.
  */
 export async function claimQueues(
@@ -152,7 +152,7 @@ export async function claimQueues(
 
 const LOAD = `
 select circuit, lane, found.* from delivery.queue, lateral (
-  select ${SUBSCRIPTION_COLUMNS} from delivery.subscription where key = queue.subscription and ${IS_ACTIVE_WEBHOOK} offset 0
+  select ${SUBSCRIPTION_COLUMNS} from delivery.subscription where key = queue.subscription and ${IS_SENDABLE} offset 0
 ) as found where ${IS_LEASED}`;
 
 /** Reads leased subscriptions again, by key. Those whose lease is lost or that are no longer active are absent. */
@@ -166,7 +166,10 @@ export async function reloadQueues(
 
 function toState({ circuit, lane, ...subscription }: StateRow): DispatchState {
   return {
-    subscription: { ...subscription, destination: toDestination(subscription.destination) },
+    subscription: {
+      ...subscription,
+      destination: toDestination(subscription.destination) as PushDestination,
+    },
     circuit,
     lane,
   };

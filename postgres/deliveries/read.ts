@@ -44,7 +44,7 @@ export interface DeliveryQuery extends SubscriptionSet {
 
 const MAX_ATTEMPTS_SHOWN = 100;
 
-// As webhookId in destinations/webhook/signing.ts. An index of this value would slow down every delivery, for a rare search.
+// As webhookId in destinations/webhook-id.ts. An index of this value would slow down every delivery, for a rare search.
 const WEBHOOK_ID = sql.raw(`'msg_' || encode(substr(sha256(
   convert_to(uid::text, 'UTF8') || '\\x00'::bytea || convert_to(source, 'UTF8') || '\\x00'::bytea || convert_to(event_id, 'UTF8')
   || '\\x00'::bytea || convert_to(${microsSql("occurred_at")}::text, 'UTF8')), 1, 16), 'hex')`);

@@ -1,11 +1,15 @@
-import { needsVersion2, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { type Destination, needsVersion2, PUSH_KINDS } from "#core/subscriptions/subscription.ts";
 
 import { customType } from "../db/drizzle.ts";
 
-type Destination = SubscriptionSpec["destination"];
-
 /** Weir 0.2 takes only the kind "webhook" for a webhook, so it leaves those of this kind alone. */
 const VERSION_2 = "webhook-v2";
+
+/** SQL: the kind of the column `destination`. */
+export const KIND: string = `replace(destination ->> 'kind', '${VERSION_2}', 'webhook')`;
+
+/** SQL: whether this version of Weir sends to it. */
+export const IS_PUSH: string = `${KIND} in ('${PUSH_KINDS.join("', '")}')`;
 
 /** Converts the parsed JSON of the column `delivery.subscription.destination`. */
 export function toDestination(json: unknown): Destination {
@@ -13,7 +17,7 @@ export function toDestination(json: unknown): Destination {
   return (stored.kind === VERSION_2 ? { ...stored, kind: "webhook" } : stored) as Destination;
 }
 
-/** The type of that column. In SQL, a webhook is a destination whose kind is not 'pull'. */
+/** The type of that column. */
 export const destinationColumn = customType<{ data: Destination; driverData: unknown }>({
   dataType: () => "jsonb",
   toDriver: (value) =>

@@ -7,12 +7,13 @@ import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import {
   type PullDestination,
   type Subscription,
-  type WebhookDestination,
+  type PushDestination,
 } from "#core/subscriptions/subscription.ts";
 import { tenantOf } from "#core/tenants/tenant.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
+import { KIND } from "../schema/destination.ts";
 
 // Storing holds the subscriptions that its events could match with a shared lock, and a change takes that lock
 // exclusively. So a transaction that stores events either commits before the change does, or sees it. The operator's
@@ -20,14 +21,13 @@ import { type Tx } from "../db/tx.ts";
 
 /** What creating a delivery needs to know of its subscription. */
 export interface Recipient extends Pick<Subscription, "key" | "tenant" | "ordered"> {
-  readonly destination: Pick<WebhookDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce">;
+  readonly destination: Pick<PushDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce">;
 }
 
 type Row = Recipient & Pick<Subscription, "id" | "filter">;
 
 const COLUMNS = `key, id, tenant, filter, ordered,
-  json_build_object('kind', case destination ->> 'kind' when 'pull' then 'pull' else 'webhook' end,
-    'coalesce', destination -> 'coalesce') as destination`;
+  json_build_object('kind', ${KIND}, 'coalesce', destination -> 'coalesce') as destination`;
 
 /** Storing queues up behind a change that waits for its lock, so the change gives up quickly. */
 const LOCK_TIMEOUT = "2s";

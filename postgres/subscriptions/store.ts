@@ -1,5 +1,5 @@
 import { ownerOf } from "#core/subscriptions/name.ts";
-import { isSameUrl, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { isPush, isSameUrl, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 
 import { and, count, eq, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
@@ -85,8 +85,8 @@ export async function updateSubscription(
   const { destination, filter } = locked.subscription;
   const next = values.destination ?? destination;
   if (
-    destination.kind === "webhook" &&
-    next.kind === "webhook" &&
+    isPush(destination) &&
+    isPush(next) &&
     (!isSameUrl(destination, next) || destination.missingCredentials !== undefined)
   )
     await resetHealth(locked);

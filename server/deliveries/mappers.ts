@@ -4,7 +4,7 @@ import { type HandlerContext } from "@connectrpc/connect";
 import { type Attempt, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
-import { webhookId } from "#destinations/webhook/signing.ts";
+import { webhookId } from "#destinations/webhook-id.ts";
 import {
   type Attempt as AttemptMessage,
   AttemptOutcome,

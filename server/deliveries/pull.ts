@@ -19,7 +19,8 @@ import { shownTo, toDuration, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { wantsJson } from "../search/service.ts";
 import { found, wrongDestination } from "../subscriptions/errors.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
-import { LEASE_RANGE, RETRY_DELAY_RANGE } from "../subscriptions/validation.ts";
+import { RETRY_DELAY_RANGE } from "../subscriptions/retry-policy.ts";
+import { LEASE_RANGE } from "../subscriptions/validation.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
 
 export interface PullOptions {

@@ -1,11 +1,11 @@
-import { createWebhooks } from "#destinations/webhook/index.ts";
+import { createDestinations } from "#destinations/index.ts";
 import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
+import { createDestinationSetup } from "./destination-setup.ts";
 import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
-import { createWebhookSetup } from "./webhook-setup.ts";
 
 /** Creates, changes and tests subscriptions. */
 export function subscriptionsFeature({
@@ -16,13 +16,13 @@ export function subscriptionsFeature({
   storeOn,
   tenantLimits,
 }: ServerContext): FeatureParts {
-  const webhooks = resources.use(createWebhooks(config.webhooks));
+  const destinations = resources.use(createDestinations(config.webhooks));
   const service = createSubscriptionService({
     database: adminDatabase,
     withPermit: adminLimiter,
-    policyFor: (id) => webhooks.outboundFor(id).policy,
+    outboundFor: destinations.outboundFor,
     tenantLimits,
-    setup: createWebhookSetup(webhooks),
+    setup: createDestinationSetup(destinations),
     findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),
   });
   return { rpcServices: [rpcService(SubscriptionService, ["postgresql"], service)] };

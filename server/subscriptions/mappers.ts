@@ -2,30 +2,22 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
 import { describeFailure } from "#core/deliveries/delivery.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
-import { type SubscriptionSpec, type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { driverOf } from "#destinations/index.ts";
 import {
   CircuitState,
   Lane,
-  Signature,
   type Subscription,
   type SubscriptionHealthSchema,
   SubscriptionSchema,
   SubscriptionState,
-  WebhookFormat,
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type SubscriptionRow } from "#postgres/subscriptions/queue.ts";
 import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
 import { tenantIdOf } from "../auth/auth.ts";
 import { visibleTo } from "../deliveries/mappers.ts";
 import { fromMicros, fromMillis, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
-
-const FORMATS: Readonly<Record<WebhookDestination["format"], WebhookFormat>> = {
-  structured: WebhookFormat.STRUCTURED,
-  binary: WebhookFormat.BINARY,
-  thin: WebhookFormat.THIN,
-  json: WebhookFormat.JSON,
-  template: WebhookFormat.TEMPLATE,
-};
+import { toRetryMessage } from "./retry-policy.ts";
 
 /** The fields of a subscription that a user writes. Credentials are left empty. */
 export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription {
@@ -35,36 +27,10 @@ export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription 
     description,
     filter,
     ordered,
-    retry: {
-      delays: retry.delaysMs.map(toDuration),
-      retryStatuses: [...retry.statuses],
-      retryAllStatuses: retry.allStatuses ?? false,
-    },
-    destination:
-      destination.kind === "pull"
-        ? { case: "pull", value: { lease: toDuration(destination.leaseMs), coalesce: destination.coalesce } }
-        : {
-            case: "webhook",
-            value: {
-              url: destination.url,
-              headers: Object.fromEntries(destination.headerNames.map((name) => [name, ""])),
-              format: FORMATS[destination.format],
-              signature: destination.signature === "hmac" ? Signature.HMAC : Signature.ED25519,
-              publicKey: destination.publicKey ?? "",
-              timeout: toDuration(destination.timeoutMs),
-              maxInFlight: destination.maxInFlight,
-              maxPerSecond: destination.maxPerSecond ?? 0,
-              handshake: destination.handshake,
-              template: destination.template ?? "",
-              secretUrl: destination.secretUrlId !== undefined,
-              oauth: destination.oauth,
-              tls: destination.tls && {
-                ca: destination.tls.ca ?? "",
-                clientCertificate: destination.tls.clientCertificate ?? "",
-              },
-              missingCredentials: [...(destination.missingCredentials ?? [])],
-            },
-          },
+    retry: toRetryMessage(retry),
+    destination: isPush(destination)
+      ? driverOf(destination.kind).toMessage(destination)
+      : { case: "pull", value: { lease: toDuration(destination.leaseMs), coalesce: destination.coalesce } },
   });
 }
 
@@ -109,12 +75,12 @@ function toHealthMessage(
     lastError:
       lastErrorAt === null
         ? ""
-        : describeFailure(visibleTo(context, lastError, subscription.destination.kind === "pull")),
+        : describeFailure(visibleTo(context, lastError, !isPush(subscription.destination))),
     lastErrorTime: fromOptionalMicros(lastErrorAt),
     oldestPendingTime: fromOptionalMicros(view.oldestPending),
     failingSince: fromOptionalMicros(queue.failingSince),
     lastSuccessTime: fromOptionalMicros(queue.lastSuccessAt),
-    ...(subscription.destination.kind === "webhook" && {
+    ...(isPush(subscription.destination) && {
       circuit: CircuitState[queue.circuit?.state ?? "CLOSED"],
       lane: Lane[queue.lane],
       holdTime: holdUntil > Date.now() ? fromMillis(holdUntil) : undefined,

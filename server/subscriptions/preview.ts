@@ -4,13 +4,14 @@ import { type ServiceImpl } from "@connectrpc/connect";
 import { qualifiedId } from "#core/subscriptions/name.ts";
 import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 import { createViolationCollector } from "#core/violations.ts";
-import { USER_AGENT } from "#destinations/webhook/http-client.ts";
+import { USER_AGENT } from "#destinations/http-client.ts";
+import { readFormat } from "#destinations/webhook/message.ts";
 import { type SubscriptionService, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
 
 import { valueOf } from "../rpc/errors.ts";
 import { readOwner } from "./names.ts";
 import { type FindSample } from "./sample-events.ts";
-import { checkWith, readFormat } from "./webhook-validation.ts";
+import { fieldChecks } from "./validation.ts";
 
 const SIGNATURE_HEADERS = ["webhook-id", "webhook-timestamp", "webhook-signature"];
 
@@ -21,7 +22,7 @@ export function createPreviewWebhook(
   return async ({ parent, webhook = create(WebhookSchema), ...request }, context) => {
     const { owner } = valueOf(readOwner(context, parent));
     const violations = createViolationCollector();
-    const format = readFormat(webhook, owner, checkWith(violations, "webhook"));
+    const format = readFormat(webhook, owner, fieldChecks(violations, "webhook").check);
     const encode = valueOf(createEncoder(valueOf(violations.result(() => format))));
     const sample = await findSample(request, qualifiedId(owner, "example"), context);
     const { headers, body } = valueOf(encode(sample));

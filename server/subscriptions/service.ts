@@ -1,10 +1,11 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
-import { formatSubscriptionName, isSubscriptionId, ownerOf, qualifiedId } from "#core/subscriptions/name.ts";
-import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { formatSubscriptionName, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
+import { type PushDestination } from "#core/subscriptions/subscription.ts";
 import { createViolationCollector } from "#core/violations.ts";
-import { type AddressPolicy, originOf } from "#destinations/webhook/address-policy.ts";
+import { originOf } from "#destinations/address-policy.ts";
+import { type Destinations, driverOf } from "#destinations/index.ts";
 import {
   type Subscription,
   SubscriptionSchema,
@@ -33,6 +34,7 @@ import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
+import { type DestinationSetup, type Prepared, type PrepareRequest } from "./destination-setup.ts";
 import { found } from "./errors.ts";
 import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
 import { readOwner, readSubscriptionName } from "./names.ts";
@@ -41,13 +43,12 @@ import { createReportMethods } from "./reports.ts";
 import { type FindSample } from "./sample-events.ts";
 import { applyUpdateMask } from "./update-mask.ts";
 import { checkSecret, type ReadSubscription, readSubscription } from "./validation.ts";
-import { type Prepared, type PrepareRequest, type WebhookSetup } from "./webhook-setup.ts";
 
 export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits"> {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
-  readonly policyFor: (subscriptionId: string) => AddressPolicy;
-  readonly setup: WebhookSetup;
+  readonly outboundFor: Destinations["outboundFor"];
+  readonly setup: DestinationSetup;
   readonly findSample: FindSample;
 }
 
@@ -59,8 +60,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, policyFor, setup, findSample, tenantLimits } = options;
-  const rulesFor = (id: string) => ({ tenant: ownerOf(id), policy: policyFor(id) });
+  const { database, withPermit, outboundFor, setup, findSample, tenantLimits } = options;
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
@@ -87,13 +87,13 @@ export function createSubscriptionService(
     });
 
   async function prepare(
-    { spec, webhook }: ReadSubscription,
-    request: Omit<PrepareRequest, "webhook">,
+    { spec, plain }: ReadSubscription,
+    request: PrepareRequest,
     context: HandlerContext,
   ): Promise<Prepared> {
-    if (webhook === undefined) return { destination: spec.destination, secrets: null, secret: "" };
-    auditOrigins(context, webhook.destination, request.before?.destination);
-    return setup.prepare({ ...request, webhook }, context.signal);
+    if (plain === undefined) return { destination: spec.destination, secrets: null, secret: "" };
+    auditOrigins(context, plain.destination, request.before?.destination);
+    return setup.prepare(plain, request, context.signal);
   }
 
   return {
@@ -113,16 +113,12 @@ export function createSubscriptionService(
           "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
         violations.add("subscription_id", "INVALID_NAME", description);
       }
-      const read = readSubscription(subscription, rulesFor(id), violations);
+      const read = readSubscription(subscription, outboundFor(id), violations);
       const { spec } = read;
       checkSecret(given, spec, violations);
       valueOf(violations.result(() => spec));
       if (await withPermit(context, () => findSubscription(database, ref))) throw alreadyExists(id);
-      const { secret, ...stored } = await prepare(
-        read,
-        { id, secret: given, skipHandshake: validateOnly },
-        context,
-      );
+      const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
       if (validateOnly) return { subscription: toSpecMessage(id, spec) };
       return withPermit(context, async () => {
         const limit = owner === undefined ? MAX_SUBSCRIPTIONS : (await tenantLimits(owner)).subscriptions;
@@ -152,10 +148,10 @@ export function createSubscriptionService(
           updateMask?.paths ?? [],
           violations,
         );
-        const before = current.destination.kind === "webhook" ? setup.open(current) : undefined;
-        const read = readSubscription(merged, rulesFor(id), violations, {
+        const before = setup.open(current);
+        const read = readSubscription(merged, outboundFor(id), violations, {
           filter: current.filter,
-          webhook: before,
+          plain: before,
         });
         const { spec } = valueOf(violations.result(() => read));
         const { destination, secrets } = await prepare(read, { id, before }, context);
@@ -217,16 +213,12 @@ function refOf(name: string, context: HandlerContext): SubscriptionRef {
 }
 
 /** The audit entry leaves out the request's URLs, which may be credentials, so this adds their origins. */
-function auditOrigins(
-  context: HandlerContext,
-  webhook: WebhookDestination,
-  before?: WebhookDestination,
-): void {
+function auditOrigins(context: HandlerContext, destination: PushDestination, before?: PushDestination): void {
   context.values.get(auditKey)!.outcome = {
-    origin: originOf(webhook.url),
+    origin: originOf(destination.url),
     previousOrigin: before && originOf(before.url),
-    tokenOrigin: webhook.oauth && originOf(webhook.oauth.tokenUrl),
-    missingCredentials: webhook.missingCredentials,
+    ...driverOf(destination.kind).otherOrigins?.(destination),
+    missingCredentials: destination.missingCredentials,
   };
 }
 

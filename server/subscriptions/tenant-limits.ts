@@ -1,9 +1,9 @@
 import { costOf } from "#core/filter/cost.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
-import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { MAX_TENANT_IN_FLIGHT } from "#core/tenants/limits.ts";
-import { type Check } from "./webhook-validation.ts";
+import { type Check } from "#destinations/driver.ts";
 
 // What a tenant chooses costs time and memory in workers that everyone shares, so its limits are lower than the operator's.
 
@@ -19,11 +19,11 @@ export function checkTenantLimits({ filter, retry, destination }: SubscriptionSp
     check("filter", `At most ${MAX_PAYLOAD_CONDITIONS} conditions may test the payload or search for text.`);
   if (retry.delaysMs.length > MAX_RETRIES)
     check("retry.delays", `At most ${MAX_RETRIES} delays are allowed.`);
-  if (destination.kind !== "webhook") return;
+  if (!isPush(destination)) return;
   if (destination.timeoutMs > MAX_TIMEOUT_MS)
-    check("webhook.timeout", `Must be at most ${MAX_TIMEOUT_MS / 1_000} s.`);
+    check(`${destination.kind}.timeout`, `Must be at most ${MAX_TIMEOUT_MS / 1_000} s.`);
   if (destination.maxInFlight > MAX_TENANT_IN_FLIGHT)
-    check("webhook.max_in_flight", `Must be at most ${MAX_TENANT_IN_FLIGHT}.`);
+    check(`${destination.kind}.max_in_flight`, `Must be at most ${MAX_TENANT_IN_FLIGHT}.`);
 }
 
 function payloadConditionsOf(filter: Filter): number {

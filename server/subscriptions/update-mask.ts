@@ -1,35 +1,22 @@
-import { clone } from "@bufbuild/protobuf";
+import { clone, type DescField, getOption } from "@bufbuild/protobuf";
 import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import { quote, type ViolationCollector } from "#core/violations.ts";
+import { field_behavior, FieldBehavior } from "#gen/weir/v1/options_pb.ts";
 import { type Subscription, SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
 
-const WRITABLE: readonly string[] = [
-  "description",
-  "filter",
-  "ordered",
-  "retry.delays",
-  "retry.retry_statuses",
-  "retry.retry_all_statuses",
-  "webhook.url",
-  "webhook.headers",
-  "webhook.format",
-  "webhook.signature",
-  "webhook.timeout",
-  "webhook.max_in_flight",
-  "webhook.max_per_second",
-  "webhook.handshake",
-  "webhook.template",
-  "webhook.secret_url",
-  "webhook.oauth.token_url",
-  "webhook.oauth.client_id",
-  "webhook.oauth.client_secret",
-  "webhook.oauth.scope",
-  "webhook.tls.ca",
-  "webhook.tls.client_certificate",
-  "webhook.tls.client_key",
-  "pull.lease",
-  "pull.coalesce",
-];
+const { name, etag } = SubscriptionSchema.field;
+const KINDS = SubscriptionSchema.oneofs.find((oneof) => oneof.name === "destination")!.fields;
+const COMMON = SubscriptionSchema.fields.filter((field) => ![name, etag, ...KINDS].includes(field));
+
+/** The paths that a mask can select. */
+const WRITABLE: readonly string[] = [...COMMON, ...KINDS].flatMap(pathsOf);
+
+function pathsOf(field: DescField): string[] {
+  if (getOption(field, field_behavior) === FieldBehavior.OUTPUT_ONLY) return [];
+  if (field.fieldKind !== "message" || field.message.typeName.startsWith("google.protobuf."))
+    return [field.name];
+  return field.message.fields.flatMap(pathsOf).map((path) => `${field.name}.${path}`);
+}
 
 /**
  * Returns `current` with the masked fields of `changes` (AIP-134). An empty mask selects the fields that are set. Adds a
@@ -41,8 +28,7 @@ export function applyUpdateMask(
   mask: readonly string[],
   violations: ViolationCollector,
 ): Subscription {
-  const kind = current.destination.case;
-  const otherKind = kind === "webhook" ? "pull" : "webhook";
+  const otherKinds = KINDS.map((field) => field.name).filter((kind) => kind !== current.destination.case);
   const immutable = (field: string): void =>
     violations.add(
       `subscription.${field}`,
@@ -59,18 +45,20 @@ export function applyUpdateMask(
         `${quote(given)} cannot be updated. Use: ${WRITABLE.join(", ")}.`,
       );
   }
-  if (changes.destination.case === otherKind || mask.some((given) => given.split(".")[0] === otherKind))
-    immutable(otherKind);
+  for (const kind of otherKinds) {
+    if (changes.destination.case === kind || mask.some((given) => given.split(".")[0] === kind))
+      immutable(kind);
+  }
 
   const [wanted, merged] = [clone(SubscriptionSchema, changes), clone(SubscriptionSchema, current)];
-  for (const path of WRITABLE.filter((each) => !each.startsWith(otherKind))) {
+  for (const path of WRITABLE.filter((each) => !otherKinds.some((kind) => covers(kind, each)))) {
     const [source, field] = locate(wanted, path);
     const isSet = source.isSet(field);
     if (mask.length === 0 ? !isSet : !mask.some((given) => covers(given, path))) continue;
-    // An unspecified signature means "as it is", because it cannot change anyway.
-    if (path === "webhook.signature" && !isSet) continue;
+    const isImmutable = getOption(field, field_behavior) === FieldBehavior.IMMUTABLE;
+    // An unspecified enum value means "as it is", because it cannot change anyway.
+    if (isImmutable && field.fieldKind === "enum" && !isSet) continue;
     const [target] = locate(merged, path);
-    const isImmutable = path === "ordered" || path === "webhook.signature" || path === "pull.coalesce";
     if (isImmutable && target.get(field) !== source.get(field)) immutable(path);
     if (isSet) target.set(field, source.get(field));
     else target.clear(field);

@@ -1,35 +1,34 @@
 import { allowedFieldsOf } from "#core/filter/field.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { checkSigningSecret } from "#core/subscriptions/signing-secret.ts";
-import {
-  DEFAULT_RETRY_DELAYS_MS,
-  type PullDestination,
-  type RetryPolicy,
-  type SubscriptionSpec,
-} from "#core/subscriptions/subscription.ts";
+import { isPush, PUSH_KINDS, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { type ViolationCollector } from "#core/violations.ts";
-import {
-  type Pull,
-  type RetryPolicy as RetryMessage,
-  type Subscription,
-} from "#gen/weir/v1/subscription_pb.ts";
+import { type FieldChecks, type Outbound, type Plain } from "#destinations/driver.ts";
+import { driverOf } from "#destinations/index.ts";
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { type DurationRange, readDuration } from "../rpc/durations.ts";
 import { readFilter } from "../rpc/filter.ts";
+import { readRetry } from "./retry-policy.ts";
 import { checkTenantLimits } from "./tenant-limits.ts";
-import { checkWith, type Owner, type PlainWebhook, readWebhook } from "./webhook-validation.ts";
 
 export const LEASE_RANGE: DurationRange = { min: 1_000, max: 3_600_000 };
-export const RETRY_DELAY_RANGE: DurationRange = { min: 0, max: 24 * 3_600_000 };
 const MAX_DESCRIPTION_BYTES = 1_024;
-const MAX_RETRIES = 100;
-
-type Invalid = (field: string, description: string) => void;
 
 /** A checked subscription. */
 export interface ReadSubscription {
   readonly spec: SubscriptionSpec;
-  /** Its destination with the credentials, unless it is a pull subscription. */
-  readonly webhook: PlainWebhook | undefined;
+  /** Its destination with the secrets, if Weir sends to it. */
+  readonly plain?: Plain;
+}
+
+/** @param prefix the path of a message in its request. */
+export function fieldChecks(violations: ViolationCollector, prefix: string): FieldChecks {
+  return {
+    check(field, problem) {
+      if (problem !== undefined) violations.add(`${prefix}.${field}`, "INVALID_REQUEST", problem);
+    },
+    duration: (field, value, range) => readDuration(value, `${prefix}.${field}`, range, violations),
+  };
 }
 
 /**
@@ -39,32 +38,35 @@ export interface ReadSubscription {
  */
 export function readSubscription(
   message: Subscription,
-  owner: Owner,
+  outbound: Outbound,
   violations: ViolationCollector,
-  before?: { readonly filter: string; readonly webhook: PlainWebhook | undefined },
+  before?: { readonly filter: string; readonly plain: Plain | undefined },
 ): ReadSubscription {
-  const invalid: Invalid = (field, description) =>
-    violations.add(`subscription.${field}`, "INVALID_REQUEST", description);
-  const { description, filter, ordered, retry, destination } = message;
+  const { check } = fieldChecks(violations, "subscription");
+  const { description, filter, ordered, destination } = message;
   if (
     Buffer.byteLength(description) > MAX_DESCRIPTION_BYTES ||
     description.includes("\0") ||
     !description.isWellFormed()
   )
-    invalid("description", `Must be text of at most ${MAX_DESCRIPTION_BYTES} bytes.`);
-  if (filter !== before?.filter) checkFilter(filter, owner.tenant, violations);
-  if (destination.case === undefined) invalid("destination", 'Set either "webhook" or "pull".');
-  const common = { description, filter, ordered, retry: readRetry(retry, invalid, violations) };
-  const webhook =
-    destination.case === "webhook"
-      ? readWebhook(destination.value, owner, violations, before?.webhook)
-      : undefined;
-  const spec = {
-    ...common,
-    destination: webhook?.destination ?? readPull(destination.value as Pull | undefined, violations),
+    check("description", `Must be text of at most ${MAX_DESCRIPTION_BYTES} bytes.`);
+  if (filter !== before?.filter) checkFilter(filter, outbound.tenant, violations);
+  if (destination.case === undefined)
+    check("destination", `Set either "${PUSH_KINDS.join('", "')}" or "pull".`);
+  const retry = readRetry(message.retry, fieldChecks(violations, "subscription.retry"));
+  const fields = fieldChecks(violations, `subscription.${destination.case}`);
+  const checked = (chosen: SubscriptionSpec["destination"]): SubscriptionSpec => {
+    const spec = { description, filter, ordered, retry, destination: chosen };
+    if (outbound.tenant !== undefined) checkTenantLimits(spec, check);
+    return spec;
   };
-  if (owner.tenant !== undefined) checkTenantLimits(spec, checkWith(violations, "subscription"));
-  return { spec, webhook };
+  if (destination.case === undefined || destination.case === "pull") {
+    const { lease, coalesce = false } = destination.value ?? {};
+    const leaseMs = fields.duration("lease", lease, LEASE_RANGE) ?? 30_000;
+    return { spec: checked({ kind: "pull", leaseMs, coalesce }) };
+  }
+  const plain = driverOf(destination.case).read(destination.value, fields, outbound, before?.plain);
+  return { spec: checked(plain.destination), plain };
 }
 
 /** Checks the `secret` field of a request, which may be empty. */
@@ -74,8 +76,8 @@ export function checkSecret(
   violations: ViolationCollector,
 ): void {
   if (secret === "") return;
-  const isHmac = destination.kind === "webhook" && destination.signature === "hmac";
-  const problem = isHmac
+  const takesSecret = isPush(destination) && driverOf(destination.kind).signing?.takesSecret(destination);
+  const problem = takesSecret
     ? checkSigningSecret(secret)
     : "Only a webhook that is signed with HMAC has a secret.";
   if (problem !== undefined) violations.add("secret", "INVALID_REQUEST", problem);
@@ -99,33 +101,4 @@ function hasRelativeTime(filter: Filter): boolean {
   if (filter.kind === "and" || filter.kind === "or") return filter.of.some(hasRelativeTime);
   if (filter.kind === "not") return hasRelativeTime(filter.of);
   return filter.kind === "compare" && filter.value.kind === "now";
-}
-
-function readRetry(
-  message: RetryMessage | undefined,
-  invalid: Invalid,
-  violations: ViolationCollector,
-): RetryPolicy {
-  const { delays = [], retryStatuses = [], retryAllStatuses = false } = message ?? {};
-  if (delays.length > MAX_RETRIES) invalid("retry.delays", `At most ${MAX_RETRIES} delays are allowed.`);
-  const delaysMs = delays.map((delay, index) =>
-    readDuration(delay, `subscription.retry.delays[${index}]`, RETRY_DELAY_RANGE, violations)!,
-  );
-  for (const [index, status] of retryStatuses.entries()) {
-    if (status < 400 || status > 499 || status === 410)
-      invalid(
-        `retry.retry_statuses[${index}]`,
-        "Must be a 4xx status other than 410. 3xx and 5xx are always retried.",
-      );
-  }
-  return {
-    delaysMs: delays.length > 0 ? delaysMs : DEFAULT_RETRY_DELAYS_MS,
-    statuses: [...new Set(retryStatuses)],
-    allStatuses: retryAllStatuses,
-  };
-}
-
-function readPull(message: Pull | undefined, violations: ViolationCollector): PullDestination {
-  const leaseMs = readDuration(message?.lease, "subscription.pull.lease", LEASE_RANGE, violations) ?? 30_000;
-  return { kind: "pull", leaseMs, coalesce: message?.coalesce ?? false };
 }

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { type MessageInitShape } from "@bufbuild/protobuf";
 
 import { type SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
-import { createKeyring } from "#destinations/webhook/keyring.ts";
+import { createKeyring } from "#destinations/keyring.ts";
 
 import { openPool } from "../faults/query.ts";
 import { type Clients } from "../server/clients.ts";

@@ -35,6 +35,7 @@ export interface TestSubscription {
 export interface DeliveryFixture extends AsyncDisposable {
   readonly weir: Weir;
   readonly clients: Clients;
+  subscribe(destination: Destination, rest?: SubscriptionInit): Promise<TestSubscription>;
   webhook(webhook: ValueOf<"webhook">, rest?: SubscriptionInit): Promise<TestSubscription>;
   pull(pull?: ValueOf<"pull">, rest?: SubscriptionInit): Promise<TestSubscription>;
 }
@@ -112,6 +113,7 @@ export async function startDeliveryFixture(options: WeirOptions = {}): Promise<D
   return {
     weir,
     clients,
+    subscribe,
     webhook: (value, rest) => subscribe({ case: "webhook", value }, rest),
     pull: (value = {}, rest) => subscribe({ case: "pull", value }, rest),
     [Symbol.asyncDispose]: () => weir[Symbol.asyncDispose](),

@@ -5,12 +5,8 @@ import { connect, createServer as createTcpServer, type Socket } from "node:net"
 import { createSecureContext } from "node:tls";
 import { describe, expect, it, vi } from "vitest";
 
-import { createAddressPolicy } from "#destinations/webhook/address-policy.ts";
-import {
-  createHttpClient,
-  type HttpClient,
-  type HttpClientOptions,
-} from "#destinations/webhook/http-client.ts";
+import { createAddressPolicy } from "#destinations/address-policy.ts";
+import { createHttpClient, type HttpClient, type HttpClientOptions } from "#destinations/http-client.ts";
 
 import { startReceiver } from "../deliveries/receiver.ts";
 import { createCertificate, type TestCertificate } from "../support/certificate.ts";

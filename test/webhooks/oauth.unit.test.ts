@@ -1,7 +1,7 @@
 import { afterAll, expect, it, vi } from "vitest";
 
-import { createAddressPolicy } from "#destinations/webhook/address-policy.ts";
-import { createHttpClient } from "#destinations/webhook/http-client.ts";
+import { createAddressPolicy } from "#destinations/address-policy.ts";
+import { createHttpClient } from "#destinations/http-client.ts";
 import { withOAuth } from "#destinations/webhook/oauth.ts";
 
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";

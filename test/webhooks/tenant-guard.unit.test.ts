@@ -5,13 +5,13 @@ import { createServer } from "node:http";
 import { connect } from "node:net";
 import { expect, test } from "vitest";
 
-import { ownerOf } from "#core/subscriptions/name.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
-import { createAddressPolicy } from "#destinations/webhook/address-policy.ts";
-import { createHttpClient, type HttpClient } from "#destinations/webhook/http-client.ts";
-import { createWebhooks } from "#destinations/webhook/index.ts";
-import { MAX_KEPT_PER_TENANT, requesterFor } from "#destinations/webhook/requester.ts";
-import { createDnsResolver } from "#destinations/webhook/resolvers.ts";
+import { createAddressPolicy } from "#destinations/address-policy.ts";
+import { createCache, MAX_KEPT_PER_TENANT } from "#destinations/cache.ts";
+import { createHttpClient, type HttpClient } from "#destinations/http-client.ts";
+import { createDestinations } from "#destinations/index.ts";
+import { requesterFor } from "#destinations/webhook/requester.ts";
+import { createDnsResolver } from "#destinations/resolvers.ts";
 
 import { startReceiver } from "../deliveries/receiver.ts";
 import { listen, startTokenEndpoint } from "./servers.ts";
@@ -23,7 +23,7 @@ const resolver = async (name: string) => (name === "hook.test" ? [{ address: "12
 test("a tenant gets neither the networks of the operator, nor its open connections and access tokens", async () => {
   await using receiver = await startReceiver();
   await using issuer = await startTokenEndpoint();
-  await using webhooks = createWebhooks({
+  await using destinations = createDestinations({
     allowedNetworks: ["127.0.0.1/32"],
     tenantAllowedNetworks: undefined,
     secretKeys: undefined,
@@ -32,10 +32,11 @@ test("a tenant gets neither the networks of the operator, nor its open connectio
   });
   const send = (id: string, oauth?: WebhookDestination["oauth"]) =>
     requesterFor(
-      webhooks.outboundFor(id).client,
-      { url: receiver.url, timeoutMs: 30_000, oauth } as WebhookDestination,
-      { headers: {}, clientSecret: "secret" },
-      ownerOf(id),
+      {
+        destination: { url: receiver.url, timeoutMs: 30_000, oauth } as WebhookDestination,
+        secrets: { headers: {}, clientSecret: "secret", keys: [] },
+      },
+      destinations.outboundFor(id),
     )({ method: "POST", headers: [] }).result;
   const oauth = { tokenUrl: issuer.url, clientId: "shop", scope: "" };
   expect([(await send("orders")).status, (await send("orders", oauth)).status]).toEqual([200, 200]);
@@ -48,15 +49,9 @@ test("a tenant gets neither the networks of the operator, nor its open connectio
   expect([receiver.requests.length, issuer.requests.length]).toEqual([2, 1]);
 });
 
-test("a tenant's edits push only its own requesters out of the cache", async () => {
-  await using client = createHttpClient({ policy: createAddressPolicy([], "tenant"), resolver });
-  const edit = (tenant: string, timeoutMs: number) =>
-    requesterFor(
-      client,
-      { url: "https://hook.test/", timeoutMs, tls: {} } as WebhookDestination,
-      { headers: {} },
-      tenant,
-    );
+test("a tenant's edits push only its own entries out of the cache", () => {
+  const cache = createCache();
+  const edit = (tenant: string, timeoutMs: number) => cache(tenant, { timeoutMs }, () => ({}));
   const [neighbours, first, second] = [edit("neighbour", 1), edit("busy", 1), edit("busy", 2)];
   for (let timeoutMs = 3; timeoutMs <= MAX_KEPT_PER_TENANT + 1; timeoutMs += 1) edit("busy", timeoutMs);
 

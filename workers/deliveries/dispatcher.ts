@@ -1,5 +1,5 @@
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
-import { SecretKeyError } from "#destinations/webhook/keyring.ts";
+import { SecretKeyError } from "#destinations/keyring.ts";
 import { type DispatchReport } from "#postgres/deliveries/dispatch.ts";
 import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
 import { type DispatchState, type ConfirmedLease, type QueueLease } from "#postgres/deliveries/leases.ts";

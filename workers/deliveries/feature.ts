@@ -1,4 +1,4 @@
-import { createWebhooks } from "#destinations/webhook/index.ts";
+import { createDestinations } from "#destinations/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { workerPools } from "#postgres/db/pools.ts";
@@ -32,7 +32,7 @@ export function deliverFeature(context: WorkerContext): {
       logger: log,
     }),
   );
-  const webhooks = resources.use(createWebhooks(config.webhooks));
+  const destinations = resources.use(createDestinations(config.webhooks));
   const lanes = {
     FAST: createSlotPool(settings.fastSlots, RESERVED_SLOTS),
     SLOW: createSlotPool(settings.slowSlots, 0),
@@ -48,7 +48,7 @@ export function deliverFeature(context: WorkerContext): {
   const scheduler = createScheduler({
     db,
     store: context.store,
-    webhooks,
+    destinations,
     lanes,
     settings,
     workerId,
@@ -60,7 +60,7 @@ export function deliverFeature(context: WorkerContext): {
   const role = createDeliverRole({
     scheduler,
     tasks: [
-      ...createHousekeeping(db, context.store, settings, webhooks.keyring, log),
+      ...createHousekeeping(db, context.store, settings, destinations.keyring, log),
       ...createRecoveryTasks(context, db, log),
       ...createNoticeTasks(context, db, log),
     ],

@@ -1,5 +1,5 @@
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
-import { type Keyring } from "#destinations/webhook/keyring.ts";
+import { type Keyring } from "#destinations/keyring.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   applyRetention,

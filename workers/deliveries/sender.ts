@@ -1,13 +1,12 @@
 import { occurredAt } from "#core/event-time.ts";
 import { afterAttempt } from "#core/deliveries/delivery.ts";
-import { retriedStatuses } from "#core/deliveries/http-outcome.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
 import { isOwnEvent } from "#core/own-events.ts";
-import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
-import { createEndpoint, type Sending } from "#destinations/webhook/endpoint.ts";
-import { type Webhooks } from "#destinations/webhook/index.ts";
-import { webhookId } from "#destinations/webhook/signing.ts";
+import { type Sent } from "#destinations/driver.ts";
+import { type Exchange } from "#destinations/http-client.ts";
+import { type Destinations } from "#destinations/index.ts";
+import { webhookId } from "#destinations/webhook-id.ts";
 import { type HealthReport, type SentUpdate } from "#postgres/deliveries/dispatch.ts";
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
 import { type DispatchState } from "#postgres/deliveries/leases.ts";
@@ -25,13 +24,13 @@ export interface SenderSettings extends HealthSettings {
 
 /** What all senders of a worker share. */
 export interface SenderOptions {
-  readonly webhooks: Webhooks;
+  readonly destinations: Destinations;
   readonly lanes: Readonly<Record<Lane, SlotPool>>;
   readonly settings: SenderSettings;
   readonly telemetry: Telemetry;
 }
 
-/** Sends one webhook's requests within its limits: slots, rate, lane and circuit. It does not use the database. */
+/** Sends one subscription's requests within its limits: slots, rate, lane and circuit. It does not use the database. */
 export interface Sender {
   /**
    * Switches to another revision of the subscription. Requests in flight finish under the old one.
@@ -67,31 +66,19 @@ export interface SenderEvents {
 
 /** @throws SecretKeyError if the subscription's secrets cannot be decrypted. */
 export function createSender(options: SenderOptions, initial: DispatchState, events: SenderEvents): Sender {
-  const { lanes, settings, telemetry } = options;
-  const { outboundFor, keyring, origin } = options.webhooks;
-  const inFlight = new Set<Sending>();
+  const { destinations, lanes, settings, telemetry } = options;
+  const inFlight = new Set<Exchange<Sent>>();
   const holder = initial.subscription.tenant ?? initial.subscription.key;
   const pacer = createPacer();
   let current = prepare(initial);
 
   function prepare({ subscription, circuit, lane }: DispatchState) {
-    const destination = subscription.destination as WebhookDestination;
-    const secrets = keyring.decrypt(subscription.secrets!, subscription.id);
+    const { maxInFlight, maxPerSecond = Infinity, allowedPerMinute = Infinity } = subscription.destination;
     return {
       subscription,
-      maxInFlight: destination.maxInFlight,
-      perSecond: Math.min(
-        destination.maxPerSecond ?? Infinity,
-        (destination.allowedPerMinute ?? Infinity) / 60,
-      ),
-      post: createEndpoint({
-        client: outboundFor(subscription.id).client,
-        tenant: subscription.tenant ?? undefined,
-        destination,
-        secrets,
-        retryStatuses: retriedStatuses(subscription.retry),
-        origin,
-      }),
+      maxInFlight,
+      perSecond: Math.min(maxPerSecond, allowedPerMinute / 60),
+      post: destinations.endpointOf(subscription),
       health: createEndpointHealth(circuit, settings),
       tracker: createLaneTracker(lane, settings.slowRequestMs),
     };
@@ -112,7 +99,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     );
     inFlight.add(sending);
 
-    const sent = await sending.sent;
+    const sent = await sending.result;
     if (inFlight.delete(sending)) {
       const attempt = { ...sent.attempt, probe };
       health.observe(delivery, attempt, sent.retryAfterMs);

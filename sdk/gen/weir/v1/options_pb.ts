@@ -4,7 +4,7 @@
 
 import type { GenEnum, GenExtension, GenFile } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, extDesc, fileDesc } from "@bufbuild/protobuf/codegenv2";
-import type { MethodOptions } from "@bufbuild/protobuf/wkt";
+import type { FieldOptions, MethodOptions } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_descriptor } from "@bufbuild/protobuf/wkt";
 import type { UnknownEnum } from "@bufbuild/protobuf";
 
@@ -12,7 +12,7 @@ import type { UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/options.proto.
  */
 export const file_weir_v1_options: GenFile = /*@__PURE__*/
-  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjEqXgoMVGVuYW50QWNjZXNzEh0KGVRFTkFOVF9BQ0NFU1NfVU5TUEVDSUZJRUQQABIWChJURU5BTlRfQUNDRVNTX1JFQUQQARIXChNURU5BTlRfQUNDRVNTX1dSSVRFEAI6NgoFc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjxjAMgASgJUgVzY29wZTpcCg10ZW5hbnRfYWNjZXNzEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMY8owDIAEoDjIVLndlaXIudjEuVGVuYW50QWNjZXNzUgx0ZW5hbnRBY2Nlc3NiBnByb3RvMw", [file_google_protobuf_descriptor]);
+  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjEqXgoMVGVuYW50QWNjZXNzEh0KGVRFTkFOVF9BQ0NFU1NfVU5TUEVDSUZJRUQQABIWChJURU5BTlRfQUNDRVNTX1JFQUQQARIXChNURU5BTlRfQUNDRVNTX1dSSVRFEAIqbQoNRmllbGRCZWhhdmlvchIeChpGSUVMRF9CRUhBVklPUl9VTlNQRUNJRklFRBAAEh4KGkZJRUxEX0JFSEFWSU9SX09VVFBVVF9PTkxZEAESHAoYRklFTERfQkVIQVZJT1JfSU1NVVRBQkxFEAI6XgoOZmllbGRfYmVoYXZpb3ISHS5nb29nbGUucHJvdG9idWYuRmllbGRPcHRpb25zGPOMAyABKA4yFi53ZWlyLnYxLkZpZWxkQmVoYXZpb3JSDWZpZWxkQmVoYXZpb3I6NgoFc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjxjAMgASgJUgVzY29wZTpcCg10ZW5hbnRfYWNjZXNzEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMY8owDIAEoDjIVLndlaXIudjEuVGVuYW50QWNjZXNzUgx0ZW5hbnRBY2Nlc3NiBnByb3RvMw", [file_google_protobuf_descriptor]);
 
 /**
  * Which tenant tokens may call a method.
@@ -56,13 +56,62 @@ export const TenantAccessSchema: GenEnum<TenantAccess> = /*@__PURE__*/
   enumDesc(file_weir_v1_options, 0);
 
 /**
+ * Why an update cannot change a field, as in AIP-203.
+ *
+ * @generated from enum weir.v1.FieldBehavior
+ */
+export const FieldBehavior = {
+  /**
+   * It can.
+   *
+   * @generated from enum value: FIELD_BEHAVIOR_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED: 0,
+
+  /**
+   * Weir sets it. An update mask must not name it.
+   *
+   * @generated from enum value: FIELD_BEHAVIOR_OUTPUT_ONLY = 1;
+   */
+  OUTPUT_ONLY: 1,
+
+  /**
+   * It is chosen at creation. An update may only repeat its value.
+   *
+   * @generated from enum value: FIELD_BEHAVIOR_IMMUTABLE = 2;
+   */
+  IMMUTABLE: 2,
+} as const;
+
+/**
+ * Why an update cannot change a field, as in AIP-203.
+ *
+ * @generated from enum weir.v1.FieldBehavior
+ */
+export type FieldBehavior = (typeof FieldBehavior)[keyof typeof FieldBehavior] | UnknownEnum;
+
+/**
+ * Describes the enum weir.v1.FieldBehavior.
+ */
+export const FieldBehaviorSchema: GenEnum<FieldBehavior> = /*@__PURE__*/
+  enumDesc(file_weir_v1_options, 1);
+
+/**
+ * Set on the fields of a Subscription, from which UpdateSubscription derives the paths of its mask.
+ *
+ * @generated from extension: weir.v1.FieldBehavior field_behavior = 50803;
+ */
+export const field_behavior: GenExtension<FieldOptions, FieldBehavior> = /*@__PURE__*/
+  extDesc(file_weir_v1_options, 0);
+
+/**
  * The scope that a token must carry to call the method, such as "events.write". The server does not start if a method
  * has none.
  *
  * @generated from extension: string scope = 50801;
  */
 export const scope: GenExtension<MethodOptions, string> = /*@__PURE__*/
-  extDesc(file_weir_v1_options, 0);
+  extDesc(file_weir_v1_options, 1);
 
 /**
  * Opens the method to tenant tokens, which are denied otherwise. Its handler must keep them to their own tenant.
@@ -70,5 +119,5 @@ export const scope: GenExtension<MethodOptions, string> = /*@__PURE__*/
  * @generated from extension: weir.v1.TenantAccess tenant_access = 50802;
  */
 export const tenant_access: GenExtension<MethodOptions, TenantAccess> = /*@__PURE__*/
-  extDesc(file_weir_v1_options, 1);
+  extDesc(file_weir_v1_options, 2);
 

@@ -49,7 +49,7 @@ const ADVICE = {
   tenant: { special: "Use a URL on the public internet.", http: "The URL must use https." },
 } as const;
 
-/** Decides where webhooks may be sent. Each check returns why not, as a sentence for the user, or undefined if allowed. */
+/** Decides where requests may be sent. Each check returns why not, as a sentence for the user, or undefined if allowed. */
 export interface AddressPolicy {
   /** Whose URLs it is for. */
   readonly owner: "operator" | "tenant";

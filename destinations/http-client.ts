@@ -37,9 +37,10 @@ export interface HttpClient extends AsyncDisposable {
   request(request: HttpRequest): Exchange;
 }
 
-export interface Exchange {
+/** A request in flight. */
+export interface Exchange<T = HttpResult> {
   /** Never rejects. */
-  readonly result: Promise<HttpResult>;
+  readonly result: Promise<T>;
   /** Ends the exchange now, with this error unless a status has arrived. */
   readonly abort: (error: string) => void;
 }

@@ -2,26 +2,6 @@ import { createCipheriv, createDecipheriv, hash, randomBytes } from "node:crypto
 
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 
-/** What identifies Weir to one origin. */
-export interface WebhookCredentials {
-  /** Custom headers, by lower-case name. */
-  readonly headers: Readonly<Record<string, string>>;
-  /** The whole URL, if it is secret. */
-  readonly url?: string | undefined;
-  /** For OAuth. */
-  readonly clientSecret?: string | undefined;
-  /** The private key of the client certificate, in PEM. */
-  readonly clientKey?: string | undefined;
-}
-
-/** What is encrypted of a webhook subscription. */
-export interface WebhookSecrets extends WebhookCredentials {
-  /** The current signing key first. A replaced one signs until `expiresAt`, in milliseconds since 1970. */
-  readonly keys: readonly { readonly secret: string; readonly expiresAt?: number }[];
-  /** Set if the webhook `needsVersion2`. Weir 0.2 can then re-encrypt the secrets, but finds no key to sign with. */
-  readonly isVersion2?: boolean | undefined;
-}
-
 /** WEIR_SECRET_KEYS lacks the key that is needed. The message says what to do. */
 export class SecretKeyError extends Error {
   override readonly name = "SecretKeyError";
@@ -33,9 +13,9 @@ export interface Keyring {
    * @param subscriptionId is authenticated, so a ciphertext cannot be copied to another subscription.
    * @throws SecretKeyError if there is no key.
    */
-  encrypt(secrets: WebhookSecrets, subscriptionId: string): Uint8Array;
+  encrypt(secrets: object, subscriptionId: string): Uint8Array;
   /** @throws SecretKeyError if no key fits. */
-  decrypt(ciphertext: Uint8Array, subscriptionId: string): WebhookSecrets;
+  decrypt(ciphertext: Uint8Array, subscriptionId: string): object;
   /** The bytes that start every ciphertext made with the first key; undefined if there is no key. */
   readonly currentKeyId: Uint8Array | undefined;
 }
@@ -61,7 +41,9 @@ export function createKeyring(keys: readonly string[]): Keyring {
         );
       const nonce = randomBytes(NONCE_END - KEY_ID_END);
       const cipher = createCipheriv("aes-256-gcm", current.key, nonce).setAAD(Buffer.from(subscriptionId));
-      const json = JSON.stringify(secrets.isVersion2 ? { version2: secrets } : secrets);
+      const json = JSON.stringify(
+        "isVersion2" in secrets && secrets.isVersion2 ? { version2: secrets } : secrets,
+      );
       const encrypted = Buffer.concat([cipher.update(json), cipher.final()]);
       return Buffer.concat([current.id, nonce, cipher.getAuthTag(), encrypted]);
     },
@@ -75,8 +57,8 @@ export function createKeyring(keys: readonly string[]): Keyring {
         .setAAD(Buffer.from(subscriptionId))
         .setAuthTag(ciphertext.subarray(NONCE_END, TAG_END));
       const json = Buffer.concat([decipher.update(ciphertext.subarray(TAG_END)), decipher.final()]);
-      const parsed = JSON.parse(json.toString()) as WebhookSecrets | { readonly version2: WebhookSecrets };
-      return "version2" in parsed ? parsed.version2 : parsed;
+      const parsed = JSON.parse(json.toString()) as { readonly version2?: object };
+      return parsed.version2 ?? parsed;
     },
   };
 }

@@ -1,10 +1,35 @@
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { inspect } from "node:util";
+import { afterAll, beforeAll, expect, it } from "vitest";
 
+import { type DestinationMessage } from "#destinations/driver.ts";
 import { AttemptOutcome, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { CircuitState, Lane, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
-import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
-import { startReceiver } from "./receiver.ts";
+import { weirErrorOf } from "../../sdk/rpc/error.ts";
+import {
+  type DeliveryFixture,
+  millis,
+  startDeliveryFixture,
+  type TestSubscription,
+} from "../deliveries/fixture.ts";
+import { type Received, type Receiver, type Respond } from "../deliveries/receiver.ts";
+
+/** What the suite needs to know of one kind of destination. */
+export interface Harness {
+  /** Starts a receiver on loopback, which answers with the status that `respond` gives. */
+  readonly startReceiver: (respond?: Respond) => Promise<Receiver>;
+  /** A destination at a receiver's URL. */
+  readonly at: (url: string, options?: Options) => DestinationMessage;
+  /** The event that a request carries, as structured JSON, and its webhook id. */
+  readonly contentOf: (request: Received) => { readonly event: string; readonly webhookId: unknown };
+}
+
+interface Options {
+  /** The value of a credential. Without it, the destination needs none, or keeps the stored one. */
+  readonly credential?: string;
+  readonly timeout?: ReturnType<typeof millis>;
+  readonly maxInFlight?: number;
+}
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {
@@ -26,19 +51,22 @@ const read = async ({ name }: TestSubscription) =>
 const drained = (subscription: TestSubscription) =>
   expect.poll(async () => (await read(subscription)).health!.backlog).toBe(0n);
 
-describe("a webhook", () => {
+const errorOf = (call: Promise<unknown>) => call.then(() => expect.unreachable(), weirErrorOf);
+
+/** States what every kind of destination must do. */
+export function testDestination({ startReceiver, at, contentOf }: Harness): void {
   it("gets each stored event once, with its exact payload", async () => {
     await using receiver = await startReceiver();
-    const hook = await fixture.webhook({ url: receiver.url, headers: { "X-Tenant": "acme" } });
+    const hook = await fixture.subscribe(at(receiver.url));
     const data = '{"total": 12345678901234567890}';
     await hook.publish({ id: "first", data, datacontenttype: "application/json" }, ...ids(600));
 
     await drained(hook);
     expect(receiver.eventIds().toSorted()).toEqual(["first", ...ids(600)].toSorted());
     const request = receiver.requests.find(({ eventId }) => eventId === "first")!;
-    expect(String(request.body)).toContain(`"data":${data}`);
+    expect(contentOf(request).event).toContain(`"data":${data}`);
     const delivery = await hook.delivery("first");
-    expect(request.headers).toMatchObject({ "x-tenant": "acme", "webhook-id": delivery.webhookId });
+    expect(contentOf(request).webhookId).toBe(delivery.webhookId);
     expect(delivery).toMatchObject({
       state: DeliveryState.DELIVERED,
       attemptCount: 1,
@@ -51,7 +79,7 @@ describe("a webhook", () => {
     await using receiver = await startReceiver(
       (_, response) => void response.writeHead(500).end("out of\0order"),
     );
-    const hook = await fixture.webhook({ url: receiver.url }, retry(20, 20));
+    const hook = await fixture.subscribe(at(receiver.url), retry(20, 20));
     await hook.publish("a");
 
     const failed = await hook.until("a", "FAILED");
@@ -62,14 +90,14 @@ describe("a webhook", () => {
     receiver.respond = () => 204;
     await fixture.clients.deliveries.retryDelivery({ name: failed.name });
     expect(await hook.until("a", "DELIVERED")).toMatchObject({ attemptCount: 4, failureReason: "" });
-    expect(receiver.requests.map(({ headers }) => headers["webhook-id"])).toEqual(
+    expect(receiver.requests.map((request) => contentOf(request).webhookId)).toEqual(
       Array(4).fill(failed.webhookId),
     );
   });
 
   it("is disabled by a 410, keeps collecting, and gets everything after a resume", async () => {
     await using receiver = await startReceiver(() => 410);
-    const hook = await fixture.webhook({ url: receiver.url });
+    const hook = await fixture.subscribe(at(receiver.url));
     await hook.publish("a");
     await expect
       .poll(() => read(hook))
@@ -85,7 +113,7 @@ describe("a webhook", () => {
 
   it("loses nothing while its circuit is open, and probes use up no attempt", async () => {
     await using receiver = await startReceiver(() => 503);
-    const hook = await fixture.webhook({ url: receiver.url, maxInFlight: 1 }, retry(50));
+    const hook = await fixture.subscribe(at(receiver.url, { maxInFlight: 1 }), retry(50));
     await fixture.clients.subscriptions.pauseSubscription({ name: hook.name });
     await hook.publish(...ids(60));
     await fixture.clients.subscriptions.resumeSubscription({ name: hook.name });
@@ -104,7 +132,7 @@ describe("a webhook", () => {
   it("moves to the slow lane while its slots are stuck, loses nothing there, and moves back", async () => {
     const unstuck = Promise.withResolvers<number>();
     await using receiver = await startReceiver(() => unstuck.promise);
-    const hook = await fixture.webhook({ url: receiver.url, timeout: millis(60_000) });
+    const hook = await fixture.subscribe(at(receiver.url, { timeout: millis(60_000) }));
     await hook.publish(...ids(200));
     await expect.poll(async () => (await read(hook)).health!.lane).toBe(Lane.SLOW);
     await expect.poll(() => receiver.open.max).toBe(50);
@@ -117,7 +145,7 @@ describe("a webhook", () => {
 
   it("gets the events of a key in order if it is ordered, and a retry blocks only its own key", async () => {
     await using receiver = await startReceiver(({ eventId }) => (eventId === "stuck" ? 500 : 200));
-    const hook = await fixture.webhook({ url: receiver.url }, { ordered: true, ...retry(3_600_000) });
+    const hook = await fixture.subscribe(at(receiver.url), { ordered: true, ...retry(3_600_000) });
     const withKey = (subject: string, names: string[]) => names.map((id) => ({ id, subject }));
     await hook.publish(...withKey("x", ["stuck", "x1", "x2"]), ...withKey("y", ids(40)));
 
@@ -128,4 +156,29 @@ describe("a webhook", () => {
     await drained(hook);
     expect(receiver.eventIds().slice(-2)).toEqual(["x1", "x2"]);
   });
-});
+
+  it("never shows its credential, and does not take it to another origin", async () => {
+    const credential = "hunter2-credential";
+    await using first = await startReceiver((_, response) => void response.writeHead(403).end(credential));
+    await using second = await startReceiver();
+    const { subscriptions } = fixture.clients;
+    const { name } = await fixture.subscribe(at(first.url, { credential }));
+    expect((await subscriptions.testSubscription({ name })).attempt!.responsePreview).toBe("…");
+    const stored = (await subscriptions.getSubscription({ name })).subscription!.destination;
+    expect(inspect(stored, { depth: null })).not.toContain(credential);
+
+    await subscriptions.updateSubscription({ subscription: { name, destination: at(second.url) } });
+    expect(await errorOf(subscriptions.testSubscription({ name }))).toMatchObject({
+      reason: "CREDENTIALS_MISSING",
+    });
+    expect(second.requests).toEqual([]);
+  });
+
+  it("cannot be in the operator's networks if it is a tenant's", async () => {
+    await using receiver = await startReceiver();
+    const subscription = { destination: at(receiver.url, { credential: "hunter2" }) };
+    const request = { parent: "tenants/acme", subscriptionId: "hook", subscription };
+    const error = await errorOf(fixture.clients.subscriptions.createSubscription(request));
+    expect(error!.violations).toMatchObject([{ description: expect.stringContaining("private or special") }]);
+  });
+}

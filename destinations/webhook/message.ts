@@ -1,36 +1,22 @@
 import { randomUUID } from "node:crypto";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
 import { checkCustomHeader } from "#core/subscriptions/custom-headers.ts";
 import {
+  needsVersion2,
   WEBHOOK_FORMATS,
   type WebhookDestination,
   type WebhookOAuth,
 } from "#core/subscriptions/subscription.ts";
 import { parseTemplate } from "#core/subscriptions/template.ts";
-import { type ViolationCollector } from "#core/violations.ts";
-import { type AddressPolicy, originOf } from "#destinations/webhook/address-policy.ts";
-import { checkCertificates, checkClientKey } from "#destinations/webhook/certificates.ts";
-import { type WebhookCredentials } from "#destinations/webhook/keyring.ts";
 import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
-import { type DurationRange, readDuration } from "../rpc/durations.ts";
+import { type AddressPolicy, originOf } from "../address-policy.ts";
+import { type Check, type DestinationMessage, type FieldChecks, type Outbound } from "../driver.ts";
+import { checkCertificates, checkClientKey } from "./certificates.ts";
+import { type PlainWebhook, type WebhookCredentials } from "./secrets.ts";
 
-/** A webhook with its credentials in plain text. */
-export interface PlainWebhook {
-  readonly destination: WebhookDestination;
-  readonly credentials: WebhookCredentials;
-}
-
-/** Whose subscription is checked: a tenant's or the operator's, each with its own policy for URLs. */
-export interface Owner {
-  readonly tenant: string | undefined;
-  readonly policy: AddressPolicy;
-}
-
-/** Reports what is wrong with a field of the webhook, if anything is. */
-export type Check = (field: string, problem: string | undefined) => void;
-
-const TIMEOUT_RANGE: DurationRange = { min: 100, max: 60_000 };
+const TIMEOUT_RANGE = { min: 100, max: 60_000 };
 const MAX_HEADERS = 20;
 const MAX_OAUTH_LENGTH = 4_096;
 
@@ -40,26 +26,35 @@ const SIGNATURES: Readonly<Partial<Record<number, WebhookDestination["signature"
   [Signature.ED25519]: "ed25519",
 };
 
-/** @param prefix the path of the webhook in its request. */
-export function checkWith(violations: ViolationCollector, prefix: string): Check {
-  return (field, problem) => {
-    if (problem !== undefined) violations.add(`${prefix}.${field}`, "INVALID_REQUEST", problem);
+/** Implements `Driver.toMessage`. */
+export function toWebhookMessage(webhook: WebhookDestination): DestinationMessage {
+  const { url, maxInFlight, handshake, oauth, tls } = webhook;
+  const value = {
+    url,
+    headers: Object.fromEntries(webhook.headerNames.map((name) => [name, ""])),
+    format: (WEBHOOK_FORMATS.indexOf(webhook.format) + 1) as WebhookFormat,
+    signature: webhook.signature === "hmac" ? Signature.HMAC : Signature.ED25519,
+    publicKey: webhook.publicKey ?? "",
+    timeout: durationFromMs(webhook.timeoutMs),
+    maxInFlight,
+    maxPerSecond: webhook.maxPerSecond ?? 0,
+    handshake,
+    template: webhook.template ?? "",
+    secretUrl: webhook.secretUrlId !== undefined,
+    oauth,
+    tls: tls && { ca: tls.ca ?? "", clientCertificate: tls.clientCertificate ?? "" },
+    missingCredentials: [...(webhook.missingCredentials ?? [])],
   };
+  return { case: "webhook", value };
 }
 
-/**
- * Checks a webhook message and fills in the defaults. The result is meaningful only if no violation was added.
- *
- * @param before the webhook before an update. A credential that the message leaves empty is taken from it if it would
- * still go to the same origin, and is otherwise listed as missing.
- */
+/** Implements `Driver.read`. An update keeps the signing keys, and a new webhook has none yet. */
 export function readWebhook(
   message: Webhook,
-  { tenant, policy }: Owner,
-  violations: ViolationCollector,
+  { check, duration }: FieldChecks,
+  { tenant, policy }: Outbound,
   before?: PlainWebhook,
 ): PlainWebhook {
-  const check = checkWith(violations, "subscription.webhook");
   const { url, secretUrlId } = readUrl(message, before, check);
   check("url", policy.checkUrl(url));
   const oauth = readOAuth(message, policy, check);
@@ -76,25 +71,30 @@ export function readWebhook(
   if (maxInFlight < 0 || maxInFlight > 1_000) check("max_in_flight", "Must be from 1 to 1,000, or 0 for 50.");
   if (maxPerSecond < 0 || maxPerSecond > 100_000)
     check("max_per_second", "Must be from 1 to 100,000, or 0 for no limit.");
-  const timeoutMs = readDuration(message.timeout, "subscription.webhook.timeout", TIMEOUT_RANGE, violations);
-  return {
-    credentials: { ...credentials, url: message.secretUrl ? url : undefined },
-    destination: {
-      kind: "webhook",
-      url: message.secretUrl ? originOf(url) : url,
-      secretUrlId,
-      headerNames: Object.keys(message.headers),
-      ...readFormat(message, tenant, check, before?.destination.template),
-      signature: signature ?? "hmac",
-      timeoutMs: timeoutMs ?? 15_000,
-      maxInFlight: maxInFlight || 50,
-      maxPerSecond: maxPerSecond || undefined,
-      handshake,
-      oauth,
-      tls,
-      missingCredentials: missing.length > 0 ? missing : undefined,
-    },
+  const timeoutMs = duration("timeout", message.timeout, TIMEOUT_RANGE) ?? 15_000;
+  const destination: WebhookDestination = {
+    kind: "webhook",
+    url: message.secretUrl ? originOf(url) : url,
+    secretUrlId,
+    headerNames: Object.keys(message.headers),
+    ...readFormat(message, tenant, check, before?.destination.template),
+    signature: signature ?? "hmac",
+    publicKey: before?.destination.publicKey,
+    timeoutMs,
+    maxInFlight: maxInFlight || 50,
+    maxPerSecond: maxPerSecond || undefined,
+    handshake,
+    oauth,
+    tls,
+    missingCredentials: missing.length > 0 ? missing : undefined,
   };
+  const secrets = {
+    ...credentials,
+    url: message.secretUrl ? url : undefined,
+    keys: before?.secrets.keys ?? [],
+    isVersion2: needsVersion2(destination),
+  };
+  return { destination, secrets };
 }
 
 /** @param storedTemplate the template before an update, which a change to another format drops. */
@@ -124,7 +124,7 @@ function readUrl(
   before: PlainWebhook | undefined,
   check: Check,
 ): { url: string; secretUrlId: string | undefined } {
-  const stored = before?.credentials.url;
+  const stored = before?.secrets.url;
   const url = stored !== undefined && message.url === originOf(stored) ? stored : message.url;
   if (message.secretUrl)
     return { url, secretUrlId: url === stored ? before!.destination.secretUrlId : randomUUID() };
@@ -167,7 +167,7 @@ function readCredentials(
 ): WebhookCredentials & { missing: string[] } {
   const { oauth, tls } = message;
   const old = before?.destination;
-  const kept = originOf(url) === originOf(old?.url ?? "") ? before?.credentials : undefined;
+  const kept = originOf(url) === originOf(old?.url ?? "") ? before?.secrets : undefined;
   const missing: string[] = [];
 
   /** @param existed whether the webhook had this credential, or was waiting for it. */

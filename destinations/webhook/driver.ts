@@ -1,0 +1,17 @@
+import { originOf } from "../address-policy.ts";
+import { type Driver } from "../driver.ts";
+import { createEndpoint } from "./endpoint.ts";
+import { requestConsent } from "./handshake.ts";
+import { readWebhook, toWebhookMessage } from "./message.ts";
+import { type WebhookSecrets } from "./secrets.ts";
+import { addKey } from "./signing.ts";
+
+/** Posts events to a URL, signed as in Standard Webhooks. */
+export const webhookDriver: Driver<"webhook", WebhookSecrets> = {
+  read: readWebhook,
+  toMessage: toWebhookMessage,
+  otherOrigins: ({ oauth }) => ({ tokenOrigin: oauth && originOf(oauth.tokenUrl) }),
+  confirm: requestConsent,
+  signing: { takesSecret: ({ signature }) => signature === "hmac", addKey },
+  createEndpoint,
+};

@@ -1,0 +1,38 @@
+import { create } from "@bufbuild/protobuf";
+
+import { DEFAULT_RETRY_DELAYS_MS, type RetryPolicy } from "#core/subscriptions/subscription.ts";
+import { type FieldChecks } from "#destinations/driver.ts";
+import { type RetryPolicy as RetryMessage, RetryPolicySchema } from "#gen/weir/v1/subscription_pb.ts";
+
+import { type DurationRange } from "../rpc/durations.ts";
+import { toDuration } from "../rpc/mappers.ts";
+
+export const RETRY_DELAY_RANGE: DurationRange = { min: 0, max: 24 * 3_600_000 };
+const MAX_RETRIES = 100;
+
+/** Checks a retry policy and fills in the defaults. */
+export function readRetry(message: RetryMessage | undefined, { check, duration }: FieldChecks): RetryPolicy {
+  const { delays, retryStatuses, retryAllStatuses } = message ?? create(RetryPolicySchema);
+  if (delays.length > MAX_RETRIES) check("delays", `At most ${MAX_RETRIES} delays are allowed.`);
+  const delaysMs = delays.map((delay, index) => duration(`delays[${index}]`, delay, RETRY_DELAY_RANGE)!);
+  for (const [index, status] of retryStatuses.entries()) {
+    if (status < 400 || status > 499 || status === 410)
+      check(
+        `retry_statuses[${index}]`,
+        "Must be a 4xx status other than 410. 3xx and 5xx are always retried.",
+      );
+  }
+  return {
+    delaysMs: delays.length > 0 ? delaysMs : DEFAULT_RETRY_DELAYS_MS,
+    statuses: [...new Set(retryStatuses)],
+    allStatuses: retryAllStatuses,
+  };
+}
+
+export function toRetryMessage({ delaysMs, statuses, allStatuses = false }: RetryPolicy): RetryMessage {
+  return create(RetryPolicySchema, {
+    delays: delaysMs.map(toDuration),
+    retryStatuses: [...statuses],
+    retryAllStatuses: allStatuses,
+  });
+}

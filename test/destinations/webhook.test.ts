@@ -1,0 +1,11 @@
+import { startReceiver } from "../deliveries/receiver.ts";
+import { testDestination } from "./conformance.ts";
+
+testDestination({
+  startReceiver,
+  at: (url, { credential, ...limits } = {}) => ({
+    case: "webhook",
+    value: { url, headers: credential === undefined ? {} : { "X-Key": credential }, ...limits },
+  }),
+  contentOf: ({ body, headers }) => ({ event: String(body), webhookId: headers["webhook-id"] }),
+});
