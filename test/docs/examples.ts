@@ -245,7 +245,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "sdk/README.md": [
     ...notRun("It needs a registry. test/sdk/installed.ts packs and installs without one.", "npm pack"),
     ...runBy(
-      "test/sdk/readme.test.ts",
+      "test/sdk/package.slow.test.ts",
       "Refund",
       "createEvent(",
       "publisher(",
