@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { test } from "vitest";
 
 import { type OutgoingRecord } from "#event-log/log.ts";
 
@@ -64,9 +64,9 @@ const DATA: readonly (readonly [sqlstate: string, what: string])[] = [
   ["54001", "statement too complex"],
 ];
 
-test.each(DATA)(
+test.concurrent.for(DATA)(
   "%s (%s): only the record is dead-lettered, and its neighbours are stored",
-  async (sqlstate) => {
+  async ([sqlstate], { expect }) => {
     await using bench = await openBench();
     await raiseFor(bench, POISON, sqlstate);
     await bench.publish(...eventRecords(bench, 5), poison(bench), ...eventRecords(bench, 4));
@@ -109,9 +109,9 @@ const OTHER: readonly (readonly [sqlstate: string, what: string])[] = [
   ["XX001", "data corrupted"],
 ];
 
-test.each(OTHER)(
+test.concurrent.for(OTHER)(
   "%s (%s): after three attempts the partition stops without skipping anything, until the error is fixed",
-  async (sqlstate) => {
+  async ([sqlstate], { expect }) => {
     await using bench = await openBench(2);
     await raiseFor(bench, POISON, sqlstate);
     const neighbours = [...eventRecords(bench, 2), poison(bench), ...eventRecords(bench, 2)];
@@ -151,7 +151,7 @@ test.each(OTHER)(
   },
 );
 
-test("a thousand rejected records do not need one transaction each", async () => {
+test.concurrent("a thousand rejected records do not need one transaction each", async ({ expect }) => {
   await using bench = await openBench();
   await raiseFor(bench, POISON, "22000");
   const many = Array.from({ length: 1_000 }, (_, index) =>
@@ -166,7 +166,9 @@ test("a thousand rejected records do not need one transaction each", async () =>
   expect(await indexed(bench)).toHaveLength(1_000);
 }, 90_000);
 
-test("a batch that fails as a whole, although each record is valid, is stored in parts", async () => {
+test.concurrent("a batch that fails as a whole, although each record is valid, is stored in parts", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await bench.db.pool.query(`
     create function public.refuse() returns trigger language plpgsql as $$
@@ -183,7 +185,7 @@ test("a batch that fails as a whole, although each record is valid, is stored in
   expect(await indexed(bench)).toEqual([]);
 });
 
-test("poison records are found at every position in a batch", async () => {
+test.concurrent("poison records are found at every position in a batch", async ({ expect }) => {
   const size = 7;
   await using bench = await openBench(size);
   await raiseFor(bench, POISON, "22000");
@@ -223,7 +225,9 @@ test("poison records are found at every position in a batch", async () => {
   }
 });
 
-test("gaps between records are recorded as skips, even if part of the batch is rejected", async () => {
+test.concurrent("gaps between records are recorded as skips, even if part of the batch is rejected", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await raiseFor(bench, POISON, "22000");
   const abort = (...texts: string[]): Promise<void> =>
@@ -256,7 +260,9 @@ test("gaps between records are recorded as skips, even if part of the batch is r
   expect(await worker.metric('weir_persist_skipped_total{kind="NO_RECORD"}')).toBe(8);
 });
 
-test("a batch of only undecodable and rejected records is dead-lettered completely", async () => {
+test.concurrent("a batch of only undecodable and rejected records is dead-lettered completely", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await raiseFor(bench, POISON, "22000");
   const records = Array.from({ length: 6 }, (_, index): OutgoingRecord => {
@@ -273,7 +279,7 @@ test("a batch of only undecodable and rejected records is dead-lettered complete
   expect((await letters(bench)).toSorted()).toEqual(expected);
 });
 
-test("retrying a batch does not dead-letter its records again", async () => {
+test.concurrent("retrying a batch does not dead-letter its records again", async ({ expect }) => {
   await using bench = await openBench();
   await raiseFor(bench, POISON, "22000");
   await bench.db.pool.query("alter table consumer.dead_letter add constraint closed check (false) not valid");
@@ -294,7 +300,9 @@ test("retrying a batch does not dead-letter its records again", async () => {
   expect(await worker.metric('weir_dead_letters_total{reason="UNPERSISTABLE"}')).toBe(1);
 });
 
-test("a rejected record blocks its partition while the dead-letter topic is unavailable", async () => {
+test.concurrent("a rejected record blocks its partition while the dead-letter topic is unavailable", async ({
+  expect,
+}) => {
   await using bench = await openBench(2);
   const missing = bench.broker.name("missing");
   await raiseFor(bench, POISON, "22000");

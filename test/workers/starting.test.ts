@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { expect, test } from "vitest";
+import { test } from "vitest";
 
 import { type OutgoingRecord } from "#event-log/log.ts";
 import { encodeRecord } from "#event-log/record.ts";
@@ -39,7 +39,7 @@ async function storedOffsets(bench: Bench, partition = 0): Promise<number[]> {
 const range = (from: number, to: number): number[] =>
   Array.from({ length: to - from }, (_, index) => from + index);
 
-test("starts at the checkpoint, whatever Kafka has committed", async () => {
+test.concurrent("starts at the checkpoint, whatever Kafka has committed", async ({ expect }) => {
   await using bench = await openBench(2);
   await bench.publish(...eventRecords(bench, 10, 0), ...eventRecords(bench, 10, 1));
   await setCheckpoint(bench, 4n, 0);
@@ -53,7 +53,7 @@ test("starts at the checkpoint, whatever Kafka has committed", async () => {
   expect(await storedOffsets(bench, 1)).toEqual(range(4, 10));
 });
 
-test("starts at the checkpoint if Kafka has no offsets for the group", async () => {
+test.concurrent("starts at the checkpoint if Kafka has no offsets for the group", async ({ expect }) => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 6));
   await setCheckpoint(bench, 4n);
@@ -62,7 +62,9 @@ test("starts at the checkpoint if Kafka has no offsets for the group", async () 
   expect(await storedOffsets(bench)).toEqual([4, 5]);
 });
 
-test("starts at Kafka's committed offset without a checkpoint, and at the log start without either", async () => {
+test.concurrent("starts at Kafka's committed offset without a checkpoint, and at the log start without either", async ({
+  expect,
+}) => {
   await using bench = await openBench(2);
   await bench.publish(...eventRecords(bench, 10, 0), ...eventRecords(bench, 10, 1));
   await bench.commit({ 1: 7 });
@@ -77,7 +79,9 @@ test("starts at Kafka's committed offset without a checkpoint, and at the log st
   expect(await skips(bench)).toEqual([{ partition: 1, from: 0, to: 7, kind: "ELSEWHERE" }]);
 });
 
-test("a restored database that has no checkpoint yet starts at the log start, whatever Kafka has committed", async () => {
+test.concurrent("a restored database that has no checkpoint yet starts at the log start, whatever Kafka has committed", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   {
     await using worker = bench.work();
@@ -90,7 +94,10 @@ test("a restored database that has no checkpoint yet starts at the log start, wh
   await expect.poll(() => bench.rows(), soon).toBe(4);
 });
 
-test("after a restore from before the first assignment, the logged command stores the skipped events", async () => {
+// Not concurrent, because the command takes over standard output.
+test("after a restore from before the first assignment, the logged command stores the skipped events", async ({
+  expect,
+}) => {
   await using broker = await openBroker();
   const group = broker.name("persist");
   await using weir = await startWeir({ env: { WEIR_PERSIST_GROUP: group, WEIR_WORKER_ROLES: "persist" } });
@@ -120,7 +127,9 @@ test("after a restore from before the first assignment, the logged command store
   expect(await cli("audit")).toMatchObject({ code: 0 });
 }, 180_000);
 
-test("a checkpoint below the log start is a gap: it is counted once and logged, and reading resumes at the log start", async () => {
+test.concurrent("a checkpoint below the log start is a gap: it is counted once and logged, and reading resumes at the log start", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 10));
   await setCheckpoint(bench, 2n);
@@ -147,7 +156,7 @@ test("a checkpoint below the log start is a gap: it is counted once and logged, 
   expect(await skips(bench)).toEqual([{ partition: 0, from: 2, to: 6, kind: "LOST" }]);
 });
 
-test("a gap is counted even if the log is empty", async () => {
+test.concurrent("a gap is counted even if the log is empty", async ({ expect }) => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 10));
   await setCheckpoint(bench, 2n);
@@ -157,7 +166,9 @@ test("a gap is counted even if the log is empty", async () => {
   expect(await bench.checkpoint(0)).toBe(10n);
 });
 
-test("a checkpoint beyond the log end fails that partition, and the others continue", async () => {
+test.concurrent("a checkpoint beyond the log end fails that partition, and the others continue", async ({
+  expect,
+}) => {
   await using bench = await openBench(2);
   await bench.publish(...eventRecords(bench, 5, 0), ...eventRecords(bench, 5, 1));
   await setCheckpoint(bench, 50n, 0);
@@ -194,7 +205,9 @@ test("a checkpoint beyond the log end fails that partition, and the others conti
   expect(worker.role.failed).toBe(false);
 }, 90_000);
 
-test("a recreated topic fails its partition even if the new log is longer, and after the fix it is stored and audited in full", async () => {
+test.concurrent("a recreated topic fails its partition even if the new log is longer, and after the fix it is stored and audited in full", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   const undecodable: OutgoingRecord = {
     topic: bench.events,
@@ -245,7 +258,9 @@ test("a recreated topic fails its partition even if the new log is longer, and a
   expect(await audited(bench)).toMatchObject({ stored: 5n, unaccounted: [{ from: 0n, to: 3n }] });
 }, 90_000);
 
-test("a truncated log stays rejected after a takeover, even if it has grown past the checkpoint", async () => {
+test.concurrent("a truncated log stays rejected after a takeover, even if it has grown past the checkpoint", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 5));
   await setCheckpoint(bench, 50n);
@@ -260,7 +275,7 @@ test("a truncated log stays rejected after a takeover, even if it has grown past
   expect(await bench.rows()).toBe(0);
 }, 60_000);
 
-test("a checkpoint without a topic id adopts the first one it sees", async () => {
+test.concurrent("a checkpoint without a topic id adopts the first one it sees", async ({ expect }) => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 5));
   await setCheckpoint(bench, 2n);
