@@ -119,7 +119,9 @@ async function prepareNode(
       .join(""),
   );
   const classPath = [join(jars, "*"), ...(classes === undefined ? [] : [classes])].join(delimiter);
-  const jvm = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classPath];
+  // Java ignores the class archive until `startKafka` has written it.
+  const archive = `-XX:SharedArchiveFile=${join(jars, "classes.jsa")}`;
+  const jvm = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", archive, "-cp", classPath];
   await runTool(
     "java",
     [...jvm, "kafka.tools.StorageTool", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", config, ...format],
