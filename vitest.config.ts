@@ -8,19 +8,20 @@ const SLOW = "**/*.slow.test.ts";
 const common = {
   // kafkajs sets timers with negative delays, and Node.js warns about each.
   execArgv: ["--disable-warning=TimeoutNegativeWarning"],
-  setupFiles: ["./test/support/seed-properties.ts"],
+  setupFiles: ["./test/support/each-file.ts"],
+  // Node.js runs the sources itself, as in production.
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  // Loading the modules takes longer than most files' tests, so a process runs one file after another.
+  isolate: false,
+  // More than the cores of a small machine, because most suites also wait.
+  maxWorkers: 4,
   // These only end a test that hangs. They allow for a machine that is several times slower for a while.
   expect: { poll: { timeout: 30_000 } },
   testTimeout: 60_000,
   hookTimeout: 120_000,
 };
 
-const withServices = {
-  ...common,
-  globalSetup: "./test/support/services.ts",
-  // Most suites wait more than they compute, so three at a time is fastest even on two cores.
-  maxWorkers: 3,
-};
+const withServices = { ...common, globalSetup: "./test/support/services.ts" };
 
 export default defineConfig({
   test: {
@@ -41,7 +42,6 @@ export default defineConfig({
           name: "integration",
           include: ["test/**/*.test.ts"],
           exclude: [UNIT, SLOW],
-          sequence: { groupOrder: 1 },
         },
       },
       {
@@ -49,7 +49,9 @@ export default defineConfig({
           ...withServices,
           name: "slow",
           include: [`test/${SLOW}`, `${folders}/${SLOW}`],
-          sequence: { groupOrder: 2 },
+          // These files replace more of their process's state, and start whole clusters.
+          isolate: true,
+          sequence: { groupOrder: 1 },
         },
       },
     ],

@@ -1,4 +1,6 @@
-import { expect, test, vi } from "vitest";
+import { syncBuiltinESMExports } from "node:module";
+import timers from "node:timers/promises";
+import { beforeAll, expect, test, vi } from "vitest";
 
 import { type Admin } from "#event-log/log.ts";
 import { loadConfig } from "#runtime/config.ts";
@@ -7,13 +9,18 @@ import { type Logger } from "#runtime/log.ts";
 import { createTopicSetup } from "./topic-setup.ts";
 
 // Makes every sleep return at once, and counts them.
-const clock = vi.hoisted(() => ({ waits: 0 }));
-vi.mock("node:timers/promises", () => ({
-  setTimeout: () => {
+const clock = { waits: 0 };
+beforeAll(() => {
+  const sleep = vi.spyOn(timers, "setTimeout").mockImplementation(() => {
     clock.waits += 1;
     return new Promise(setImmediate);
-  },
-}));
+  });
+  syncBuiltinESMExports();
+  return () => {
+    sleep.mockRestore();
+    syncBuiltinESMExports();
+  };
+});
 
 const warn = vi.fn<Logger["warn"]>();
 const log = { warn } as unknown as Logger;

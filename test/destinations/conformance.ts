@@ -32,17 +32,6 @@ interface Options {
 }
 
 let fixture: DeliveryFixture;
-beforeAll(async () => {
-  fixture = await startDeliveryFixture({
-    env: {
-      WEIR_CIRCUIT_PROBE_DELAY: "100ms",
-      WEIR_CIRCUIT_MAX_PROBE_DELAY: "200ms",
-      WEIR_DELIVERY_SLOW_AFTER: "1s",
-      WEIR_DELIVERY_SLOW_RATE: "100",
-    },
-  });
-});
-afterAll(() => fixture[Symbol.asyncDispose]());
 
 const ids = (count: number) => Array.from({ length: count }, (_, index) => `e${index}`);
 const retry = (...delays: number[]) => ({ retry: { delays: delays.map(millis) } });
@@ -55,6 +44,18 @@ const errorOf = (call: Promise<unknown>) => call.then(() => expect.unreachable()
 
 /** States what every kind of destination must do. */
 export function testDestination({ startReceiver, at, contentOf }: Harness): void {
+  beforeAll(async () => {
+    fixture = await startDeliveryFixture({
+      env: {
+        WEIR_CIRCUIT_PROBE_DELAY: "100ms",
+        WEIR_CIRCUIT_MAX_PROBE_DELAY: "200ms",
+        WEIR_DELIVERY_SLOW_AFTER: "1s",
+        WEIR_DELIVERY_SLOW_RATE: "100",
+      },
+    });
+  });
+  afterAll(() => fixture[Symbol.asyncDispose]());
+
   it("gets each stored event once, with its exact payload", async () => {
     await using receiver = await startReceiver();
     const hook = await fixture.subscribe(at(receiver.url));

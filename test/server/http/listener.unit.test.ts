@@ -5,13 +5,12 @@ import * as http2 from "node:http2";
 import * as https from "node:https";
 import * as net from "node:net";
 import * as tls from "node:tls";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { type Logger } from "#runtime/log.ts";
 import { type RequestHandler } from "../../../server/http/exchange.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import { silentLogger } from "../../support/logger.ts";
 import {
-  stack,
   echo,
   serve,
   connect,
@@ -144,7 +143,7 @@ describe("close", () => {
     const { handler, called, finish } = held();
     const listener = await serve(handler);
     const agent = new http.Agent({ keepAlive: true });
-    stack.defer(() => agent.destroy());
+    onTestFinished(() => agent.destroy());
     const request = http.get({ host: "127.0.0.1", port: listener.port, agent });
     await called;
     const closed = listener.close(10_000);
@@ -186,7 +185,7 @@ describe("close", () => {
     const warn = vi.fn<Logger["warn"]>();
     const listener = await serve(echo, { log: { ...silentLogger, warn } });
     const agent = new http.Agent({ keepAlive: true });
-    stack.defer(() => agent.destroy());
+    onTestFinished(() => agent.destroy());
     const request = http.get({ host: "127.0.0.1", port: listener.port, agent });
     const [response] = (await once(request, "response")) as [http.IncomingMessage];
     response.resume();
@@ -217,7 +216,7 @@ describe("close", () => {
     const { certificate, key } = createCertificate();
     const listener = await serve(echo, { tls: () => ({ certificate, key }) });
     const socket = tls.connect({ host: "127.0.0.1", port: listener.port, ca: certificate });
-    stack.defer(() => void socket.destroy());
+    onTestFinished(() => void socket.destroy());
     await once(socket, "secureConnect");
     const closed = once(socket, "close");
     socket.resume();

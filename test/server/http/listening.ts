@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import * as http2 from "node:http2";
 import * as net from "node:net";
-import { afterEach } from "vitest";
+import { onTestFinished } from "vitest";
 import { type RequestHandler } from "../../../server/http/exchange.ts";
 import { type Listener, listen, type ListenerOptions } from "../../../server/http/listener.ts";
 import { silentLogger } from "../../support/logger.ts";
@@ -10,12 +10,6 @@ import { silentLogger } from "../../support/logger.ts";
 
 /** A timeout that no test reaches. */
 export const NEVER_MS = 600_000;
-
-export let stack: AsyncDisposableStack = new AsyncDisposableStack();
-afterEach(async () => {
-  await stack.disposeAsync();
-  stack = new AsyncDisposableStack();
-});
 
 export const echo: RequestHandler = (request, response) => {
   response.writeHead(200, { "content-type": "text/plain" });
@@ -40,21 +34,21 @@ export async function serve(
     },
     handler,
   );
-  stack.defer(() => listener.close(0));
+  onTestFinished(() => listener.close(0));
   return listener;
 }
 
 export function connect(port: number): net.Socket {
   const socket = net.connect({ host: "127.0.0.1", port });
   socket.on("error", () => undefined);
-  stack.defer(() => void socket.destroy());
+  onTestFinished(() => void socket.destroy());
   return socket;
 }
 
 export function connectH2(url: string, options?: http2.SecureClientSessionOptions): http2.ClientHttp2Session {
   const session = http2.connect(url, options);
   session.on("error", () => undefined);
-  stack.defer(() => session.destroy());
+  onTestFinished(() => session.destroy());
   return session;
 }
 

@@ -3,13 +3,12 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { type Socket } from "node:net";
 import { setImmediate as immediate, setTimeout as sleep } from "node:timers/promises";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { type RequestHandler } from "../../../server/http/exchange.ts";
 import { type Listener, type ListenerOptions } from "../../../server/http/listener.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import {
   NEVER_MS,
-  stack,
   echo,
   serve,
   connect,
@@ -101,7 +100,7 @@ describe("a client that reads its response slowly", () => {
     const { certificate: ca, key } = createCertificate();
     // The server's clock advances only as the client reads, so a pause of this process does not count as a stall.
     vi.useFakeTimers({ toFake: ["performance"] });
-    stack.defer(() => void vi.useRealTimers());
+    onTestFinished(() => void vi.useRealTimers());
     const { port } = await serve(large, {
       idleTimeoutMs: IDLE_MS,
       // A TLS handshake can take longer than the short header timeout.
@@ -146,7 +145,7 @@ async function expectHeaderTimeout(
 
 function trickle(socket: Socket, bytes: Buffer | string): void {
   const timer = setInterval(() => socket.write(bytes), 20);
-  stack.defer(() => clearInterval(timer));
+  onTestFinished(() => clearInterval(timer));
 }
 
 describe("slow clients", () => {
@@ -265,7 +264,7 @@ describe("slow clients", () => {
         () => session.closed || session.destroyed || session.ping(() => undefined),
         50,
       );
-      stack.defer(() => clearInterval(ping));
+      onTestFinished(() => clearInterval(ping));
       return session;
     };
     const control = await idle(NEVER_MS);

@@ -1,4 +1,4 @@
-import { afterEach, expect } from "vitest";
+import { expect, onTestFinished } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
@@ -18,17 +18,12 @@ export interface RollupDatabase {
   readonly db: Database;
 }
 
-const opened: AsyncDisposable[] = [];
-afterEach(async () => {
-  for (const each of opened.splice(0).toReversed()) await each[Symbol.asyncDispose]();
-});
-
 /** Opens a migrated database that is dropped after the test. */
 export async function openRollupDatabase(): Promise<RollupDatabase> {
   const database = await createTestDatabase();
-  opened.push(database);
+  onTestFinished(() => database[Symbol.asyncDispose]());
   const db = openDatabase(database.url);
-  opened.push(db);
+  onTestFinished(() => db[Symbol.asyncDispose]());
   return { url: database.url, db };
 }
 

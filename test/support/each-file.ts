@@ -1,0 +1,10 @@
+// Runs before each test file.
+import fc from "fast-check";
+import { afterAll, vi } from "vitest";
+
+import { SEED } from "./seed.ts";
+
+fc.configureGlobal({ seed: SEED });
+
+// The next file may run in the same process.
+afterAll(() => void vi.useRealTimers().unstubAllEnvs());
