@@ -76,7 +76,8 @@ export function startCommand(
   },
 ): Running {
   const { isOnTerminal = false, staysOpen = isOnTerminal, shell } = options;
-  const command = [process.execPath, join(ROOT, "cli/weir.mjs"), ...args];
+  const script = join(process.env["WEIR_TEST_BUNDLE"] ?? join(ROOT, "cli"), "weir.mjs");
+  const command = [process.execPath, script, ...args];
   const line = shell === undefined ? command : ["sh", "-c", shell, "sh", ...command];
   const [program, ...rest] = isOnTerminal ? onTerminal(line) : line;
   const child = spawn(program!, rest, {

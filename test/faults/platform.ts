@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SignJWT } from "jose";
 import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
-import { describeExit, startChild, untilReady, type Child } from "../../dev/process/child.ts";
+import { describeExit, untilReady, type Child } from "../../dev/process/child.ts";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
 import { startKafka } from "../../dev/broker/kafka.ts";
 import { freePort } from "../../dev/process/ports.ts";
@@ -14,6 +14,7 @@ import { postgresOwner } from "../../dev/database/owner.ts";
 import { postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { environment } from "../dev/launcher.ts";
 import { startLocalOpenSearch } from "../support/local-services.ts";
+import { type SCRIPTS, startProcess } from "../support/process.ts";
 import { queryOnce } from "./query.ts";
 
 /** The parts that every platform has. */
@@ -54,8 +55,6 @@ export interface PlatformOptions {
   /** Additional settings for each PostgreSQL. */
   readonly postgresSettings?: Readonly<Record<string, string>>;
 }
-
-const root = join(import.meta.dirname, "../..");
 
 /** Starts the platform in a temporary folder on free ports. Disposing of it stops everything and removes the folder. */
 export async function startPlatform(options: PlatformOptions = {}): Promise<Platform> {
@@ -102,15 +101,8 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     ...options.env,
   };
   let workerEnv = {};
-  const node = (name: string, entry: string, own = {}): Promise<Child> =>
-    startChild({
-      name,
-      command: process.execPath,
-      args: ["--disable-warning=TimeoutNegativeWarning", entry],
-      cwd: root,
-      env: { ...env, ...own },
-      logFile: join(folder, `${name}.log`),
-    });
+  const node = (logName: string, name: keyof typeof SCRIPTS, own = {}): Promise<Child> =>
+    startProcess(name, { env: { ...env, ...own }, logFile: join(folder, `${logName}.log`) });
   const served = async (child: Child, at: number): Promise<Child> => {
     await untilReady(child, () => respondsOk(`http://127.0.0.1:${at}/healthz`), { timeoutMs: 120_000 });
     return child;
@@ -126,13 +118,10 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
       settings: options.postgresSettings ?? {},
     });
   const start: Record<OwnPart, () => Promise<Child>> = {
-    server: async () => served(await node("server", "server/main.ts"), port),
-    worker: async () => served(await node("worker", "workers/main.ts", workerEnv), workersPort),
+    server: async () => served(await node("server", "server"), port),
+    worker: async () => served(await node("worker", "workers", workerEnv), workersPort),
     "second worker": async () =>
-      served(
-        await node("second-worker", "workers/main.ts", { WEIR_WORKERS_PORT: String(secondPort) }),
-        secondPort,
-      ),
+      served(await node("second-worker", "workers", { WEIR_WORKERS_PORT: String(secondPort) }), secondPort),
     broker: () =>
       startKafka({ jars, dataDir: join(folder, "kafka"), logDir: folder, port: kafkaPort, controllerPort }),
     PostgreSQL: () => postgres("postgres", postgresPort),
@@ -153,7 +142,7 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     await begin("application PostgreSQL");
     await queryOnce(applicationUrl, OUTBOX_INSTALL_SQL);
   }
-  const setup = await node("setup", "workers/setup.ts");
+  const setup = await node("setup", "setup");
   const exit = await setup.exited;
   if (exit.code !== 0) throw new Error(describeExit(setup));
   await Promise.all([begin("server"), begin("worker")]);

@@ -14,12 +14,18 @@ import { openBroker } from "../kafka/broker.ts";
 import { createApplication } from "../outbox/application.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { type Issuer, startIssuer } from "../support/issuer.ts";
+import { startDurablePostgres } from "../support/local-services.ts";
 
 vi.setConfig({ testTimeout: 60_000 });
 
 let issuer: Issuer;
-beforeAll(async () => void (issuer = await startIssuer()));
-afterAll(() => issuer[Symbol.asyncDispose]());
+let durable: string;
+const resources = new AsyncDisposableStack();
+beforeAll(async () => {
+  issuer = resources.use(await startIssuer());
+  durable = resources.use(await startDurablePostgres()).url;
+});
+afterAll(() => resources.disposeAsync());
 
 function runDoctor(env: Readonly<Record<string, string>>, ...args: string[]) {
   return startCommand(["doctor", ...args], { cwd: tmpdir(), env }).ended;
@@ -40,7 +46,7 @@ function settings(databaseUrl: string) {
 
 test("passes a new installation, and changes nothing in Kafka, the database or an outbox", async () => {
   await using broker = await openBroker();
-  await using database = await createEmptyDatabase();
+  await using database = await createEmptyDatabase(durable);
   await using shop = await createApplication();
   const token = await issuer.token({ scope: "events.write" });
   const env = {
@@ -85,7 +91,7 @@ test("passes a new installation, and changes nothing in Kafka, the database or a
 });
 
 test("reports every problem with a remedy, and exits with 1", async () => {
-  await using database = await createEmptyDatabase();
+  await using database = await createEmptyDatabase(durable);
   await using shop = await createApplication();
   await using skewed = await startIssuer();
   skewed.clockOffsetMs = 3_600_000;
@@ -154,7 +160,7 @@ test("points out a local Weir's settings file, and a token that starts with Bear
 test.each(["platformatic", "kafkajs"])(
   "loads %s before it opens a connection, whose timeout that could use up",
   async (client) => {
-    await using database = await createEmptyDatabase();
+    await using database = await createEmptyDatabase(durable);
     // Only the entry point of kafkajs counts, because it loads a few small files with each kind of request.
     const observer = `
     import { subscribe } from "node:diagnostics_channel";

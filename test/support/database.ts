@@ -19,12 +19,12 @@ export interface TestDatabase extends AsyncDisposable {
  * to the test run's PostgreSQL.
  */
 export function createEmptyDatabase(admin: string = inject("databaseUrl")): Promise<TestDatabase> {
-  return createFrom("template1", admin);
+  return create(admin);
 }
 
-async function createFrom(template: string, admin: string): Promise<TestDatabase> {
+async function create(admin: string, options = ""): Promise<TestDatabase> {
   const name = `weir_test_${randomBytes(8).toString("hex")}`;
-  await runOnce(admin, `create database ${name} template ${template}`);
+  await runOnce(admin, `create database ${name} ${options}`);
   const url = new URL(admin);
   url.pathname = `/${name}`;
   return {
@@ -38,7 +38,7 @@ async function createFrom(template: string, admin: string): Promise<TestDatabase
 export function createTestDatabase(admin?: string): Promise<TestDatabase> {
   // Copying the run's template database is much faster than running the migrations.
   return admin === undefined
-    ? createFrom(inject("migratedDatabase"), inject("databaseUrl"))
+    ? create(inject("databaseUrl"), `template ${inject("migratedDatabase")} strategy file_copy`)
     : createMigrated((url) => migrate({ url, logger: silentLogger }), admin);
 }
 

@@ -19,6 +19,9 @@ import { postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
  */
 export const TEST_BROKER_SETTINGS = { "log.initial.task.delay.ms": "86400000" } as const;
 
+/** The settings of a PostgreSQL that no test kills. `weir doctor` reports them as a problem. */
+export const NOT_DURABLE = { fsync: "off", full_page_writes: "off" } as const;
+
 /** A service that runs as a local process. */
 export interface LocalService {
   readonly stop: () => Promise<void>;
@@ -85,6 +88,17 @@ export async function startLocalPostgres(
       child = await startPostgres(options);
     },
   };
+}
+
+/** Starts a PostgreSQL with fsync on, unlike the run's. `url` is the superuser's. Disposal also removes its files. */
+export async function startDurablePostgres(): Promise<AsyncDisposable & { readonly url: string }> {
+  await using stack = new AsyncDisposableStack();
+  const { folder, remove } = createServiceFolder("weir-durable-");
+  stack.defer(remove);
+  const { urlOf, stop } = await startLocalPostgres(folder);
+  stack.defer(stop);
+  const owned = stack.move();
+  return { url: urlOf("postgres"), [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
 
 /** A node of a local OpenSearch cluster. */

@@ -4,9 +4,11 @@ import { dirname, join, relative } from "node:path";
 import { type TestProject } from "vitest/node";
 
 import { identify, isAlive, type ProcessIdentity } from "../../dev/process/identity.ts";
+import { bundleProcesses } from "./bundle.ts";
 import { createTestDatabase, type TestDatabase } from "./database.ts";
 import {
   createServiceFolder,
+  NOT_DURABLE,
   startLocalKafka,
   startLocalOpenSearch,
   startLocalPostgres,
@@ -38,6 +40,7 @@ interface Service {
  * uses containers instead of local processes. Suites are isolated by unique topic and database names.
  *
  * If the path of a slow test contains "opensearch", it also starts a node and sets `WEIR_TEST_OPENSEARCH_URL`, unless that is set.
+ * Meanwhile it bundles the programs that tests start, and sets `WEIR_TEST_BUNDLE` to their folder.
  */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
   // vitest does not handle SIGHUP, so the exit handlers would not run.
@@ -57,6 +60,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
     provided("WEIR_TEST_DATABASE_URL") ??
       (useContainers ? (await import("./containers.ts")).startPostgresContainer() : localPostgres(folder)),
     localOpenSearch(project, folder),
+    bundle(join(folder, "bundle")),
   ] as const;
   let migrated: TestDatabase | undefined;
   const stop = async (): Promise<void> => {
@@ -89,8 +93,13 @@ function provided(variable: string): Promise<Service> | undefined {
 }
 
 async function localPostgres(folder: string): Promise<Service> {
-  const { urlOf, stop } = await startLocalPostgres(folder, { max_connections: "200" });
+  const { urlOf, stop } = await startLocalPostgres(folder, { ...NOT_DURABLE, max_connections: "400" });
   return { address: urlOf("postgres"), stop };
+}
+
+async function bundle(folder: string): Promise<undefined> {
+  await bundleProcesses(folder);
+  process.env["WEIR_TEST_BUNDLE"] = folder;
 }
 
 async function localOpenSearch(

@@ -5,9 +5,10 @@ import { join } from "node:path";
 import { SignJWT } from "jose";
 import { inject } from "vitest";
 
-import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
+import { type Child, untilReady } from "../../dev/process/child.ts";
 import { createTestDatabase } from "./database.ts";
 import { longestToken } from "./issuer.ts";
+import { startProcess } from "./process.ts";
 import { RELAXED_LIMITS } from "./relaxed-limits.ts";
 import { deleteTopics } from "./topic.ts";
 
@@ -19,7 +20,7 @@ export interface WeirOptions {
   readonly databaseUrl?: string;
   /** Additional settings, which override the harness's. */
   readonly env?: Readonly<Record<string, string>>;
-  /** The checkout whose server and workers run. Default: this one. */
+  /** The checkout whose sources the server and workers run. Default: this one's bundle. */
   readonly root?: string;
   /** Whether to start a worker process too. Default false. */
   readonly workers?: boolean;
@@ -57,7 +58,6 @@ export interface Weir extends AsyncDisposable {
 export const ALL_SCOPES =
   "events.write events.read admin.read admin.write subscriptions.read subscriptions.write deliveries.pull types.write tenants.read tenants.write events.erase";
 
-const ROOT = join(import.meta.dirname, "../..");
 const START_TIMEOUT_MS = 60_000;
 
 /** Starts a Weir; disposing of it stops it and removes its topics, database and files. */
@@ -97,13 +97,10 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     name: "server" | "workers",
     own: Readonly<Record<string, string>>,
     logName: string = name,
-    root: string = options.root ?? ROOT,
+    root: string | undefined = options.root,
   ): Promise<Child> =>
-    startChild({
-      name,
-      command: process.execPath,
-      args: ["--disable-warning=TimeoutNegativeWarning", `${name}/main.ts`],
-      cwd: root,
+    startProcess(name, {
+      root,
       env: { ...env, ...own },
       logFile: join(folder, `${logName}.log`),
       graceMs: 10_000,

@@ -3,8 +3,9 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { type Child, startChild } from "../../dev/process/child.ts";
+import { type Child } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
+import { startProcess } from "../support/process.ts";
 import { type Bench } from "./bench.ts";
 
 /** The body of a worker's /readyz. */
@@ -28,8 +29,6 @@ export interface WorkerProcess extends AsyncDisposable {
   output(): string;
 }
 
-const ROOT = join(import.meta.dirname, "../..");
-
 /** Starts a worker process. `env` overrides the bench's settings. */
 export async function startWorkerProcess(
   bench: Bench,
@@ -38,11 +37,7 @@ export async function startWorkerProcess(
   const folder = mkdtempSync(join(tmpdir(), "weir-workers-"));
   const logFile = join(folder, `${randomUUID()}.log`);
   const port = await freePort();
-  const child = await startChild({
-    name: "workers",
-    command: process.execPath,
-    args: ["--disable-warning=TimeoutNegativeWarning", "workers/main.ts"],
-    cwd: ROOT,
+  const child = await startProcess("workers", {
     logFile,
     env: {
       PATH: process.env["PATH"],

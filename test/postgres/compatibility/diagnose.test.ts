@@ -3,6 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest
 import { migrate } from "#event-store/setup.ts";
 
 import { createEmptyDatabase, createTestDatabase } from "../../support/database.ts";
+import { startDurablePostgres } from "../../support/local-services.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createProxy } from "../fixture.ts";
 import { diagnose } from "./diagnose.ts";
@@ -15,14 +16,18 @@ const finding = (status: string, message: string, remedy = ""): unknown =>
     ...(status !== "ok" && { remedy: expect.stringContaining(remedy) }),
   });
 
+let server: Awaited<ReturnType<typeof startDurablePostgres>>;
 let database: OwnedDatabase;
 const asSuperuser = (text: string): Promise<unknown> => queryOnce(database.superuserUrl, text);
 const check = async (name: string, url = database.url): Promise<unknown> =>
   (await diagnose(url))[`PostgreSQL ${name}`];
 const withUrl = (changes: Partial<URL>): string => Object.assign(new URL(database.url), changes).href;
 
-beforeAll(async () => void (database = await createOwnedDatabase()));
-afterAll(() => database[Symbol.asyncDispose]());
+beforeAll(async () => {
+  server = await startDurablePostgres();
+  database = await createOwnedDatabase({}, server.url);
+});
+afterAll(() => server[Symbol.asyncDispose]());
 afterEach(() => void vi.useRealTimers());
 
 describe("before the first migration", () => {
@@ -36,7 +41,7 @@ describe("before the first migration", () => {
   });
 
   it("accepts an empty read replica", async () => {
-    await using empty = await createEmptyDatabase();
+    await using empty = await createEmptyDatabase(server.url);
     const findings = Object.values(await diagnose(database.url, { WEIR_READ_DATABASE_URL: empty.url }));
     expect(findings.filter(({ status }) => status === "problem")).toEqual([]);
   });
@@ -97,7 +102,7 @@ describe("a migrated database", () => {
   });
 
   it("reports a role that does not own the tables, and goes on after a check that it may not run", async () => {
-    await using other = await createOwnedDatabase();
+    await using other = await createOwnedDatabase({}, server.url);
     const url = withUrl({ username: other.name, password: other.name });
     expect(await diagnose(url, { WEIR_READ_DATABASE_URL: url })).toMatchObject({
       "PostgreSQL rights": finding("problem", "belong to", `grant ${database.name} to ${other.name}`),
@@ -108,8 +113,8 @@ describe("a migrated database", () => {
   });
 
   it("reports a read replica that is an empty or a different database", async () => {
-    await using empty = await createEmptyDatabase();
-    await using other = await createTestDatabase();
+    await using empty = await createEmptyDatabase(server.url);
+    await using other = await createTestDatabase(server.url);
     const withReplica = (url: string) => diagnose(database.url, { WEIR_READ_DATABASE_URL: url });
     expect(await withReplica(empty.url)).toMatchObject({
       "Read replica rights": finding("ok", "no tables"),

@@ -1,3 +1,4 @@
+import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { AnySchema } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
@@ -16,7 +17,8 @@ let weir: Weir;
 let token: string;
 let clients: Clients;
 beforeAll(async () => {
-  weir = await startWeir({ workers: true });
+  // From the sources, where other suites run a bundle.
+  weir = await startWeir({ workers: true, root: join(import.meta.dirname, "../../..") });
   token = await weir.token({ sub: "alice" });
   clients = createClients(weir.baseUrl, token);
 });

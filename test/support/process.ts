@@ -1,0 +1,38 @@
+import { join } from "node:path";
+
+import { type Child, type ChildOptions, startChild } from "../../dev/process/child.ts";
+
+const ROOT = join(import.meta.dirname, "../..");
+
+/** The entry point of each kind of process. */
+export const SCRIPTS = {
+  server: "server/main.ts",
+  workers: "workers/main.ts",
+  setup: "workers/setup.ts",
+} as const;
+
+/** Options of {@link startProcess}. */
+export interface ProcessOptions extends Pick<ChildOptions, "logFile" | "graceMs"> {
+  /** Its whole environment. */
+  readonly env: NodeJS.ProcessEnv;
+  /** The checkout whose sources it runs. Default: this one, and in a test run its bundle, which starts faster. */
+  readonly root?: string | undefined;
+}
+
+/** Starts one of Weir's processes. */
+export function startProcess(
+  name: keyof typeof SCRIPTS,
+  { root, env, ...rest }: ProcessOptions,
+): Promise<Child> {
+  const bundle = root === undefined ? process.env["WEIR_TEST_BUNDLE"] : undefined;
+  const script = bundle === undefined ? SCRIPTS[name] : join(bundle, `${name}.mjs`);
+  return startChild({
+    name,
+    command: process.execPath,
+    args: ["--disable-warning=TimeoutNegativeWarning", script],
+    cwd: root ?? ROOT,
+    // Each run's bundle has a new path, so its entries would pile up in the usual cache.
+    env: bundle === undefined ? env : { NODE_COMPILE_CACHE: join(bundle, "cache"), ...env },
+    ...rest,
+  });
+}
