@@ -3,12 +3,13 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } f
 import { availableParallelism, constants, tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
 
 import { settingsPage } from "#runtime/settings-page.ts";
 import { telemetryPage } from "#runtime/telemetry-page.ts";
 
 // `npm run check`: runs the static checks. Prints one line with the duration of each, then the output of those that
-// failed. Arguments select checks by name (`npm run check -- types`).
+// failed. Arguments select checks by name (`npm run check -- types`), or leave one out (`--except=types`).
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -196,15 +197,19 @@ async function runChecks(names: readonly string[]): Promise<readonly string[]> {
   return failures;
 }
 
-const requested = process.argv.slice(2);
-const unknown = requested.filter((name) => !Object.hasOwn(CHECKS, name));
+const { positionals: requested, values } = parseArgs({
+  allowPositionals: true,
+  options: { except: { type: "string", multiple: true, default: [] } },
+});
+const unknown = [...requested, ...values.except].filter((name) => !Object.hasOwn(CHECKS, name));
 if (unknown.length > 0) {
   process.stderr.write(
     `Unknown check: ${unknown.join(", ")}. Choose from ${Object.keys(CHECKS).join(", ")}.\n`,
   );
   process.exit(2);
 }
-const failures = await runChecks(requested.length > 0 ? requested : Object.keys(CHECKS));
+const selected = requested.length > 0 ? requested : Object.keys(CHECKS);
+const failures = await runChecks(selected.filter((name) => !values.except.includes(name)));
 process.stdout.write(failures.join(""));
 if (interruptedBy === undefined) process.exitCode = failures.length === 0 ? 0 : 1;
 else process.exitCode = 128 + constants.signals[interruptedBy];
