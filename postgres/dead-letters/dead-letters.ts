@@ -260,9 +260,10 @@ export interface ReplayCause {
 }
 
 // A position can only repeat if the topic was recreated. It is then a different record, so the row is overwritten.
+// The dead letter does not get now(), because the transaction began before it waited for the lock and published.
 const MARK_REPLAYED = `
 with marked as (
-  update consumer.dead_letter set replays = replays + 1, replayed_at = now() from ${NAMED}
+  update consumer.dead_letter set replays = replays + 1, replayed_at = clock_timestamp() from ${NAMED}
   where group_id = g and topic = t and partition = p and "offset" = o
 )
 insert into consumer.replay

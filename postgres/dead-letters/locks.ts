@@ -1,8 +1,9 @@
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
-import { type Tx } from "../db/tx.ts";
-import { type DeadLetterState } from "./dead-letters.ts";
+import { type Database } from "../db/pool.ts";
+import { transaction, type Tx } from "../db/tx.ts";
+import { type DeadLetterState, type IndexedDeadLetter } from "./dead-letters.ts";
 import { namesAsArrays } from "./names.ts";
 
 /** A dead letter with its replay count and state at the time the replay was planned. */
@@ -50,4 +51,27 @@ export async function lockUnreplayed<T extends PlannedDeadLetter>(
     ],
   });
   return new Set(rows.map(({ n }) => deadLetters[Number(n) - 1]!));
+}
+
+/**
+ * Returns the dead letters without the replay, if any, that was recorded after `since`, a performance.now() value.
+ * {@link lockUnreplayed} then treats them as if they had been planned at that time, and leaves those out.
+ */
+export async function withoutReplaysSince(
+  db: Database,
+  deadLetters: readonly IndexedDeadLetter[],
+  since: number,
+): Promise<readonly IndexedDeadLetter[]> {
+  if (deadLetters.every(({ replayTime }) => replayTime === undefined)) return deadLetters;
+  // The elapsed time is measured once there is a connection, so that a wait for one does not move the result.
+  const { rows } = await transaction(db, (tx) =>
+    tx.query<{ micros: string }>({
+      text: "select (extract(epoch from clock_timestamp()) * 1000000 - $1::numeric * 1000)::bigint as micros",
+      values: [performance.now() - since],
+    }),
+  );
+  const cutoff = BigInt(rows[0]!.micros);
+  return deadLetters.map((letter) =>
+    (letter.replayTime ?? 0n) > cutoff ? { ...letter, replays: letter.replays - 1 } : letter,
+  );
 }

@@ -33,6 +33,8 @@ import { type Scope } from "../auth/scopes.ts";
 export interface AuditNote {
   /** The resource name of the call's entry. */
   readonly entry: string;
+  /** When the call arrived, before it waited for the database, as a performance.now() value. */
+  readonly arrivedAt: number;
   /**
    * What was done, as counts and names, never a payload. Set it as early as possible, because the call may still fail.
    */
@@ -105,6 +107,7 @@ function isAudited(method: DescMethod): boolean {
 
 function audit(method: DescMethod, handler: Handler, { database, log }: AuditOptions): Handler {
   return async (request, context) => {
+    const arrivedAt = performance.now();
     const entry = {
       principal: callerOf(context).principal,
       method: methodName(method),
@@ -116,7 +119,7 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
     } catch (error) {
       throw entryNotWritten(error);
     }
-    const note: AuditNote = { entry: entryName(id) };
+    const note: AuditNote = { entry: entryName(id), arrivedAt };
     context.values.set(auditKey, note);
     let result = "OK";
     try {

@@ -17,6 +17,7 @@ import {
   type DeadLetterCursor,
   selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
+import { withoutReplaysSince } from "#postgres/dead-letters/locks.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 import { type Selection } from "./selection.ts";
@@ -55,14 +56,20 @@ export interface Plan {
   readonly nextPageToken: string;
 }
 
-/** Plans the named dead letters, oldest first, with unknown names last. Rejects if the signal is aborted. */
+/**
+ * Plans the named dead letters, oldest first, with unknown names last. Naming a replayed dead letter replays it again,
+ * but only if the caller could have known: a replay after `arrivedAt` (a performance.now() value) supersedes this one.
+ * Rejects if the signal is aborted.
+ */
 export async function planNamed(
   options: PlanOptions,
   names: readonly DeadLetterIdentity[],
+  arrivedAt: number,
   signal: AbortSignal,
 ): Promise<Plan> {
   const wanted = new Map(names.map((identity) => [formatDeadLetterName(identity), identity]));
-  const found = await findDeadLetters(options.database, [...wanted.values()]);
+  const current = await findDeadLetters(options.database, [...wanted.values()]);
+  const found = await withoutReplaysSince(options.database, current, arrivedAt);
   const limits = { until: Number.POSITIVE_INFINITY, signal };
   const steps = inReplayOrder(await planLetters(options, found.toSorted(byTime), limits));
   for (const { name } of steps) wanted.delete(name);

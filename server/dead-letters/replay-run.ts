@@ -148,7 +148,7 @@ async function replay(
 const superseded: StepResult = {
   message: {
     outcome: ReplayOutcome.SUPERSEDED,
-    why: "Another call or a redrive replayed or resolved it after it was planned. This call did not publish it.",
+    why: "Another call or a redrive replayed or resolved it in the meantime. This call did not publish it.",
   },
 };
 

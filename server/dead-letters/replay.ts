@@ -28,11 +28,12 @@ export function createReplay(options: ReplayOptions) {
   ): Promise<MessageInitShape<typeof ReplayDeadLettersResponseSchema>> => {
     const { choice: selection, names, limit } = readRequest(request);
     const isDry = request.dryRun ?? true;
+    const arrivedAt = context.values.get(auditKey)?.arrivedAt ?? performance.now();
     return options.withPermit(context, async () => {
       const { signal } = context;
       const plan =
         names.length > 0
-          ? await planNamed(options, names, signal)
+          ? await planNamed(options, names, arrivedAt, signal)
           : await planSelected(options, selection, limit, signal);
       if (!isDry && names.length > 0) rejectUnsatisfiable(plan.steps);
       const { steps, ...run } = isDry

@@ -1,4 +1,5 @@
 import { Code } from "@connectrpc/connect";
+import pg from "pg";
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
@@ -17,6 +18,19 @@ const bytes = (text: string): Buffer => Buffer.from(text);
 const suite = usePoisoned();
 
 beforeAll(() => publishPoison(suite), 90_000);
+
+/** Takes a lock in a transaction of its own. */
+async function lock(statement: string) {
+  const client = new pg.Client({ connectionString: suite.weir.databaseUrl });
+  await client.connect();
+  await client.query(`begin; ${statement}`);
+  const waiting = "select from pg_locks where not granted and pg_backend_pid() = any(pg_blocking_pids(pid))";
+  return {
+    untilAwaited: () => expect.poll(async () => (await client.query(waiting)).rowCount, soon).toBeTruthy(),
+    release: () => client.query("rollback"),
+    [Symbol.asyncDispose]: () => client.end(),
+  };
+}
 
 describe("a replay", () => {
   test("is a dry run by default, which publishes nothing", async () => {
@@ -218,6 +232,34 @@ describe("a replay", () => {
       [[...names]],
     );
     expect(rows.map(({ replays: times }) => times)).toEqual(Array(40).fill(1));
+  }, 60_000);
+
+  test("by name leaves out what a redrive published while the call waited to be planned", async () => {
+    const before = Number((await suite.clients.deadLetters.getDeadLetterDepth({})).total);
+    const [offset] = await publish(suite.weir, [{ value: bytes("no event") }]);
+    await suite.untilListed(before + 1);
+    const name = suite.nameOf(offset!);
+    const row = `consumer.dead_letter where partition = 0 and "offset" = ${offset}`;
+
+    // The redrive's transaction begins before the call arrives, and commits before the call reads the row.
+    await using rowLock = await lock(`select from ${row} for update`);
+    await suite.clients.deadLetters.startRedrive({
+      filter: `partition = 0 AND offset = ${offset}`,
+      dryRun: false,
+    });
+    await rowLock.untilAwaited();
+    await using auditLock = await lock("lock table admin.audit_entry");
+    const call = suite.clients.deadLetters.replayDeadLetters({ names: [name], dryRun: false });
+    await auditLock.untilAwaited();
+    await rowLock.release();
+    await expect.poll(() => sql(suite.weir, `select replays from ${row}`), soon).toEqual([{ replays: 1 }]);
+    await auditLock.release();
+    expect(await call).toMatchObject({ published: 0, plan: [{ outcome: ReplayOutcome.SUPERSEDED }] });
+
+    // A call that arrives afterwards asks for a second replay.
+    const later = await suite.clients.deadLetters.replayDeadLetters({ names: [name], dryRun: false });
+    expect(later.plan).toMatchObject([{ attempt: 2, outcome: ReplayOutcome.PUBLISHED }]);
+    await suite.untilListed(before + 3);
   }, 60_000);
 
   test("after a fix stores the rejected events once, in order per key", async () => {

@@ -1579,7 +1579,7 @@ export const ReplayOutcome = {
   NOT_REACHED: 4,
 
   /**
-   * Another call or a redrive replayed or resolved it after it was planned. This run skipped it and continued.
+   * Another call or a redrive replayed or resolved it in the meantime. This run skipped it and continued.
    *
    * @generated from enum value: REPLAY_OUTCOME_SUPERSEDED = 5;
    */
@@ -1734,7 +1734,8 @@ export const DeadLetterAdminService: GenService<{
    * to continue. A record that fails again becomes a new dead letter with a higher attempt. If its event has been
    * stored in the meantime, it counts as a duplicate.
    *
-   * Concurrent calls and redrives publish each dead letter only once.
+   * Concurrent calls and redrives publish each dead letter only once. A named dead letter that had already been
+   * replayed when the call arrived is replayed again.
    *
    * Every call is recorded by AuditService, including dry runs and rejected calls, unless it lacks the scope or cannot
    * be decoded.
