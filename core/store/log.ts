@@ -5,10 +5,10 @@ import { type AllEvents, type Visibility } from "../tenants/visibility.ts";
 import { type SearchQuery } from "./search.ts";
 
 /**
- * Reads events by their position in Kafka. If a topic was recreated, only the events of its current log count. Offsets
+ * Reads stored events by their log position. If a topic was recreated, only the events of its current log count. Offsets
  * must not exceed {@link LogProgress.passed}: beyond it there may be holes that are filled later.
  */
-export interface EventLog {
+export interface StoredLog {
   /** Returns how far the log can be read. `group` is the consumer group that stores the topic. */
   logProgress(source: { readonly group: string; readonly topic: string }): Promise<LogProgress>;
   /** Returns how far retention has advanced. */
@@ -57,7 +57,7 @@ export interface StoredOffsets {
   readonly ranges: readonly OffsetRange[];
 }
 
-/** The input of {@link EventLog.readLog}. */
+/** The input of {@link StoredLog.readLog}. */
 export interface LogQuery {
   /** Tails share what is read, and each checks `isVisible`. */
   readonly visibility: AllEvents;
@@ -70,7 +70,7 @@ export interface LogQuery {
 /** The bytes that an event counts for besides its payload. */
 export const EVENT_OVERHEAD = 1_024;
 
-/** The result of {@link EventLog.readLog}. */
+/** The result of {@link StoredLog.readLog}. */
 export interface LogChunk {
   /** In offset order within each partition. Partitions are interleaved roughly by accept time. */
   readonly events: readonly ExaminedEvent[];
@@ -95,7 +95,7 @@ export function interleave<Event extends { readonly stored: Pick<StoredEvent, "a
   return timed.toSorted((a, b) => a.time - b.time).map(({ event }) => event);
 }
 
-/** The input of {@link EventLog.offsetsSince}. */
+/** The input of {@link StoredLog.offsetsSince}. */
 export interface SinceQuery {
   /** In milliseconds since 1970. */
   readonly time: number;
@@ -103,7 +103,7 @@ export interface SinceQuery {
   readonly to: LogOffsets;
 }
 
-/** The input of {@link EventLog.offsetsOfNewest}. */
+/** The input of {@link StoredLog.offsetsOfNewest}. */
 export interface NewestQuery extends SearchQuery {
   readonly visibility: Visibility;
   readonly count: number;
@@ -113,14 +113,14 @@ export interface NewestQuery extends SearchQuery {
   readonly lookBack: bigint;
 }
 
-/** The result of {@link EventLog.retained}. */
+/** The result of {@link StoredLog.retained}. */
 export interface Retained {
   readonly hasRemovedEvents: boolean;
   /** The start of the earliest period that is kept, in milliseconds since 1970, if it is known. */
   readonly since: number | undefined;
 }
 
-/** The result of {@link EventLog.usage}. */
+/** The result of {@link StoredLog.usage}. */
 export interface StoreUsage {
   /** The disk space of the events and their indexes. */
   readonly bytes: number;

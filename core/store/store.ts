@@ -1,4 +1,4 @@
-import { type EventLog } from "./log.ts";
+import { type StoredLog } from "./log.ts";
 import { type EventLookup } from "./lookup.ts";
 import { type EventSearch } from "./search.ts";
 import { type EventWriter } from "./writer.ts";
@@ -19,7 +19,7 @@ declare global {
  * A read that is aborted stops, and rejects with the signal's reason. One that fails through no fault of the caller
  * rejects with {@link StoreTimeoutError} or {@link StoreUnavailableError}.
  */
-export interface EventReader extends EventSearch, EventLookup, EventLog {}
+export interface EventReader extends EventSearch, EventLookup, StoredLog {}
 
 /** Where events are kept. `Tx` is a transaction in the database that has the checkpoints and deliveries. */
 export interface EventStore<Tx> extends EventReader, EventWriter<Tx> {}

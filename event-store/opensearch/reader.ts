@@ -1,4 +1,4 @@
-import { type EventLog } from "#core/store/log.ts";
+import { type StoredLog } from "#core/store/log.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
 import { type EventSearch, type SearchQuery } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -16,7 +16,7 @@ import { countMatches, histogramOfMatches, summarize } from "./search/summaries.
 /** The reads of events. The rest of `EventReader` describes checkpoints, retention and disk space. */
 export type OpenSearchReader = EventSearch &
   EventLookup &
-  Pick<EventLog, "readLog" | "offsetsSince" | "offsetsOfNewest" | "areStored" | "countStored">;
+  Pick<StoredLog, "readLog" | "offsetsSince" | "offsetsOfNewest" | "areStored" | "countStored">;
 
 /** The limits of reads. */
 export interface ReaderOptions {

@@ -1,4 +1,4 @@
-import { type EventLog, type OffsetRange, type PartitionRange } from "#core/store/log.ts";
+import { type StoredLog, type OffsetRange, type PartitionRange } from "#core/store/log.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 
 import { and, eq, isNotNull, sql } from "../db/drizzle.ts";
@@ -100,7 +100,7 @@ interface AccountRow {
  */
 export async function accountFor(
   db: Database,
-  store: EventLog,
+  store: StoredLog,
   range: ConsumedRange,
   signal: AbortSignal,
 ): Promise<OffsetAccounting> {

@@ -1,5 +1,5 @@
 import { type LogPosition } from "#core/event.ts";
-import { type EventLog } from "#core/store/log.ts";
+import { type StoredLog } from "#core/store/log.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { isExpired } from "../retention/expired-ranges.ts";
@@ -36,7 +36,7 @@ left join ${logStartTimes("$2")} as log on log_partition = wanted.partition orde
  */
 export async function outcomesOf(
   db: Database,
-  store: EventLog,
+  store: StoredLog,
   { group, topic }: { readonly group: string; readonly topic: string },
   positions: readonly Pick<LogPosition, "partition" | "offset">[],
 ): Promise<readonly RecordOutcome[]> {

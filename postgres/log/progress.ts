@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type EventLog, type LogProgress } from "#core/store/log.ts";
+import { type StoredLog, type LogProgress } from "#core/store/log.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
@@ -22,7 +22,7 @@ export interface Progress extends Service {
 /** Options of {@link createProgress}. */
 export interface ProgressOptions {
   /** Must read from the same place as the followers do. */
-  readonly store: EventLog;
+  readonly store: StoredLog;
   /** The primary's URL, for LISTEN. */
   readonly url: string;
   readonly group: string;

@@ -1,5 +1,5 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { type EventLog } from "#core/store/log.ts";
+import { type StoredLog } from "#core/store/log.ts";
 import { outcomesOf } from "#postgres/accounting/outcomes.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Progress } from "#postgres/log/progress.ts";
@@ -11,7 +11,7 @@ import { type Reached } from "../rpc/mappers.ts";
 export interface StoredWatchOptions {
   /** Where dead letters and skips are looked up. */
   readonly database: Database;
-  readonly store: EventLog;
+  readonly store: StoredLog;
   readonly progress: Pick<Progress, "follow">;
   /** The consumer group that stores events, and the topic that it consumes. */
   readonly group: string;

@@ -1,7 +1,7 @@
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { formatEventName } from "#core/event-name.ts";
 import { quote } from "#core/violations.ts";
-import { type EventLog } from "#core/store/log.ts";
+import { type StoredLog } from "#core/store/log.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { countUnread } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
@@ -45,7 +45,7 @@ export async function notFound(
     topic,
   }: {
     readonly database: Database;
-    readonly store: EventLog;
+    readonly store: StoredLog;
     readonly runRead: RunRead;
     readonly group: string;
     readonly topic: string;

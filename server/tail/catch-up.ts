@@ -1,5 +1,5 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { type EventLog, type LogFloor } from "#core/store/log.ts";
+import { type StoredLog, type LogFloor } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
@@ -9,7 +9,7 @@ import { type TailReader } from "./reader.ts";
 
 /** Dependencies of {@link createCatchUp}. */
 export interface CatchUpOptions {
-  readonly store: EventLog;
+  readonly store: StoredLog;
   /** The consumer group that stores the topic. */
   readonly group: string;
   readonly topic: string;

@@ -1,6 +1,6 @@
 import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { type EventLog, type LogProgress } from "#core/store/log.ts";
+import { type StoredLog, type LogProgress } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -28,7 +28,7 @@ export interface TailReader {
 
 /** Dependencies of the reader. */
 export interface TailReaderOptions {
-  readonly store: EventLog;
+  readonly store: StoredLog;
   readonly progress: Pick<Progress, "follow">;
   readonly topic: string;
   /** Returns a value that changes with every erasure, from the same database as the store reads. */

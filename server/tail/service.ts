@@ -1,6 +1,6 @@
 import { type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { type Violation } from "#core/reason.ts";
-import { type EventLog } from "#core/store/log.ts";
+import { type StoredLog } from "#core/store/log.ts";
 import { type TailService } from "#gen/weir/v1/tail_pb.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
@@ -22,7 +22,7 @@ import { createSharedSemaphore } from "../tenants/shares.ts";
 /** Dependencies of TailService. */
 export interface TailServiceOptions {
   /** Has `reads` connections plus one for the reader. */
-  readonly store: EventLog;
+  readonly store: StoredLog;
   readonly schema: ReadSource;
   readonly reader: TailReader;
   readonly viewerOf: ViewerOf;

@@ -1,5 +1,5 @@
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
-import { type EventLog } from "#core/store/log.ts";
+import { type StoredLog } from "#core/store/log.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
 import { type CursorOf } from "./cursors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
@@ -11,7 +11,7 @@ import { type CatchUp } from "./catch-up.ts";
 
 /** Dependencies of {@link findStart}. */
 export interface TailStartOptions {
-  readonly store: EventLog;
+  readonly store: StoredLog;
   readonly schema: ReadSource;
   readonly topic: string;
   readonly reader: TailReader;

@@ -27,7 +27,7 @@ export async function commit(
 
 const offsets = (...values: readonly bigint[]): LogOffsets => new Map(values.entries());
 
-/** Tests `EventLog`, and the overview of what was committed. */
+/** Tests `StoredLog`, and the overview of what was committed. */
 export function testLog(subject: StoreUnderTest): void {
   const topic = `events-${randomUUID()}`;
   const start = Date.now() - 30_000;

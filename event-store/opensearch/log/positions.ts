@@ -66,7 +66,7 @@ export function listPositions(
   );
 }
 
-/** Implements `EventLog.areStored`. */
+/** Implements `StoredLog.areStored`. */
 export async function areStored(
   reader: Reader,
   topic: string,
@@ -86,7 +86,7 @@ export async function areStored(
 /** An aggregation may have 65,535 buckets. */
 const OFFSETS_PER_QUERY = 20_000n;
 
-/** Implements `EventLog.countStored`. */
+/** Implements `StoredLog.countStored`. */
 export async function countStored(reader: Reader, range: PartitionRange): Promise<StoredOffsets> {
   const view = await openView(reader, {});
   const { hits } = await search(view, { query: inRange(range), track_total_hits: true });

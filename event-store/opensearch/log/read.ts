@@ -24,7 +24,7 @@ import { joinPartitions, type LogView, openLog } from "./positions.ts";
 
 const min = (a: bigint, b: bigint): bigint => (a < b ? a : b);
 
-/** Implements `EventLog.readLog`. */
+/** Implements `StoredLog.readLog`. */
 export async function readLog(
   reader: Reader,
   topic: string,
@@ -88,7 +88,7 @@ async function firstOffsets(
   return new Map([...to, ...found.map(({ key, first }) => [key, BigInt(first.value)] as const)]);
 }
 
-/** Implements `EventLog.offsetsSince`. It is never too early. */
+/** Implements `StoredLog.offsetsSince`. It is never too early. */
 export async function offsetsSince(
   reader: Reader,
   topic: string,
@@ -101,7 +101,7 @@ export async function offsetsSince(
 
 const LAST_OFFSET_FIRST: Order = { sort: [{ offset: "desc" }], valuesOf: ({ offset }) => [String(offset)] };
 
-/** Implements `EventLog.offsetsOfNewest`. */
+/** Implements `StoredLog.offsetsOfNewest`. */
 export async function offsetsOfNewest(
   reader: Reader,
   topic: string,

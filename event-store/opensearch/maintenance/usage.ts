@@ -47,7 +47,7 @@ export async function readSizes(cluster: Cluster, signal?: AbortSignal): Promise
     }));
 }
 
-/** Implements `EventLog.usage`. */
+/** Implements `StoredLog.usage`. */
 export async function readUsage(reader: Reader, signal?: AbortSignal): Promise<StoreUsage> {
   const view = await openView(reader, {}, signal);
   let oldestTime: bigint | undefined;

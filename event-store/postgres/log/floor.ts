@@ -63,7 +63,7 @@ const RETAINED = `
 select exists (select from events.log_floor where topic = $1) as has_removed,
   (select date_part('epoch', min(starts)) * 1000 from ${PARTITIONS}) as since`;
 
-/** Implements `EventLog.retained`. */
+/** Implements `StoredLog.retained`. */
 export async function retained(db: Database, topic: string, signal?: AbortSignal): Promise<Retained> {
   const statement = { name: "log-floor.retained", text: RETAINED, values: [topic] };
   const [row] = await read<{ has_removed: boolean; since: number | null }>(db, statement, signal);

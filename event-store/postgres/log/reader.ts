@@ -27,7 +27,7 @@ order by partition, "offset"`;
 
 type LogRow = EventRow & { readonly terms: readonly number[]; readonly total: number };
 
-/** Implements `EventLog.readLog` with one statement. */
+/** Implements `StoredLog.readLog` with one statement. */
 export async function readLog(
   db: Database,
   topic: string,

@@ -54,7 +54,7 @@ const SCAN_TIMEOUT_MS = 2_000;
 /** The assumed maximum skew between the servers' clocks (accept times) and PostgreSQL's clock (store times). */
 const SKEW_MS = 60_000;
 
-/** Implements `EventLog.offsetsSince`. */
+/** Implements `StoredLog.offsetsSince`. */
 export async function offsetsSince(
   db: Database,
   topic: string,
@@ -110,7 +110,7 @@ export async function offsetsSince(
   return offsets;
 }
 
-/** Implements `EventLog.offsetsOfNewest`. */
+/** Implements `StoredLog.offsetsOfNewest`. */
 export async function offsetsOfNewest(
   db: Database,
   topic: string,

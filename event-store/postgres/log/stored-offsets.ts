@@ -17,7 +17,7 @@ select exists (
 from unnest($2::int4[], $3::int8[]) with ordinality as wanted (partition, "offset", nth)
 left join ${logStartTimes("$1")} as log on log_partition = wanted.partition order by nth`;
 
-/** Implements `EventLog.areStored`. */
+/** Implements `StoredLog.areStored`. */
 export async function areStored(
   db: Database,
   topic: string,
@@ -50,7 +50,7 @@ function storedRanges({ topic, partition, from, to, logSince }: PartitionRange) 
   };
 }
 
-/** Implements `EventLog.countStored`. */
+/** Implements `StoredLog.countStored`. */
 export async function countStored(db: Database, range: PartitionRange): Promise<StoredOffsets> {
   const rows = await read<RangeRow>(db, storedRanges(range));
   return { count: BigInt(rows[0]?.count ?? 0), ranges: rows.map(toOffsetRange) };

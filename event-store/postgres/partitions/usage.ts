@@ -23,7 +23,7 @@ interface Row extends Pick<StoreUsage, "bytes" | "detached"> {
   readonly oldest: string | null;
 }
 
-/** Implements `EventLog.usage`. */
+/** Implements `StoredLog.usage`. */
 export async function readUsage(db: Database, signal?: AbortSignal): Promise<StoreUsage> {
   const [row] = await read<Row>(db, { text: USAGE }, signal);
   const { bytes, bytes_per_event: bytesPerEvent, oldest, detached } = row!;
