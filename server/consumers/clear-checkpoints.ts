@@ -45,15 +45,15 @@ export function createClearCheckpoints({
     const group = readName(name);
     return withPermit(context, async () => {
       await requireKnownGroup(group);
-      const held = (await listCheckpoints(database, group)).filter(
+      const checkpoints = (await listCheckpoints(database, group)).filter(
         ({ nextOffset }) => nextOffset !== undefined,
       );
       await requireNoMembers(group);
-      const committed = await readCommitted(group, new Set(held.map(({ topic }) => topic)));
+      const committed = await readCommitted(group, new Set(checkpoints.map(({ topic }) => topic)));
       const logs = await readLogs(committed);
       const cleared = await (dryRun === false
         ? clear(group, committed, logs)
-        : plan(group, held, committed, logs));
+        : plan(group, checkpoints, committed, logs));
       const entry = context.values.get(auditKey);
       if (entry !== undefined) entry.outcome = { checkpoints: cleared.length };
       return {
@@ -94,22 +94,22 @@ export function createClearCheckpoints({
 
   async function plan(
     group: string,
-    held: readonly Checkpoint[],
+    checkpoints: readonly Checkpoint[],
     committed: Committed,
     logs: Logs,
   ): Promise<readonly Checkpoint[]> {
     const { desired } = await readControl(database, group);
     if (desired !== "STOPPED") throw hasMembers(group, "is not stopped");
-    requireNothingSkipped(group, held, committed, logs);
-    return held;
+    requireNothingSkipped(group, checkpoints, committed, logs);
+    return checkpoints;
   }
 
   function clear(group: string, committed: Committed, logs: Logs): Promise<readonly Checkpoint[]> {
     const cleared = transaction(database, async (tx) => {
       if (!(await lockIfStopped(tx, group))) throw hasMembers(group, "is not stopped");
-      const held = await clearCheckpoints(tx, store, group);
-      requireNothingSkipped(group, held, committed, logs);
-      return held;
+      const checkpoints = await clearCheckpoints(tx, store, group);
+      requireNothingSkipped(group, checkpoints, committed, logs);
+      return checkpoints;
     });
     return terminateStalledSessionsDuring(database, cleared);
   }
@@ -123,11 +123,11 @@ type Logs = ReadonlyMap<string, ReadonlyMap<number, Pick<LogRange, "topicId">>>;
 /** @throws ConnectError OFFSETS_AHEAD if resuming at Kafka's offsets would skip records that are not stored. */
 function requireNothingSkipped(
   group: string,
-  held: readonly Checkpoint[],
+  checkpoints: readonly Checkpoint[],
   committed: Committed,
   logs: Logs,
 ): void {
-  const ahead = held.filter(({ topic, partition, nextOffset = 0n, logId }) => {
+  const ahead = checkpoints.filter(({ topic, partition, nextOffset = 0n, logId }) => {
     // A checkpoint from a different log cannot be compared with Kafka's offset.
     const isSame = !isDifferentLog(logId, logs.get(topic)?.get(partition)?.topicId);
     return isSame && (committed.get(topic)?.get(partition) ?? 0n) > nextOffset;

@@ -47,8 +47,8 @@ const STEPS: Readonly<Record<Restart["step"], RestartStep>> = {
   COMPLETED: RestartStep.COMPLETED,
 };
 
-/** The state in which a member settles for each desired state. */
-const SETTLED: Readonly<Record<Desired, MemberState>> = {
+/** The state that a member reaches for each desired state. */
+const TARGET_STATE: Readonly<Record<Desired, MemberState>> = {
   RUNNING: "RUNNING",
   PAUSED: "PAUSED",
   STOPPED: "STOPPED",
@@ -58,7 +58,7 @@ const SETTLED: Readonly<Record<Desired, MemberState>> = {
 const STATE_PRECEDENCE: readonly MemberState[] = ["PAUSING", "STOPPING", "STARTING", "FAILED"];
 
 /**
- * A group's observed state: that of its live members if they agree, otherwise that of the members that have not settled
+ * A group's observed state: that of its live members if they agree, otherwise that of the members that are not there
  * yet. It is FAILED if a member has failed and none is in transition, and undefined if there is no live member.
  */
 export function observedState(
@@ -68,7 +68,7 @@ export function observedState(
   const states = members.filter(({ gone }) => !gone).map(({ state }) => state);
   return (
     STATE_PRECEDENCE.find((state) => states.includes(state)) ??
-    states.find((state) => state !== SETTLED[desired]) ??
+    states.find((state) => state !== TARGET_STATE[desired]) ??
     states[0]
   );
 }

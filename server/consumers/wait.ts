@@ -72,14 +72,14 @@ function notReached(group: string, { control, members, restart }: GroupRecord): 
   const workers = live.map(({ state: own, worker }) => `${worker} is ${own}`);
   const status = step === undefined ? `not ${control.desired} yet` : `still being restarted (${step})`;
   // The workers have stopped, so the restart is waiting for Kafka.
-  const isHeld = step === "DRAINING" && live.every(({ state: own }) => own === "STOPPED");
+  const isBlocked = step === "DRAINING" && live.every(({ state: own }) => own === "STOPPED");
   return toConnectError({
     code: Code.DeadlineExceeded,
     reason: "DEADLINE_EXCEEDED",
     message:
       `${formatConsumerName(group)} is ${status}. The command remains in effect; follow its progress with GetConsumer (weir consumers show). ` +
       (live.length === 0 ? "It has no live workers." : `${workers.slice(0, 5).join(", ")}.`) +
-      (isHeld
+      (isBlocked
         ? " The restart is waiting for the Kafka group to be empty. Dead workers drop out within seconds; foreign members must be stopped."
         : ""),
     metadata: { desired_state: control.desired, observed_state: state, ...(step && { restart_step: step }) },

@@ -107,7 +107,7 @@ async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions
     const { deadLetters: count = 0n, replayed = 0n, unresolved = 0n } = byPartition.get(partition) ?? {};
     return { partition, deadLetters: count, replayed, unresolved };
   });
-  const held = await countRecords(admin, letters.name);
+  const letterTopicRecords = await countRecords(admin, letters.name);
   return {
     topic,
     partitions,
@@ -116,7 +116,7 @@ async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions
     unresolved: partitions.reduce((sum, { unresolved }) => sum + unresolved, 0n),
     foreign: counted.foreign,
     letterTopic: letters.name,
-    ...(held !== undefined && { letterTopicRecords: held }),
+    ...(letterTopicRecords !== undefined && { letterTopicRecords }),
   };
 }
 

@@ -166,14 +166,15 @@ export function createAdmission(options: AdmissionOptions): Admission {
       return measured(submission, conclude(submission, prepared, published));
     },
     async admitAll(submissions, signal) {
-      const heldBack = new Map<string, PublishRejection>();
+      const rejectedKeys = new Map<string, PublishRejection>();
       const admitted = await Promise.all(
         submissions.map((submission) => {
           const prepared = prepare(submission);
           if (!prepared.ok) return Promise.resolve(prepared);
           const { key, record } = prepared;
-          const published = heldBack.get(key) ?? producer.offer(record, signal);
-          if (!(published instanceof Promise) && !isRecordSpecific(published)) heldBack.set(key, published);
+          const published = rejectedKeys.get(key) ?? producer.offer(record, signal);
+          if (!(published instanceof Promise) && !isRecordSpecific(published))
+            rejectedKeys.set(key, published);
           return conclude(submission, prepared, published);
         }),
       );

@@ -42,7 +42,7 @@ export interface StageWatchOptions<R> {
 }
 
 interface Waiter<R> extends RecordPosition {
-  readonly settle: (reached: R | undefined) => void;
+  readonly resolve: (reached: R | undefined) => void;
 }
 
 /** The most records in one lookup. */
@@ -72,14 +72,14 @@ export function createStageWatch<R>({
       if (waiter.offset < (passed.get(waiter.partition) ?? 0n)) ready.push(waiter);
       if (ready.length === MAX_LOOKUP_SIZE) break;
     }
-    if (ready.length > 0) void settle(ready, passed);
+    if (ready.length > 0) void resolveAll(ready, passed);
   }
 
-  async function settle(ready: readonly Waiter<R>[], passed: LogOffsets): Promise<void> {
+  async function resolveAll(ready: readonly Waiter<R>[], passed: LogOffsets): Promise<void> {
     isLookingUp = true;
     try {
       const reached = await lookUp(ready);
-      ready.forEach((waiter, index) => waiter.settle(reached[index]));
+      ready.forEach((waiter, index) => waiter.resolve(reached[index]));
     } catch {
       // The database is unavailable. The next progress update retries these records.
       return;
@@ -124,7 +124,7 @@ export function createStageWatch<R>({
       positions.forEach((position, index) => {
         const waiter: Waiter<R> = {
           ...position,
-          settle(found) {
+          resolve(found) {
             if (!mine.delete(waiter)) return;
             waiting.delete(waiter);
             reached[index] = found;

@@ -55,7 +55,7 @@ const EVENT_BYTES = 4_096;
  */
 const CACHE_BYTES_PER_EVENT = 512;
 const CACHE_ENTRY_BYTES = 64;
-/** A payload may be held as bytes, text, parsed JSON, folded text and terms (48 bytes each). */
+/** A payload may be kept as bytes, text, parsed JSON, folded text and terms (48 bytes each). */
 const DATA_FACTOR = 7;
 
 /** Creates a chunk from the events that were read starting at `start`. */

@@ -33,29 +33,29 @@ export function createClaimPositions(now: () => number = () => performance.now()
   /** For each open writer, a number below all of its own. */
   let floors = new Map<string, bigint>();
   /** No entry with this number or a lower one is still to be committed. */
-  let settled = 0n;
+  let horizon = 0n;
   let [advanceAt, fullPassAt, wasFullPass] = [0, 0, false];
 
   function reset(): void {
-    [positions, taken, floors, settled, advanceAt, fullPassAt] = [START, 0n, new Map(), 0n, 0, 0];
+    [positions, taken, floors, horizon, advanceAt, fullPassAt] = [START, 0n, new Map(), 0n, 0, 0];
   }
 
-  async function settle(tx: Tx): Promise<void> {
+  async function advanceHorizon(tx: Tx): Promise<void> {
     const ends = (await readPendingEnds(tx, "highest", positions)).filter((seq) => seq !== undefined);
     if (ends.length === 0) return;
     const writers = await readOpenWriters(tx);
     floors = new Map(
-      writers.map(({ id, isPrepared }) => [id, floors.get(id) ?? (isPrepared ? settled : taken)]),
+      writers.map(({ id, isPrepared }) => [id, floors.get(id) ?? (isPrepared ? horizon : taken)]),
     );
     taken = ends.reduce((a, b) => (a > b ? a : b), taken);
-    settled = [...floors.values()].reduce(min, taken);
+    horizon = [...floors.values()].reduce(min, taken);
   }
 
   return {
     async next(tx) {
       wasFullPass = now() >= fullPassAt;
       if (!wasFullPass && now() < advanceAt) return positions;
-      await settle(tx);
+      await advanceHorizon(tx);
       const began = now();
       const lowest = await (wasFullPass ? scanLowestPending(tx) : readPendingEnds(tx, "lowest", positions));
       advanceAt = now() + ADVANCE_INTERVAL_MS;
@@ -63,7 +63,7 @@ export function createClaimPositions(now: () => number = () => performance.now()
         fullPassAt = advanceAt + Math.min((now() - began) * FULL_PASS_PAUSE, MAX_FULL_PASS_PAUSE_MS);
       // The sequence may have been set back, and then the numbers that were seen say nothing about later ones.
       if (lowest.some((seq, bucket) => seq !== undefined && seq < positions[bucket]!)) reset();
-      positions = lowest.map((seq) => min(seq ?? settled + 1n, settled + 1n));
+      positions = lowest.map((seq) => min(seq ?? horizon + 1n, horizon + 1n));
       return lowest.some((seq) => seq !== undefined) ? positions : undefined;
     },
     get fullPassInMs() {

@@ -36,7 +36,7 @@ export async function publishEntries(
   signal: AbortSignal,
 ): Promise<PublishOutcome> {
   const rejected: RejectedEntry[] = [];
-  const heldKeys = new Set<string>();
+  const blockedKeys = new Set<string>();
   const sending: Promise<PublishedEntry | undefined>[] = [];
   const failed = new AbortController();
   const cancelled = AbortSignal.any([signal, failed.signal]);
@@ -46,10 +46,10 @@ export async function publishEntries(
     const isPermanent = entry.event === undefined || !admitRecordedEvent(entry.event, HIGHEST_LIMITS).ok;
     rejected.push({ entry, error, isPermanent });
     // A permanently rejected entry is poisoned by this pass, so it holds nothing back.
-    if (!isPermanent) heldKeys.add(entry.keyHash);
+    if (!isPermanent) blockedKeys.add(entry.keyHash);
   }
 
-  function settle(entry: ClaimedEntry, result: PublishResult): PublishedEntry | undefined {
+  function conclude(entry: ClaimedEntry, result: PublishResult): PublishedEntry | undefined {
     if (result.outcome === "acknowledged") return { entry, position: result.position };
     if (result.outcome === "refused" && result.isRecordSpecific) reject(entry, `${result.detail}.`);
     else if (!cancelled.aborted) outage ??= result.detail;
@@ -59,14 +59,14 @@ export async function publishEntries(
   }
 
   for (const entry of entries) {
-    if (heldKeys.has(entry.keyHash)) continue;
+    if (blockedKeys.has(entry.keyHash)) continue;
     const record = toRecord(outbox, entry, target);
     if (typeof record === "string") {
       reject(entry, record);
       continue;
     }
     const offered = target.producer.offer(record, cancelled);
-    if (offered instanceof Promise) sending.push(offered.then((result) => settle(entry, result)));
+    if (offered instanceof Promise) sending.push(offered.then((result) => conclude(entry, result)));
     else if (offered.isRecordSpecific) reject(entry, `${offered.detail}.`);
     else {
       outage = offered.detail;

@@ -16,9 +16,9 @@ export interface StallDetector {
 /** How long a wait for a database or the dead-letter topic, including retries, may take before it is reported. */
 const SLOW_MS = 8_000;
 /** How long another producer's open transaction must be seen to block a partition before it is reported. */
-const HELD_MS = 4_000;
+const BLOCKED_MS = 4_000;
 
-interface Held {
+interface Blocked {
   readonly topic: string;
   readonly partition: number;
   readonly offset: bigint;
@@ -34,7 +34,7 @@ export function createStallDetector(
   log: Logger,
   usesOpenSearch: boolean,
 ): StallDetector {
-  let held: readonly Held[] = [];
+  let blocked: readonly Blocked[] = [];
   const logged = new Set<string>();
 
   function slow(): string[] {
@@ -43,34 +43,34 @@ export function createStallDetector(
       .map((each) => describeSlow(each, usesOpenSearch));
   }
 
-  function heldBack(): string[] {
-    const isStillWaiting = ({ partition, offset }: Held): boolean =>
+  function longBlocked(): string[] {
+    const isStillWaiting = ({ partition, offset }: Blocked): boolean =>
       persist.progress.some((each) => each.partition === partition && each.nextOffset === offset);
-    return held
-      .filter((each) => each.seenAt - each.since >= HELD_MS && isStillWaiting(each))
-      .map(describeHeld);
+    return blocked
+      .filter((each) => each.seenAt - each.since >= BLOCKED_MS && isStillWaiting(each))
+      .map(describeBlocked);
   }
 
   return {
     update(ranges) {
       const seenAt = Date.now();
-      held = persist.progress.flatMap(({ topic, partition, nextOffset: offset, state }) => {
+      blocked = persist.progress.flatMap(({ topic, partition, nextOffset: offset, state }) => {
         const range = ranges.get(partition);
         if (state !== "assigned" || offset === undefined || range === undefined) return [];
         if (offset < range.stable || offset >= range.end) return [];
-        const before = held.find((each) => each.partition === partition && each.offset === offset);
+        const before = blocked.find((each) => each.partition === partition && each.offset === offset);
         return [{ topic, partition, offset, since: before?.since ?? seenAt, seenAt }];
       });
     },
     logNewStalls() {
-      const now = [...slow(), ...heldBack()];
+      const now = [...slow(), ...longBlocked()];
       for (const reason of now)
         if (!logged.has(reason)) log.warn("Records are waiting to be stored", { reason });
       logged.clear();
       for (const reason of now) logged.add(reason);
     },
     get unhealthyReason() {
-      const reasons = [...slow(), ...heldBack()];
+      const reasons = [...slow(), ...longBlocked()];
       return reasons.length === 0 ? undefined : reasons.join("; ");
     },
   };
@@ -85,7 +85,7 @@ function describeSlow({ topic, partition, from, since }: InFlight, usesOpenSearc
   return `${what} since ${timeOf(since)}: PostgreSQL is slow or blocked by a lock, or ${others} is not responding`;
 }
 
-function describeHeld({ topic, partition, offset, since }: Held): string {
+function describeBlocked({ topic, partition, offset, since }: Blocked): string {
   return (
     `${topic} partition ${partition}: records from offset ${offset} on have been waiting since ${timeOf(since)} for the end of ` +
     `an open transaction of another producer; Kafka delivers nothing past its first record until then`

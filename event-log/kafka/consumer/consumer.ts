@@ -105,9 +105,9 @@ export function createConsumer(
   async function drain(): Promise<void> {
     for (const reader of owned) reader.stop();
     const ended = Promise.all(owned.map((reader) => reader.ended)).then(committer?.flush);
-    if (await isSettled(ended, drainMs)) return;
+    if (await endsWithin(ended, drainMs)) return;
     for (const reader of owned) reader.abort();
-    if (await isSettled(ended, ABORT_GRACE_MS)) return;
+    if (await endsWithin(ended, ABORT_GRACE_MS)) return;
     log.error("Leaving the group while a handler is still running", {
       waitedMs: drainMs + ABORT_GRACE_MS,
     });
@@ -197,7 +197,7 @@ export function createConsumer(
 }
 
 /** Whether the promise resolves within the timeout. */
-async function isSettled(work: Promise<unknown>, ms: number): Promise<boolean> {
+async function endsWithin(work: Promise<unknown>, ms: number): Promise<boolean> {
   return within(ms, "Draining", work).then(
     () => true,
     () => false,

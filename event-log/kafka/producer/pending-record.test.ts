@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { settleAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
+import { finishAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
 import { type PublishResult } from "../../log.ts";
 
 function pendingRecord(
@@ -16,8 +16,8 @@ function pendingRecord(
     since: 0,
     sent,
     alone,
-    settled: false,
-    settle(result) {
+    isFinished: false,
+    finish(result) {
       this.result ??= result;
     },
   } as PendingRecord & { result?: PublishResult };
@@ -55,7 +55,7 @@ describe("the next batch", () => {
 
 test("a failed record is unknown if it may be in the log, and refused otherwise", () => {
   const [fresh, sent] = [pendingRecord(0, 1), pendingRecord(0, 1, false, true)];
-  for (const each of [fresh, sent]) settleAsFailed(each, "BROKER_AWAY", "why");
+  for (const each of [fresh, sent]) finishAsFailed(each, "BROKER_AWAY", "why");
   expect(fresh.result).toEqual({
     outcome: "refused",
     cause: "BROKER_AWAY",

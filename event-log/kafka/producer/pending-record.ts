@@ -13,19 +13,19 @@ export interface PendingRecord {
   sent: boolean;
   /** Send it in its own batch, to find out which record caused a shared batch to be rejected. */
   alone: boolean;
-  settled: boolean;
+  isFinished: boolean;
   /** Sets the result. Only the first call has an effect. */
-  settle(result: PublishResult): void;
+  finish(result: PublishResult): void;
 }
 
 /** Fails a record: the outcome is "unknown" if it may be in the log, and "refused" otherwise. */
-export function settleAsFailed(
+export function finishAsFailed(
   pending: PendingRecord,
   cause: Extract<PublishResult, { outcome: "refused" }>["cause"],
   detail: string,
   isRecordSpecific = false,
 ): void {
-  pending.settle(
+  pending.finish(
     pending.sent ? { outcome: "unknown", detail } : { outcome: "refused", cause, isRecordSpecific, detail },
   );
 }

@@ -7,7 +7,7 @@ import { createCancellationRegistry } from "./cancellation.ts";
 import { type ConnectionOptions } from "../connection.ts";
 import { createTopicQueue, type TopicQueue } from "./topic-queue.ts";
 import { type OutgoingRecord, type Producer, type PublishRejection, type PublishResult } from "../../log.ts";
-import { renewed, settleAsFailed, type PendingRecord } from "./pending-record.ts";
+import { renewed, finishAsFailed, type PendingRecord } from "./pending-record.ts";
 import { type Topic } from "../admin/topics.ts";
 
 /** Options for a producer. Durations are in milliseconds and sizes in bytes. */
@@ -29,7 +29,7 @@ export interface ProducerOptions {
 
 /** The close deadline when a producer is disposed without calling `close`. */
 const CLOSE_MS = 5_000;
-/** How many records are offered before the set of unsettled ones is renewed. */
+/** How many records are offered before the set of unfinished ones is renewed. */
 const RENEW_EVERY = 512;
 
 /** Creates a producer that connects immediately and stays connected until it is closed. */
@@ -47,7 +47,7 @@ export function createProducer(
   } = options;
   const log = options.log.scope("kafka.producer");
   const queued = { records: 0, bytes: 0 };
-  /** Unsettled records in insertion order, which is also deadline order. */
+  /** Unfinished records in insertion order, which is also deadline order. */
   let open = new Set<PendingRecord>();
   let offered = 0;
   let timer: NodeJS.Timeout | undefined;
@@ -91,7 +91,7 @@ export function createProducer(
   }
 
   /** Returns a rejection if the record cannot be queued. */
-  function checkAdmission(
+  function findRejection(
     record: OutgoingRecord,
     bytes: number,
     signal: AbortSignal | undefined,
@@ -122,7 +122,7 @@ export function createProducer(
 
   function offer(record: OutgoingRecord, signal?: AbortSignal): Promise<PublishResult> | PublishRejection {
     const bytes = recordSize(record) + SHARED_OVERHEAD;
-    const rejection = checkAdmission(record, bytes, signal);
+    const rejection = findRejection(record, bytes, signal);
     if (rejection !== undefined) return rejection;
     const queue = queues.get(record.topic)!;
     queued.records += 1;
@@ -134,10 +134,10 @@ export function createProducer(
       since: performance.now(),
       sent: false,
       alone: false,
-      settled: false,
-      settle(result) {
-        if (pending.settled) return;
-        pending.settled = true;
+      isFinished: false,
+      finish(result) {
+        if (pending.isFinished) return;
+        pending.isFinished = true;
         open.delete(pending);
         if (signal !== undefined) cancellations.remove(signal, pending);
         count(record, result);
@@ -162,7 +162,7 @@ export function createProducer(
     cause: "BROKER_AWAY" | "TOPIC_MISSING" | "CANCELLED",
     detail: string,
   ): void {
-    settleAsFailed(pending, cause, detail);
+    finishAsFailed(pending, cause, detail);
     queues.get(pending.record.topic)!.remove(pending);
   }
 

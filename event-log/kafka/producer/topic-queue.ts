@@ -12,7 +12,7 @@ import {
 import { errorText } from "../errors.ts";
 import { KafkaError } from "../../log.ts";
 import { produceError } from "./produce-errors.ts";
-import { type Batch, renewed, settleAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
+import { type Batch, renewed, finishAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
 import { createRejectionTracker } from "./rejection-tracker.ts";
 import { backoff, pause, within } from "../waiting.ts";
 
@@ -24,7 +24,7 @@ export interface TopicQueueOptions extends ProduceSessionOptions {
   /** The time limit for one produce request, including its retries. */
   readonly publishTimeoutMs: number;
   readonly telemetry: Pick<Telemetry, "record">;
-  /** Called when a settled record leaves the queue and frees its capacity. */
+  /** Called when a finished record leaves the queue and frees its capacity. */
   readonly onRemoved: (pending: PendingRecord) => void;
 }
 
@@ -32,7 +32,7 @@ export interface TopicQueueOptions extends ProduceSessionOptions {
 export interface TopicQueue {
   /** Appends a record to the queue. */
   add(pending: PendingRecord): void;
-  /** Removes a settled record. A record that is in flight stays until its request ends. */
+  /** Removes a finished record. A record that is in flight stays until its request ends. */
   remove(pending: PendingRecord): void;
   /** Resolves on the first connection. */
   readonly ready: Promise<void>;
@@ -206,9 +206,9 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
         if (error?.isRecordSpecific && records.length > 1) each.alone = true;
         else if (error?.rejection === "REJECTED") {
           const { message, isRecordSpecific } = rejections.add(error, each, detail);
-          settleAsFailed(each, "REJECTED", message, isRecordSpecific);
+          finishAsFailed(each, "REJECTED", message, isRecordSpecific);
         } else if (error?.rejection !== undefined)
-          settleAsFailed(each, error.rejection, detail, error.isRecordSpecific);
+          finishAsFailed(each, error.rejection, detail, error.isRecordSpecific);
         else if (error?.missing) rejectIfMissingTooLong(each, detail);
         toRequeue.push(each);
       }
@@ -226,9 +226,9 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   function acknowledge(records: readonly PendingRecord[], partition: number, base: bigint): void {
     for (const [index, each] of records.entries()) {
       const position = { topic, partition, offset: base + BigInt(index) };
-      if (base >= 0n) each.settle({ outcome: "acknowledged", position });
+      if (base >= 0n) each.finish({ outcome: "acknowledged", position });
       else
-        each.settle({
+        each.finish({
           outcome: "unknown",
           detail: "Kafka treated the record as a duplicate and did not return its offset",
         });
@@ -244,7 +244,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       ? `cannot publish to topic ${topic}: ${errorText(error)}`
       : `Kafka is not accepting records for ${topic}: ${errorText(error)}`;
     fail(missing ? "TOPIC_MISSING" : "BROKER_AWAY", detail);
-    if (session !== undefined && records.some(({ settled }) => !settled)) {
+    if (session !== undefined && records.some(({ isFinished }) => !isFinished)) {
       retryBatch = batch;
       return;
     }
@@ -261,13 +261,13 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
 
   function rejectIfMissingTooLong(pending: PendingRecord, detail: string): void {
     if (performance.now() - pending.since >= TOPIC_MISSING_MS)
-      settleAsFailed(pending, "TOPIC_MISSING", detail);
+      finishAsFailed(pending, "TOPIC_MISSING", detail);
   }
 
   /** Requeues at the front to preserve partition order. */
   function requeue(records: readonly PendingRecord[]): void {
-    for (const each of records) if (each.settled) options.onRemoved(each);
-    waiting = new Set([...records.filter(({ settled }) => !settled), ...waiting]);
+    for (const each of records) if (each.isFinished) options.onRemoved(each);
+    waiting = new Set([...records.filter(({ isFinished }) => !isFinished), ...waiting]);
   }
 
   const running = run();
@@ -300,7 +300,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       await running;
       discardSession();
       for (const pending of [...(retryBatch?.values() ?? []), ...waiting].flat()) {
-        settleAsFailed(pending, "CLOSED", "the producer was closed");
+        finishAsFailed(pending, "CLOSED", "the producer was closed");
         options.onRemoved(pending);
       }
       waiting.clear();
