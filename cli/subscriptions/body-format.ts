@@ -1,7 +1,6 @@
 import { Option } from "commander";
 
 import { WebhookFormat } from "../../sdk/deliveries.ts";
-import { type WeirCommand } from "../command/command.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { readSmallFile } from "./option-values.ts";
@@ -13,17 +12,17 @@ export interface FormatOptions {
   readonly templateFile?: string;
 }
 
-export function addFormatOptions(command: WeirCommand): WeirCommand {
-  return command
-    .addOption(
-      new Option(
-        "--format <format>",
-        "the request's body; json suits most receivers (initially structured)",
-      ).choices(choicesOf(WebhookFormat)),
-    )
-    .option("--template <json>", 'send this JSON, such as {"text": "Order ${subject}"}; sets the format')
-    .addOption(new Option("--template-file <path>", "read the template from a file").conflicts("template"));
-}
+export const FORMAT_OPTIONS: Readonly<Record<keyof FormatOptions, Option>> = {
+  format: new Option(
+    "--format <format>",
+    "the request's body; json suits most receivers (initially structured)",
+  ).choices(choicesOf(WebhookFormat)),
+  template: new Option(
+    "--template <json>",
+    'send this JSON, such as {"text": "Order ${subject}"}; sets the format',
+  ),
+  templateFile: new Option("--template-file <path>", "read the template from a file").conflicts("template"),
+};
 
 /** The format is unspecified, and the template empty, unless the options give them. */
 export async function readFormat(

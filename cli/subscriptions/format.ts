@@ -1,16 +1,8 @@
-import { X509Certificate } from "node:crypto";
-
-import {
-  CircuitState,
-  Lane,
-  Signature,
-  type Subscription,
-  SubscriptionState,
-  WebhookFormat,
-} from "../../sdk/deliveries.ts";
+import { CircuitState, Lane, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
 import { formatDuration } from "../command/duration.ts";
-import { excerpt, type Field, fields, nameOf, table, time } from "../command/layout.ts";
+import { excerpt, fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
+import { describeDestination, describeRetriedStatuses } from "./options.ts";
 
 /** As for `failing` in ListSubscriptionsRequest. */
 const RECENT_FAILURE_MS = 86_400_000;
@@ -23,7 +15,7 @@ export function describeSubscriptions(subscriptions: readonly Subscription[], sh
     [nameOf(SubscriptionState, each.state), ...problemsOf(each)].join(", "),
     backlogOf(each),
     failedOf(each),
-    each.destination.case === "webhook" ? new URL(each.destination.value.url).origin : "pull",
+    addressOf(each),
     excerpt(each.filter) || "(all events)",
   ]);
   const ifEmpty = "No subscriptions. Create one with: weir subscriptions create ID --webhook URL";
@@ -36,16 +28,16 @@ export function describeSubscriptions(subscriptions: readonly Subscription[], sh
 
 /** Formats a subscription's settings and health, and a new secret if there is one. */
 export function describeSubscription(subscription: Subscription, secret = ""): string {
-  const { health, retry } = subscription;
-  const webhook = subscription.destination.case === "webhook" && health !== undefined;
+  const { health } = subscription;
+  const isPush = subscription.destination.case !== "pull" && health !== undefined;
   return fields([
     ["Subscription", subscription.name],
     ["Description", subscription.description],
     ["Filter", subscription.filter || "(all events)"],
-    ...destinationOf(subscription),
+    ...describeDestination(subscription),
     ["Ordered", subscription.ordered && "yes"],
     ["Retry delays", delaysOf(subscription)],
-    ["Retry statuses", retry?.retryAllStatuses ? "every 4xx but 410" : retry?.retryStatuses.join(", ")],
+    ["Retry statuses", describeRetriedStatuses(subscription)],
     ["State", health && nameOf(SubscriptionState, subscription.state)],
     [
       "Disabled",
@@ -60,10 +52,10 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ["Last error", health?.lastErrorTime && `${time(health.lastErrorTime)}: ${excerpt(health.lastError)}`],
     ["Last success", time(health?.lastSuccessTime)],
     ["Failing since", time(health?.failingSince)],
-    ["Circuit", webhook && nameOf(CircuitState, health.circuit)],
+    ["Circuit", isPush && nameOf(CircuitState, health.circuit)],
     ["Waiting until", time(health?.holdTime)],
-    ["Lane", webhook && nameOf(Lane, health.lane)],
-    ["Worker", webhook && health.worker],
+    ["Lane", isPush && nameOf(Lane, health.lane)],
+    ["Worker", isPush && health.worker],
     ["Secret", secret && `${secret}  (save it now: it is not shown again)`],
   ]);
 }
@@ -106,7 +98,7 @@ export function describeMissingCredentials(subscription: Subscription): string {
 }
 
 function missingCredentialsOf({ destination }: Subscription): string {
-  return destination.case === "webhook" ? destination.value.missingCredentials.join(", ") : "";
+  return destination.case === "pull" ? "" : (destination.value?.missingCredentials.join(", ") ?? "");
 }
 
 /** The number of unfinished deliveries. */
@@ -119,37 +111,15 @@ export function failedOf({ health }: Subscription): string {
   return formatCount(Number(health?.failed ?? 0)) + (health?.failedCapped ? "+" : "");
 }
 
-function destinationOf({ destination: { case: kind, value } }: Subscription): Field[] {
-  if (kind === undefined) return [];
-  if (kind === "pull")
-    return [["Pull", `lease ${formatDuration(value.lease)}${value.coalesce ? ", coalescing" : ""}`]];
-  const rate = value.maxPerSecond > 0 ? `, ${formatCount(value.maxPerSecond)} per second` : "";
-  return [
-    ["Webhook", value.secretUrl ? `${value.url}  (the rest of the URL is secret)` : value.url],
-    ["Format", nameOf(WebhookFormat, value.format)],
-    ["Template", excerpt(value.template)],
-    ["Signature", nameOf(Signature, value.signature)],
-    ["Public key", value.publicKey],
-    ["Headers", Object.keys(value.headers).join(", ")],
-    [
-      "OAuth",
-      value.oauth && `${value.oauth.clientId} at ${value.oauth.tokenUrl} ${value.oauth.scope}`.trim(),
-    ],
-    ["CA", value.tls?.ca && describeCertificate(value.tls.ca)],
-    ["Client certificate", value.tls?.clientCertificate && describeCertificate(value.tls.clientCertificate)],
-    ["Missing credentials", value.missingCredentials.join(", ")],
-    [
-      "Limits",
-      `timeout ${formatDuration(value.timeout)}, ${formatCount(value.maxInFlight)} in flight${rate}`,
-    ],
-    ["Handshake", value.handshake && "yes"],
-  ];
-}
-
-function describeCertificate(pem: string): string {
-  // A certificate may have its names only in an extension.
-  const { subject, subjectAltName, validToDate } = new X509Certificate(pem);
-  return `${excerpt(subject || (subjectAltName ?? ""))}, valid until ${validToDate.toISOString()}`;
+function addressOf({ destination: { case: kind, value } }: Subscription): string {
+  switch (kind) {
+    case undefined:
+      return "";
+    case "pull":
+      return "pull";
+    case "webhook":
+      return new URL(value.url).origin;
+  }
 }
 
 /** Writes a run of equal delays once, as in "5s, 10h × 12". */

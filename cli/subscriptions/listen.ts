@@ -20,8 +20,8 @@ import { jsonLine } from "../command/json.ts";
 import { addTenantOption, parentOf, type TenantOption } from "../deliveries/subcommand.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { openOutput, OutputError } from "../output/output.ts";
-import { addFormatOptions, type FormatOptions, readFormat } from "./body-format.ts";
-import { addSecretOptions, readSecret, type SecretOptions } from "./credentials.ts";
+import { FORMAT_OPTIONS, type FormatOptions, readFormat } from "./body-format.ts";
+import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
 import { forward, type Forwarded, parseTargetUrl, signingSecret, type Target } from "./forward.ts";
 import { type HeaderOptions, readHeaders } from "./headers.ts";
 import { createTemporarySubscription } from "./temporary.ts";
@@ -38,7 +38,10 @@ const MAX_TIMEOUT_MS = 300_000;
 
 /** Defines `weir listen`. */
 export function define(command: WeirCommand): void {
-  addFormatOptions(addSecretOptions(addTenantOption(command)))
+  addSecretOptions(addTenantOption(command))
+    .addOption(FORMAT_OPTIONS.format)
+    .addOption(FORMAT_OPTIONS.template)
+    .addOption(FORMAT_OPTIONS.templateFile)
     .description(
       "Post events to a local server as signed webhooks, until Ctrl-C. The server needs no public URL. A request that " +
         "fails is retried after 1, 5 and 30 seconds, unless it gets a 4xx status that a webhook would not retry.\n\n" +

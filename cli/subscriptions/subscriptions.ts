@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
-import { duration, integer, repeated } from "../command/arguments.ts";
+import { duration, integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
 import { fromMillis } from "../command/duration.ts";
@@ -19,7 +19,6 @@ import {
   subscriptionName,
   WRITE_SCOPE,
 } from "../deliveries/subcommand.ts";
-import { addCredentialRemovals, addSecretOptions, readSecret, type SecretOptions } from "./credentials.ts";
 import {
   backlogOf,
   describeMissingCredentials,
@@ -27,7 +26,8 @@ import {
   describeSubscriptions,
 } from "./format.ts";
 import { listSubscriptions } from "./list.ts";
-import { addFixedSettings, addSettings, pathsOf, type Settings, toSubscription } from "./settings.ts";
+import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
+import { addSettings, kindOf, pathsOf, type Settings, toSubscription } from "./settings.ts";
 
 interface ListOptions {
   readonly query?: string;
@@ -78,19 +78,13 @@ export function define(command: WeirCommand): void {
   );
   handle(
     addSecretOptions(
-      addFixedSettings(
-        addSettings(add("create", "Create a subscription to the events that are stored from now on")),
-      ),
+      addSettings(add("create", "Create a subscription to the events that are stored from now on"), "create"),
     ).option("--dry-run", "check the settings, and create nothing"),
     EXPOSE_SCOPES,
     create,
   );
   handle(
-    addCredentialRemovals(addSettings(add("update", "Change the given settings, and keep the others")))
-      .option("--no-secret-url", "show the URL, which must be given again")
-      .option("--no-retry-all-statuses", "retry only the 4xx statuses of --retry-statuses")
-      .option("--no-handshake", "stop asking for consent")
-      .option("--remove-header <name>", "stop sending this header (repeatable)", repeated),
+    addSettings(add("update", "Change the given settings, and keep the others"), "update"),
     EXPOSE_SCOPES,
     update,
   );
@@ -151,8 +145,8 @@ async function create(
   { client, options, print }: Context<Settings & SecretOptions & { dryRun?: true }>,
   id: string,
 ): Promise<void> {
-  const { webhook = options.webhookEnv, pull, dryRun = false } = options;
-  if (webhook === undefined && !pull) throw new UsageError("Give a destination: --webhook URL or --pull.");
+  const { dryRun = false } = options;
+  const kind = kindOf(options);
   const [, tenant, subscriptionId] = /^(?:tenants\/(.*?)\/)?subscriptions\/(.*)$/s.exec(
     subscriptionName(id, options),
   )!;
@@ -160,7 +154,7 @@ async function create(
     {
       parent: await parentOf(client, { tenant }),
       subscriptionId: subscriptionId!,
-      subscription: await toSubscription(options, pull ? "pull" : "webhook"),
+      subscription: await toSubscription(options, kind),
       secret: readSecret(options) ?? "",
       validateOnly: dryRun,
     },
@@ -176,10 +170,9 @@ async function update({ client, options, print }: Context<Settings>, id: string)
   if (paths.length === 0) throw new UsageError("Give at least one setting to change.");
   const current = await client.subscriptions.getSubscription({ name: subscriptionName(id, options) });
   const { name, etag, destination } = current.subscription!;
-  const changes =
-    destination.case === "webhook"
-      ? await toSubscription(options, "webhook", Object.keys(destination.value.headers))
-      : await toSubscription(options, "pull");
+  if (destination.case === undefined)
+    throw new UsageError(`This version of weir does not know the destination of ${name}. Upgrade it.`);
+  const changes = await toSubscription(options, destination.case, destination);
   const { subscription } = await client.subscriptions.updateSubscription(
     { subscription: { ...changes, name, etag }, updateMask: { paths } },
     ENDPOINT_CALL,

@@ -1,0 +1,258 @@
+import { X509Certificate } from "node:crypto";
+import { Option } from "commander";
+
+import { Signature, type Subscription, WebhookFormat } from "../../sdk/deliveries.ts";
+import { duration, integer, repeated } from "../command/arguments.ts";
+import { formatDuration, fromMillis } from "../command/duration.ts";
+import { choicesOf, excerpt, type Field, nameOf, valueOf } from "../command/layout.ts";
+import { formatCount } from "../output/progress.ts";
+import { FORMAT_OPTIONS } from "./body-format.ts";
+import { readSmallFile, readVariable } from "./option-values.ts";
+
+// Each setting of a subscription: the options of `create` and `update` that set it, and how it is shown.
+
+/** An option, and the field of a Subscription that it sets. */
+export interface Setting {
+  readonly path: string;
+  readonly option: Option;
+  /** Turns the option's value into the field's. Undefined leaves the field empty. */
+  readonly read: (value: never, flag: string) => unknown;
+  /** The help of the option with `--no-` before it, which `update` then has. */
+  readonly off?: string;
+}
+
+function setting(path: string, option: Option, read: Setting["read"] = (value) => value): Setting {
+  return { path, option, read };
+}
+
+function flag(flags: string, help: string, parse?: (text: string, previous: never) => unknown): Option {
+  const option = new Option(flags, help);
+  return parse === undefined ? option : option.argParser(parse as (text: string) => unknown);
+}
+
+function listOf<Item>(parse: (text: string) => Item): (text: string) => Item[] {
+  return (text) => (text.trim() === "" ? [] : text.split(",").map((part) => parse(part.trim())));
+}
+
+const pemFile = async (path: string, name: string): Promise<string> => `${await readSmallFile(path, name)}\n`;
+const empty = (): undefined => undefined;
+/** For a field that several options make together, in `toSubscription`. */
+const combined = empty;
+
+/** The settings of both `create` and `update`. */
+export const SETTINGS: readonly Setting[] = [
+  setting("webhook.url", flag("--webhook <url>", "post each event to this URL")),
+  setting(
+    "webhook.url",
+    flag("--webhook-env <variable>", "post to the URL in an environment variable, and keep it secret")
+      .conflicts("webhook")
+      .implies({ secretUrl: true }),
+    readVariable,
+  ),
+  {
+    ...setting(
+      "webhook.secret_url",
+      flag("--secret-url", "the URL is a credential: encrypt it, and show only its origin"),
+    ),
+    off: "show the URL, which must be given again",
+  },
+  setting(
+    "filter",
+    flag("--filter <filter>", "the events to deliver (see docs/filter.md; empty: all events)"),
+  ),
+  setting("description", flag("--description <text>", "a note for people")),
+  setting(
+    "retry.delays",
+    flag(
+      "--retry-delays <list>",
+      "the delay before each retry, such as 5s,5m,1h (empty: 17 retries in 5 days)",
+      listOf(duration),
+    ),
+    (delays: number[]) => delays.map(fromMillis),
+  ),
+  setting(
+    "retry.retry_statuses",
+    flag(
+      "--retry-statuses <list>",
+      "4xx statuses to retry instead of failing, such as 401,404",
+      listOf(integer(400, 499)),
+    ),
+  ),
+  {
+    ...setting("retry.retry_all_statuses", flag("--retry-all-statuses", "retry every 4xx status but 410")),
+    off: "retry only the 4xx statuses of --retry-statuses",
+  },
+  ...[
+    flag(
+      "--header <name:value>",
+      "send this header; other users can see command lines (repeatable)",
+      repeated,
+    ),
+    flag(
+      "--header-env <name=variable>",
+      "send a header with the value of an environment variable (repeatable)",
+      repeated,
+    ),
+    flag("--header-file <name=path>", "send a header with the content of a file (repeatable)", repeated),
+  ].map((option) => setting("webhook.headers", option, combined)),
+  setting(
+    "webhook.timeout",
+    flag("--timeout <duration>", "the time limit of each request (initially 15s)", duration),
+    fromMillis,
+  ),
+  setting(
+    "webhook.max_in_flight",
+    flag("--max-in-flight <n>", "the most concurrent requests (initially 50)", integer(1, 1_000)),
+  ),
+  setting(
+    "webhook.max_per_second",
+    flag("--max-per-second <n>", "the most requests per second (0: unlimited)", integer(0, 100_000)),
+  ),
+  {
+    ...setting(
+      "webhook.handshake",
+      flag("--handshake", "ask the endpoint for consent with an OPTIONS request"),
+    ),
+    off: "stop asking for consent",
+  },
+  setting(
+    "pull.lease",
+    flag("--lease <duration>", "how long a pull client may hold a delivery (initially 30s)", duration),
+    fromMillis,
+  ),
+  setting("webhook.format", FORMAT_OPTIONS.format, combined),
+  setting("webhook.template", FORMAT_OPTIONS.template, combined),
+  setting("webhook.template", FORMAT_OPTIONS.templateFile, combined),
+  setting(
+    "webhook.oauth.token_url",
+    flag("--oauth-token-url <url>", "send an OAuth 2.0 access token from this token endpoint"),
+  ),
+  setting("webhook.oauth.client_id", flag("--oauth-client-id <id>", "the OAuth client's id")),
+  setting(
+    "webhook.oauth.client_secret",
+    flag("--oauth-client-secret-env <variable>", "the environment variable with the OAuth client's secret"),
+    readVariable,
+  ),
+  setting(
+    "webhook.oauth.scope",
+    flag("--oauth-scope <scopes>", "the OAuth scopes to ask for, separated by spaces"),
+  ),
+  setting(
+    "webhook.tls.ca",
+    flag("--ca-file <path>", "trust only the certificate authorities in this PEM file"),
+    pemFile,
+  ),
+  setting(
+    "webhook.tls.client_certificate",
+    flag("--client-cert-file <path>", "present the certificate in this PEM file"),
+    pemFile,
+  ),
+  setting(
+    "webhook.tls.client_key",
+    flag("--client-key-file <path>", "the PEM file with that certificate's private key"),
+    pemFile,
+  ),
+];
+
+/** The options that choose each kind of destination. */
+export const KIND_OPTIONS: Readonly<Record<Kind, readonly string[]>> = {
+  webhook: ["webhook", "webhookEnv"],
+  pull: ["pull"],
+};
+
+export type Kind = NonNullable<Subscription["destination"]["case"]>;
+
+/** The settings that are fixed at creation. */
+export const FIXED_SETTINGS: readonly Setting[] = [
+  setting(
+    "pull",
+    flag("--pull", "let clients pull the events, instead of posting them").conflicts([
+      ...KIND_OPTIONS.webhook,
+    ]),
+    empty,
+  ),
+  setting("ordered", flag("--ordered", "deliver the events of one partition key one at a time, in order")),
+  setting(
+    "webhook.signature",
+    flag("--signature <scheme>", "how webhooks are signed (default: hmac)").choices(choicesOf(Signature)),
+    (name: string) => valueOf(Signature, name),
+  ),
+  setting(
+    "pull.coalesce",
+    flag(
+      "--coalesce",
+      "of waiting events with the same source and subject, hand only the last to a pull client",
+    ),
+  ),
+];
+
+/** @param others the start of the paths of the settings that cannot be given with it. */
+function removal(path: string, option: Option, others = path): Setting {
+  const conflicting = SETTINGS.filter((each) => each.path.startsWith(others));
+  return setting(path, option.conflicts(conflicting.map((each) => each.option.attributeName())), empty);
+}
+
+/** The options of `update` that take something away. */
+export const REMOVALS: readonly Setting[] = [
+  removal("webhook.oauth", flag("--remove-oauth", "stop sending an access token")),
+  removal("webhook.tls.ca", flag("--remove-ca", "trust the usual certificate authorities again")),
+  removal(
+    "webhook.tls.client_certificate",
+    flag("--remove-client-cert", "stop presenting a certificate"),
+    "webhook.tls.client_",
+  ),
+  ...SETTINGS.flatMap(({ path, option, off }) =>
+    off === undefined ? [] : [setting(path, flag(`--no-${option.name()}`, off))],
+  ),
+  setting(
+    "webhook.headers",
+    flag("--remove-header <name>", "stop sending this header (repeatable)", repeated),
+    combined,
+  ),
+];
+
+/** The 4xx statuses that a subscription retries. */
+export function describeRetriedStatuses({ retry }: Subscription): string | undefined {
+  return retry?.retryAllStatuses ? "every 4xx but 410" : retry?.retryStatuses.join(", ");
+}
+
+export function describeDestination({ destination: { case: kind, value } }: Subscription): Field[] {
+  switch (kind) {
+    case undefined:
+      return [];
+    case "pull":
+      return [["Pull", `lease ${formatDuration(value.lease)}${value.coalesce ? ", coalescing" : ""}`]];
+    case "webhook":
+      return describeWebhook(value);
+  }
+}
+
+function describeWebhook(value: Extract<Subscription["destination"], { case: "webhook" }>["value"]): Field[] {
+  const rate = value.maxPerSecond > 0 ? `, ${formatCount(value.maxPerSecond)} per second` : "";
+  return [
+    ["Webhook", value.secretUrl ? `${value.url}  (the rest of the URL is secret)` : value.url],
+    ["Format", nameOf(WebhookFormat, value.format)],
+    ["Template", excerpt(value.template)],
+    ["Signature", nameOf(Signature, value.signature)],
+    ["Public key", value.publicKey],
+    ["Headers", Object.keys(value.headers).join(", ")],
+    [
+      "OAuth",
+      value.oauth && `${value.oauth.clientId} at ${value.oauth.tokenUrl} ${value.oauth.scope}`.trim(),
+    ],
+    ["CA", value.tls?.ca && describeCertificate(value.tls.ca)],
+    ["Client certificate", value.tls?.clientCertificate && describeCertificate(value.tls.clientCertificate)],
+    ["Missing credentials", value.missingCredentials.join(", ")],
+    [
+      "Limits",
+      `timeout ${formatDuration(value.timeout)}, ${formatCount(value.maxInFlight)} in flight${rate}`,
+    ],
+    ["Handshake", value.handshake && "yes"],
+  ];
+}
+
+function describeCertificate(pem: string): string {
+  // A certificate may have its names only in an extension.
+  const { subject, subjectAltName, validToDate } = new X509Certificate(pem);
+  return `${excerpt(subject || (subjectAltName ?? ""))}, valid until ${validToDate.toISOString()}`;
+}
