@@ -12,11 +12,12 @@ import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Menu, MenuItem } from "../ui/menu.tsx";
 import { toast } from "../ui/toast.tsx";
+import { destinationOf } from "./destinations/kinds.ts";
 import { tenantOf } from "./names.ts";
 import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
 import { RotateDialog } from "./secret.tsx";
-import { destinationOf, formatBacklog } from "./status.tsx";
+import { formatBacklog } from "./status.tsx";
 import { TestButton } from "./test-button.tsx";
 
 const WRITE = "subscriptions.write";
@@ -27,12 +28,12 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
   const [dialog, setDialog] = useState<"recover" | "rotate" | "delete">();
   const [, navigate] = useLocation();
   const cannotRead = useMissingScope("events.read");
-  const isWebhook = subscription.destination.case === "webhook";
+  const { isPush, hasSigningKey } = destinationOf(subscription);
   const close = (): void => setDialog(undefined);
   return (
     <>
       <PauseButton subscription={subscription} scope={WRITE} />
-      {isWebhook && <TestButton subscription={subscription} />}
+      {isPush && <TestButton subscription={subscription} />}
       <Button icon={History} scope={WRITE} disabledReason={cannotRead} onClick={() => setDialog("recover")}>
         Recover…
       </Button>
@@ -45,7 +46,7 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
         Edit
       </Button>
       <Menu trigger={<Button icon={Ellipsis} aria-label="More actions" />}>
-        {isWebhook && (
+        {hasSigningKey && (
           <MenuItem icon={KeyRound} scope={WRITE} onSelect={() => setDialog("rotate")}>
             Rotate signing key…
           </MenuItem>
@@ -88,7 +89,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
         subscription && (
           <Details
             items={[
-              ["Destination", <code>{destinationOf(subscription)}</code>],
+              ["Destination", <code>{destinationOf(subscription).address}</code>],
               ["Deliveries to cancel", <strong>{formatBacklog(subscription)}</strong>],
             ]}
           />

@@ -4,13 +4,14 @@ import { type Duration, durationMs, timestampFromMs, timestampMs } from "@bufbui
 import { useQuery } from "@tanstack/react-query";
 import { type ReactNode } from "react";
 
-import { type GetSubscriptionStatsResponse } from "#gen/weir/v1/subscription_pb.ts";
+import { type GetSubscriptionStatsResponse, type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../admin/clients.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Chart, type ChartData, Legend } from "../ui/chart.tsx";
 import { ErrorNotice } from "../ui/feedback.tsx";
 import { Select } from "../ui/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
+import { destinationOf } from "./destinations/kinds.ts";
 
 const HOUR_MS = 3_600_000;
 const RANGES = [
@@ -21,7 +22,8 @@ const RANGES = [
 ] as const;
 
 /** A subscription's successful and failed attempts over time, and how long they took. */
-export function AttemptCharts({ name, isPull }: { readonly name: string; readonly isPull: boolean }) {
+export function AttemptCharts({ subscription }: { readonly subscription: Subscription }) {
+  const { name } = subscription;
   const [chosen, setRange] = useUrlState("range", "24h");
   const range = RANGES.find(({ value }) => value === chosen) ?? RANGES[1];
   const { data, error, refetch } = useQuery({
@@ -50,7 +52,7 @@ export function AttemptCharts({ name, isPull }: { readonly name: string; readonl
     <div className="attempt-charts">
       {panel("Attempts", data?.attempts)}
       {panel(
-        isPull ? "Processing time" : "Response time",
+        destinationOf(subscription).isPush ? "Response time" : "Processing time",
         data?.durations,
         <Select hideLabel label="Time range" options={RANGES} value={range.value} onChange={setRange} />,
       )}

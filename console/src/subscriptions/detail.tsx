@@ -20,11 +20,12 @@ import { Time } from "../ui/time.tsx";
 import { SubscriptionActions } from "./actions.tsx";
 import { AttemptCharts } from "./charts.tsx";
 import { Deliveries, DeliveryFilters } from "./deliveries.tsx";
+import { destinationOf } from "./destinations/kinds.ts";
 import { subscriptionLabel, tenantOf } from "./names.ts";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
 import { DeliveryStats } from "./stats.tsx";
-import { destinationOf, hasRecentFailures, missingCredentialsOf, StatusBadge } from "./status.tsx";
+import { hasRecentFailures, StatusBadge } from "./status.tsx";
 
 const TABS = [
   { value: "", label: "Deliveries" },
@@ -47,7 +48,7 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
       title={subscriptionLabel(name)}
       parent={{ label: "Subscriptions", href: href("/subscriptions", { tenant: tenantOf(name) }) }}
       status={current && <StatusBadge subscription={current} />}
-      description={current && destinationOf(current)}
+      description={current && destinationOf(current).address}
       actions={current && <SubscriptionActions subscription={current} />}
     >
       <Loaded query={query}>
@@ -56,7 +57,7 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
             <>
               <Condition subscription={subscription} />
               <Health subscription={subscription} />
-              <AttemptCharts name={name} isPull={subscription.destination.case === "pull"} />
+              <AttemptCharts subscription={subscription} />
             </>
           )
         }
@@ -93,7 +94,7 @@ function Tabs({ name, current }: { readonly name: string; readonly current: Subs
 
 function Condition({ subscription }: { readonly subscription: Subscription }) {
   const { state, disabledReason, disableTime, health } = subscription;
-  const missing = missingCredentialsOf(subscription);
+  const missing = destinationOf(subscription).missingCredentials;
   if (missing !== "") {
     return (
       <Notice tone="danger">
@@ -147,13 +148,13 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
 }
 
 function Health({ subscription }: { readonly subscription: Subscription }) {
-  const { health, destination } = subscription;
+  const { health } = subscription;
   if (health === undefined) return null;
   const { circuit, lane } = health;
   return (
     <div className="stats">
       <DeliveryStats subscription={subscription} health={health} />
-      {destination.case === "webhook" && (
+      {destinationOf(subscription).isPush && (
         <>
           <Stat
             label="Circuit"

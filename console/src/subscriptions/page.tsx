@@ -17,9 +17,10 @@ import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
 import { DeliveryDetail } from "./delivery.tsx";
+import { destinationOf } from "./destinations/kinds.ts";
 import { SubscriptionDetail } from "./detail.tsx";
 import { subscriptionLabel, subscriptionOf } from "./names.ts";
-import { destinationOf, formatBacklog, formatFailed, StatusBadge } from "./status.tsx";
+import { formatBacklog, formatFailed, StatusBadge } from "./status.tsx";
 
 // Only the form needs the filter parser.
 const SubscriptionForm = lazy(() => import("./form/form.tsx"));
@@ -36,7 +37,7 @@ const COLUMNS: readonly Column<Subscription>[] = [
   { header: "Status", width: 116, cell: (subscription) => <StatusBadge subscription={subscription} /> },
   {
     header: "Destination",
-    cell: (subscription) => <Text className="mono muted">{destinationOf(subscription)}</Text>,
+    cell: (subscription) => <Text className="mono muted">{destinationOf(subscription).address}</Text>,
   },
   {
     header: "Filter",

@@ -9,7 +9,7 @@ import { Dialog } from "../ui/dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Select, TextField } from "../ui/fields.tsx";
 import { toast } from "../ui/toast.tsx";
-import { destinationOf } from "./status.tsx";
+import { destinationOf, webhookOf } from "./destinations/kinds.ts";
 
 const OVERLAPS = [
   { value: "0", label: "Not at all (the key has leaked)" },
@@ -82,24 +82,25 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
     >
       {({ subscription }) => (
         <>
-          <Details items={[["Endpoint", subscription && <code>{destinationOf(subscription)}</code>]]} />
+          <Details
+            items={[["Endpoint", subscription && <code>{destinationOf(subscription).address}</code>]]}
+          />
           <Select
             label="Keep signing with the old key for"
             options={OVERLAPS}
             value={hours}
             onChange={setHours}
           />
-          {subscription?.destination.case === "webhook" &&
-            subscription.destination.value.publicKey === "" && (
-              <TextField
-                mono
-                label="New secret"
-                placeholder="whsec_…"
-                hint="Leave it empty to get a random one."
-                value={given}
-                onChange={setGiven}
-              />
-            )}
+          {webhookOf(subscription)?.publicKey === "" && (
+            <TextField
+              mono
+              label="New secret"
+              placeholder="whsec_…"
+              hint="Leave it empty to get a random one."
+              value={given}
+              onChange={setGiven}
+            />
+          )}
           {hours === "0" && (
             <Notice tone="warning">The endpoint cannot verify requests until it has the new key.</Notice>
           )}

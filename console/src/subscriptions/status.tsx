@@ -1,12 +1,14 @@
 import { CircuitState, Lane, type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { formatCount, toMs } from "../lib/format.ts";
 import { Badge, type Tone } from "../ui/feedback.tsx";
+import { destinationOf } from "./destinations/kinds.ts";
 
 /** A subscription's most pressing condition. The tone is "danger" if its endpoint is failing, or deliveries have failed. */
 export function statusOf(subscription: Subscription): { label: string; tone: Tone } {
   const { state, health } = subscription;
   if (state === SubscriptionState.DISABLED) return { label: "Disabled", tone: "danger" };
-  if (missingCredentialsOf(subscription) !== "") return { label: "Needs credentials", tone: "danger" };
+  if (destinationOf(subscription).missingCredentials !== "")
+    return { label: "Needs credentials", tone: "danger" };
   if (state === SubscriptionState.PAUSED) return { label: "Paused", tone: "warning" };
   if (health?.circuit === CircuitState.OPEN) return { label: "Circuit open", tone: "danger" };
   if (health?.circuit === CircuitState.HALF_OPEN) return { label: "Recovering", tone: "warning" };
@@ -35,14 +37,4 @@ export function formatBacklog({ health }: Subscription): string {
 /** The number of failed deliveries, likewise. */
 export function formatFailed({ health }: Subscription): string {
   return `${formatCount(health?.failed ?? 0)}${health?.failedCapped ? "+" : ""}`;
-}
-
-/** The credentials that a change of origin erased, or "" if there are none. */
-export function missingCredentialsOf({ destination }: Subscription): string {
-  return destination.case === "webhook" ? destination.value.missingCredentials.join(", ") : "";
-}
-
-/** Where a subscription's deliveries go. */
-export function destinationOf({ destination }: Subscription): string {
-  return destination.case === "webhook" ? destination.value.url : "Pull";
 }

@@ -9,7 +9,7 @@ import { Dialog } from "../ui/dialog.tsx";
 import { ErrorNotice } from "../ui/feedback.tsx";
 import { TextField } from "../ui/fields.tsx";
 import { AttemptView } from "./attempt.tsx";
-import { destinationOf } from "./status.tsx";
+import { destinationOf } from "./destinations/kinds.ts";
 
 /** The options of a call that sends a test. A webhook's timeout can be up to 60 s. */
 export const TEST_CALL = { timeoutMs: 70_000 } as const;
@@ -35,7 +35,7 @@ export function TestButton({ subscription }: { readonly subscription: Subscripti
         <Dialog
           wide
           title="Test result"
-          description={destinationOf(subscription)}
+          description={destinationOf(subscription).address}
           onClose={close}
           footer={
             <>

@@ -14,7 +14,7 @@ import { EventLink } from "../../admin/values.tsx";
 import { useParams } from "../../lib/url-state.ts";
 import { AttemptList } from "../../subscriptions/attempt.tsx";
 import { DeliveryBadge } from "../../subscriptions/deliveries.tsx";
-import { webhookOf } from "../../subscriptions/form/draft.ts";
+import { webhookOf } from "../../subscriptions/destinations/kinds.ts";
 import { subscriptionOf } from "../../subscriptions/names.ts";
 import { Details } from "../../ui/details.tsx";
 import { Notice } from "../../ui/feedback.tsx";

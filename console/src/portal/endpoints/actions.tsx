@@ -6,6 +6,7 @@ import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../../admin/clients.ts";
 import { href } from "../../lib/url-state.ts";
 import { PauseButton } from "../../subscriptions/pause-button.tsx";
+import { destinationOf, webhookOf } from "../../subscriptions/destinations/kinds.ts";
 import { RotateDialog } from "../../subscriptions/secret.tsx";
 import { formatBacklog } from "../../subscriptions/status.tsx";
 import { Button } from "../../ui/button.tsx";
@@ -21,24 +22,24 @@ export function EndpointActions({ endpoint }: { readonly endpoint: Subscription 
   const { name } = endpoint;
   const [dialog, setDialog] = useState<"example" | "rotate" | "delete">();
   const [, navigate] = useLocation();
-  const isWebhook = endpoint.destination.case === "webhook";
+  const { isPush, hasSigningKey } = destinationOf(endpoint);
   const close = (): void => setDialog(undefined);
   return (
     <>
-      {isWebhook && (
-        <>
-          <Button icon={Send} onClick={() => setDialog("example")}>
-            Send example
-          </Button>
-          <Link className="button button-default" href={href("/edit", { name })}>
-            <Pencil />
-            Edit
-          </Link>
-        </>
+      {isPush && (
+        <Button icon={Send} onClick={() => setDialog("example")}>
+          Send example
+        </Button>
+      )}
+      {webhookOf(endpoint) && (
+        <Link className="button button-default" href={href("/edit", { name })}>
+          <Pencil />
+          Edit
+        </Link>
       )}
       <PauseButton subscription={endpoint} />
       <Menu trigger={<Button icon={Ellipsis} aria-label="More actions" />}>
-        {isWebhook && (
+        {hasSigningKey && (
           <MenuItem icon={KeyRound} onSelect={() => setDialog("rotate")}>
             Rotate signing key…
           </MenuItem>

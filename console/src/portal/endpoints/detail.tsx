@@ -12,9 +12,8 @@ import { api, LIVE } from "../../admin/clients.ts";
 import { DetailPage } from "../../admin/navigation.tsx";
 import { useParams } from "../../lib/url-state.ts";
 import { AttemptCharts } from "../../subscriptions/charts.tsx";
-import { webhookOf } from "../../subscriptions/form/draft.ts";
+import { destinationOf, webhookOf } from "../../subscriptions/destinations/kinds.ts";
 import { DeliveryStats } from "../../subscriptions/stats.tsx";
-import { missingCredentialsOf } from "../../subscriptions/status.tsx";
 import { CopyButton } from "../../ui/button.tsx";
 import { Details } from "../../ui/details.tsx";
 import { Badge, Notice } from "../../ui/feedback.tsx";
@@ -48,7 +47,7 @@ export default function EndpointPage() {
               <div className="stats">
                 {endpoint.health && <DeliveryStats subscription={endpoint} health={endpoint.health} />}
               </div>
-              <AttemptCharts name={name} isPull={endpoint.destination.case === "pull"} />
+              <AttemptCharts subscription={endpoint} />
               <div className="row spread section-heading">
                 <h2>Deliveries</h2>
                 <IfWritable>
@@ -97,7 +96,7 @@ function Summary({ endpoint }: { readonly endpoint: Subscription }) {
 
 function Problem({ endpoint }: { readonly endpoint: Subscription }) {
   const { name, state, disabledReason, disableTime, health } = endpoint;
-  const missing = missingCredentialsOf(endpoint);
+  const missing = destinationOf(endpoint).missingCredentials;
   if (missing !== "") {
     return (
       <Notice tone="danger">

@@ -5,7 +5,7 @@ import { useState } from "react";
 import { type Subscription, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../../admin/clients.ts";
 import { AttemptView } from "../../subscriptions/attempt.tsx";
-import { webhookOf } from "../../subscriptions/form/draft.ts";
+import { webhookOf } from "../../subscriptions/destinations/kinds.ts";
 import { TEST_CALL } from "../../subscriptions/test-button.tsx";
 import { Button } from "../../ui/button.tsx";
 import { Dialog } from "../../ui/dialog.tsx";

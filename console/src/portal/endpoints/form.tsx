@@ -10,16 +10,16 @@ import { api } from "../../admin/clients.ts";
 import { Choices } from "../../admin/plan.tsx";
 import { problemsOf } from "../../filter/conditions.ts";
 import { useParams } from "../../lib/url-state.ts";
-import { CredentialFields } from "../../subscriptions/form/credential-fields.tsx";
+import { webhookOf } from "../../subscriptions/destinations/kinds.ts";
+import { RateField, STARTERS, TemplateField, UrlField } from "../../subscriptions/destinations/webhook.tsx";
+import { CredentialFields } from "../../subscriptions/destinations/webhook-credentials.tsx";
 import {
   type Draft,
   draftOf,
   type FieldsProps,
   readDraft,
   violationAt,
-  webhookOf,
 } from "../../subscriptions/form/draft.ts";
-import { STARTERS, TemplateField } from "../../subscriptions/form/template-field.tsx";
 import { useDebounced } from "../../subscriptions/form/use-debounced.ts";
 import { SecretDialog } from "../../subscriptions/secret.tsx";
 import { Button } from "../../ui/button.tsx";
@@ -137,7 +137,7 @@ function Form({ types, type, back, ...props }: FormProps) {
     change: (changes) => setDraft((current) => ({ ...current, ...changes })),
     errorAt: (path) => (isChecked ? problems.get(path) : undefined) ?? violationAt(save.error, path),
   };
-  const { change, errorAt, stored } = fields;
+  const { change, errorAt } = fields;
   const violations = (weirErrorOf(save.error)?.violations ?? []).map(({ description }) => description);
   const messages = isChecked && problems.size > 0 ? [...problems.values()] : violations;
   const template = useDebounced(draft.template) || draft.template;
@@ -172,21 +172,15 @@ function Form({ types, type, back, ...props }: FormProps) {
               }}
             />
           )}
-          <TextField
-            mono
+          <UrlField
+            fields={fields}
             type="url"
-            label="Endpoint URL"
             placeholder={RECEIVERS.find(({ value }) => value === receiver)?.url}
             hint={
-              stored?.secretUrl && draft.url === stored.url
-                ? "The rest of the URL is secret. Leave this as it is to keep it."
-                : draft.secretUrl
-                  ? "Anyone who has this URL can post to it, so we store it encrypted and never show it again."
-                  : "It must be public, and use HTTPS."
+              draft.secretUrl
+                ? "Anyone who has this URL can post to it, so we store it encrypted and never show it again."
+                : "It must be public, and use HTTPS."
             }
-            value={draft.url}
-            onChange={(url) => change({ url })}
-            error={errorAt("webhook.url")}
           />
           <TextField
             label="Name"
@@ -217,13 +211,7 @@ function Form({ types, type, back, ...props }: FormProps) {
                 onChange={(next) => setSelection({ patterns, condition: next })}
                 error={errorAt("filter")}
               />
-              <TextField
-                label="Requests per second"
-                placeholder="Unlimited"
-                value={draft.maxPerSecond}
-                onChange={(maxPerSecond) => change({ maxPerSecond })}
-                error={errorAt("webhook.max_per_second")}
-              />
+              <RateField {...fields} />
             </Panel>
             <CredentialFields {...fields} />
           </div>

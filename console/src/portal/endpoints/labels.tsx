@@ -1,20 +1,18 @@
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { idOf } from "../../admin/values.tsx";
 import { href } from "../../lib/url-state.ts";
-import { webhookOf } from "../../subscriptions/form/draft.ts";
+import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
 import { statusOf } from "../../subscriptions/status.tsx";
 import { Badge } from "../../ui/feedback.tsx";
 
 /** What the tenant calls an endpoint: its description, or else its host. */
 export function endpointLabel(endpoint: Subscription): string {
-  return endpoint.description || (URL.parse(webhookOf(endpoint)?.url ?? "")?.host ?? idOf(endpoint.name));
+  return endpoint.description || (URL.parse(destinationOf(endpoint).address)?.host ?? idOf(endpoint.name));
 }
 
 /** An endpoint's URL, as far as it is not secret. */
 export function addressOf(endpoint: Subscription): string {
-  const webhook = webhookOf(endpoint);
-  if (webhook === undefined) return "Pulled by your own client";
-  return webhook.secretUrl ? `${webhook.url}/…` : webhook.url;
+  return destinationOf(endpoint).addressInPortal;
 }
 
 /** The address of an endpoint's page. */

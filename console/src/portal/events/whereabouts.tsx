@@ -12,6 +12,7 @@ import { deliveryStep, type Step } from "../../event/steps.tsx";
 import { plural, toMs } from "../../lib/format.ts";
 import { href } from "../../lib/url-state.ts";
 import { lastResultOf } from "../../subscriptions/deliveries.tsx";
+import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
 import { subscriptionOf } from "../../subscriptions/names.ts";
 import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
@@ -70,7 +71,7 @@ export function Whereabouts({ event, time, canSend }: WhereaboutsProps) {
         .map((endpoint) => (
           <StepItem key={endpoint.name} step={notSentStep(event, endpoint)}>
             <IfWritable>
-              {canSend && endpoint.destination.case === "webhook" && (
+              {canSend && destinationOf(endpoint).isPush && (
                 <Button
                   className="journey-actions"
                   size="small"

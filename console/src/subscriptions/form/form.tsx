@@ -13,21 +13,18 @@ import { FilterBox } from "../../filter/filter-box.tsx";
 import { href } from "../../lib/url-state.ts";
 import { Button } from "../../ui/button.tsx";
 import { ErrorNotice } from "../../ui/feedback.tsx";
-import { Checkbox, Segmented, TextField } from "../../ui/fields.tsx";
+import { Segmented, TextField } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { toast } from "../../ui/toast.tsx";
-import { CredentialFields } from "./credential-fields.tsx";
-import { PullFields, WebhookFields } from "./destination-fields.tsx";
-import { type Draft, draftOf, type FieldsProps, readDraft, violationAt, webhookOf } from "./draft.ts";
+import { type Kind, KINDS, webhookOf } from "../destinations/kinds.ts";
+import { type Draft, draftOf, type FieldsProps, readDraft, violationAt } from "./draft.ts";
 import { Preview } from "./preview.tsx";
+import { RetryFields } from "./retry.tsx";
 import { tenantOf } from "../names.ts";
 import { SecretDialog } from "../secret.tsx";
 
-const KINDS = [
-  { value: "webhook", label: "Webhook" },
-  { value: "pull", label: "Pull" },
-] as const;
+const CHOICES = Object.entries(KINDS).map(([value, { label }]) => ({ value: value as Kind, label }));
 
 /** The form for a new subscription or, given a name, for an existing one. */
 export default function SubscriptionForm({
@@ -56,6 +53,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
   const [, navigate] = useLocation();
   const formId = useId();
   const { subscription, secret: existing, problems } = readDraft(draft);
+  const { label, Fields, CredentialFields } = KINDS[draft.kind];
   const back = href("/subscriptions", { name: original?.name });
   const open = (): void =>
     navigate(href("/subscriptions", { name: original?.name ?? `subscriptions/${draft.id}` }), {
@@ -125,25 +123,21 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
         >
           <EventFields {...fields} />
           <Panel
-            title={
-              original
-                ? `${original.destination.case === "pull" ? "Pull" : "Webhook"} destination`
-                : "Destination"
-            }
+            title={original ? `${label} destination` : "Destination"}
             actions={
               fields.isNew && (
                 <Segmented
                   label="Kind of destination"
-                  options={KINDS}
+                  options={CHOICES}
                   value={draft.kind}
                   onChange={(kind) => fields.change({ kind })}
                 />
               )
             }
           >
-            {draft.kind === "webhook" ? <WebhookFields {...fields} /> : <PullFields {...fields} />}
+            <Fields {...fields} />
           </Panel>
-          {draft.kind === "webhook" && <CredentialFields {...fields} />}
+          {CredentialFields && <CredentialFields {...fields} />}
           <RetryFields {...fields} />
         </form>
         <Preview draft={draft} tenant={original && tenantOf(original.name)} />
@@ -182,47 +176,6 @@ function EventFields({ draft, isNew, change, errorAt }: FieldsProps) {
           {filterError ?? "Applies to events stored from now on. An empty filter matches every event."}
         </p>
       </div>
-    </Panel>
-  );
-}
-
-function RetryFields({ draft, isNew, change, errorAt }: FieldsProps) {
-  return (
-    <Panel title="Retries and order">
-      <div className="field-row">
-        <TextField
-          label="Retry delays"
-          placeholder="5s, 5m, 30m, 2h, 5h, 10h, …"
-          hint="One for each retry. The default is 18 attempts."
-          value={draft.delays}
-          onChange={(delays) => change({ delays })}
-          error={errorAt("retry.delays")}
-        />
-        {draft.kind === "webhook" && (
-          <TextField
-            label="4xx statuses to retry"
-            placeholder="None"
-            hint="408, 429 and 5xx are always retried."
-            value={draft.retryStatuses}
-            onChange={(retryStatuses) => change({ retryStatuses })}
-            error={errorAt("retry.retry_statuses")}
-          />
-        )}
-      </div>
-      {draft.kind === "webhook" && (
-        <Checkbox
-          label="Retry every 4xx status but 410"
-          checked={draft.retryAllStatuses}
-          onChange={(retryAllStatuses) => change({ retryAllStatuses })}
-        />
-      )}
-      {isNew && (
-        <Checkbox
-          label="Deliver in order for each partition key (cannot be changed later)"
-          checked={draft.ordered}
-          onChange={(ordered) => change({ ordered })}
-        />
-      )}
     </Panel>
   );
 }

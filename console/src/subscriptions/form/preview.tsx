@@ -12,14 +12,15 @@ import { EmptyState } from "../../ui/feedback.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { Table } from "../../ui/table.tsx";
 import { Time } from "../../ui/time.tsx";
+import { KINDS } from "../destinations/kinds.ts";
 import { ownEvents } from "../names.ts";
 import { type Draft } from "./draft.ts";
-import { RequestPreview } from "./request-preview.tsx";
 import { useDebounced } from "./use-debounced.ts";
 
-/** The newest stored events that match the filter, and a webhook's request for one of them. Both follow the form. */
+/** The newest stored events that match the filter, and the request for one of them. Both follow the form. */
 export function Preview({ draft, tenant }: { readonly draft: Draft; readonly tenant: string | undefined }) {
   const debounced = useDebounced(draft.filter);
+  const RequestPreview = KINDS[draft.kind].Preview;
   const missing = useMissingScope("events.read");
   const isValid = problemsOf(debounced).length === 0;
   const query = useQuery(
@@ -73,7 +74,7 @@ export function Preview({ draft, tenant }: { readonly draft: Draft; readonly ten
           </Loaded>
         )}
       </Panel>
-      {draft.kind === "webhook" && <RequestPreview draft={draft} events={query.data?.events ?? []} />}
+      {RequestPreview && <RequestPreview draft={draft} events={query.data?.events ?? []} />}
     </div>
   );
 }

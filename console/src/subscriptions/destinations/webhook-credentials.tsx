@@ -7,7 +7,7 @@ import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { Checkbox, TextArea, TextField } from "../../ui/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
-import { type FieldsProps, type Header } from "./draft.ts";
+import type { FieldsProps } from "../form/draft.ts";
 
 /** What identifies Weir to a webhook's endpoint. */
 export function CredentialFields(props: FieldsProps) {
@@ -70,7 +70,7 @@ function placeholderOf(
 
 function OAuthFields(props: FieldsProps) {
   const { draft, stored, change, errorAt } = props;
-  const field = (key: keyof typeof draft.oauth, path: string) => ({
+  const field = (key: "tokenUrl" | "clientId" | "clientSecret" | "scope", path: string) => ({
     mono: true,
     value: draft.oauth[key],
     onChange: (value: string) => change({ oauth: { ...draft.oauth, [key]: value } }),
@@ -96,7 +96,7 @@ function OAuthFields(props: FieldsProps) {
 
 function TlsFields(props: FieldsProps) {
   const { draft, stored, change, errorAt } = props;
-  const field = (key: keyof typeof draft.tls, path: string) => ({
+  const field = (key: "ca" | "clientCertificate" | "clientKey", path: string) => ({
     mono: true,
     rows: 3,
     value: draft.tls[key],
@@ -130,7 +130,8 @@ function Headers(props: FieldsProps) {
   const { change, errorAt } = props;
   const { headers } = props.draft;
   const error = errorAt("webhook.headers");
-  const edit = (index: number, header: Header): void => change({ headers: headers.with(index, header) });
+  const edit = (index: number, header: (typeof headers)[number]): void =>
+    change({ headers: headers.with(index, header) });
   return (
     <>
       {headers.length > 0 && (

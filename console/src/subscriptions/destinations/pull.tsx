@@ -1,0 +1,50 @@
+import { type Pull } from "#gen/weir/v1/subscription_pb.ts";
+import { Checkbox, TextField } from "../../ui/fields.tsx";
+import type { FieldsProps } from "../form/draft.ts";
+import { formatExact } from "../form/values.ts";
+import type { DestinationKind } from "./kinds.ts";
+
+export const PULL: DestinationKind<Pull> = {
+  label: "Pull",
+  isPush: false,
+  hasSigningKey: false,
+  address: () => "Pull",
+  addressInPortal: () => "Pulled by your own client",
+  missingCredentials: () => [],
+  details: ({ lease, coalesce }) => [
+    ["Lease", formatExact(lease)],
+    ["Coalescing", coalesce ? "Only the latest event of each source and subject" : "Off"],
+  ],
+  read: ({ lease, coalesce }, { duration }) => ({
+    case: "pull",
+    value: { coalesce, ...(lease !== "" && { lease: duration("pull.lease", lease) }) },
+  }),
+  Fields: PullFields,
+};
+
+/** The part of a draft that is for a pull subscription. */
+export function pullDraft(pull: Pull | undefined) {
+  return { lease: formatExact(pull?.lease), coalesce: pull?.coalesce ?? false };
+}
+
+function PullFields({ draft, isNew, change, errorAt }: FieldsProps) {
+  return (
+    <>
+      <TextField
+        label="Lease"
+        placeholder="30s"
+        hint="How long a client may hold a delivery before the attempt counts as failed."
+        value={draft.lease}
+        onChange={(lease) => change({ lease })}
+        error={errorAt("pull.lease")}
+      />
+      {isNew && (
+        <Checkbox
+          label="Deliver only the latest waiting event of each source and subject"
+          checked={draft.coalesce}
+          onChange={(coalesce) => change({ coalesce })}
+        />
+      )}
+    </>
+  );
+}

@@ -1,0 +1,254 @@
+import { type ComponentProps } from "react";
+
+import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { labelOf } from "../../admin/values.tsx";
+import { formatCount } from "../../lib/format.ts";
+import { Button, CopyButton } from "../../ui/button.tsx";
+import { CodeBlock } from "../../ui/details.tsx";
+import { Checkbox, Select, TextArea, TextField } from "../../ui/fields.tsx";
+import type { Draft, FieldsProps } from "../form/draft.ts";
+import { formatExact, type Parser } from "../form/values.ts";
+import type { DestinationKind } from "./kinds.ts";
+import { CredentialFields } from "./webhook-credentials.tsx";
+import { RequestPreview } from "./webhook-preview.tsx";
+
+export const WEBHOOK: DestinationKind<Webhook> = {
+  label: "Webhook",
+  isPush: true,
+  hasSigningKey: true,
+  address: ({ url }) => url,
+  addressInPortal: ({ url, secretUrl }) => (secretUrl ? `${url}/…` : url),
+  missingCredentials: (webhook) => webhook.missingCredentials,
+  details,
+  read,
+  secretOf: ({ signature, secret }) => (signature === Signature.HMAC ? secret.trim() : ""),
+  Fields: WebhookFields,
+  CredentialFields,
+  Preview: RequestPreview,
+};
+
+const FORMATS = [
+  { value: String(WebhookFormat.JSON), label: "JSON (the whole event)" },
+  { value: String(WebhookFormat.TEMPLATE), label: "Template (Slack, Discord, Teams, …)" },
+  { value: String(WebhookFormat.STRUCTURED), label: "Structured (for CloudEvents libraries)" },
+  { value: String(WebhookFormat.BINARY), label: "Binary (payload, with ce- headers)" },
+  { value: String(WebhookFormat.THIN), label: "Thin (no payload)" },
+];
+const SIGNATURES = [
+  { value: String(Signature.HMAC), label: "HMAC (shared secret)" },
+  { value: String(Signature.ED25519), label: "Ed25519 (public key)" },
+];
+
+const TEXT = "${type}: ${subject}";
+const CARD = { type: "AdaptiveCard", version: "1.4", body: [{ type: "TextBlock", text: TEXT, wrap: true }] };
+
+const json = (value: object): string => JSON.stringify(value, undefined, 2);
+
+/** A template to start from for each chat tool. */
+export const STARTERS = {
+  Slack: json({ text: TEXT }),
+  Discord: json({ content: TEXT, allowed_mentions: { parse: [] } }),
+  Teams: json({
+    type: "message",
+    attachments: [{ contentType: "application/vnd.microsoft.card.adaptive", content: CARD }],
+  }),
+};
+
+/** The part of a draft that is for a webhook. */
+export function webhookDraft(webhook: Webhook | undefined) {
+  return {
+    url: webhook?.url ?? "",
+    secretUrl: webhook?.secretUrl ?? false,
+    /** An existing signing secret, for a new webhook. */
+    secret: "",
+    hasOAuth: webhook?.oauth !== undefined,
+    oauth: webhook?.oauth ?? { tokenUrl: "", clientId: "", clientSecret: "", scope: "" },
+    hasTls: webhook?.tls !== undefined,
+    tls: webhook?.tls ?? { ca: "", clientCertificate: "", clientKey: "" },
+    /** An empty value keeps the stored one. */
+    headers: Object.keys(webhook?.headers ?? {}).map((name) => ({ name, value: "" })),
+    format: webhook ? webhook.format || WebhookFormat.STRUCTURED : WebhookFormat.JSON,
+    template: webhook?.template ?? "",
+    signature: webhook?.signature || Signature.HMAC,
+    timeout: formatExact(webhook?.timeout),
+    maxInFlight: String(webhook?.maxInFlight || ""),
+    maxPerSecond: String(webhook?.maxPerSecond || ""),
+    handshake: webhook?.handshake ?? false,
+  };
+}
+
+function read(draft: Draft, { problems, integer, duration }: Parser) {
+  const headers = draft.headers
+    .filter(({ name, value }) => name + value !== "")
+    .map(({ name, value }) => [name.trim(), value] as const);
+  if (new Map(headers).size < headers.length)
+    problems.set("webhook.headers", "Two headers have the same name. Keep one.");
+  const value = {
+    url: draft.url.trim(),
+    headers: Object.fromEntries(headers),
+    secretUrl: draft.secretUrl,
+    ...(draft.hasOAuth && { oauth: draft.oauth }),
+    ...(draft.hasTls && { tls: draft.tls }),
+    format: draft.format,
+    template: draft.format === WebhookFormat.TEMPLATE ? draft.template : "",
+    signature: draft.signature,
+    maxInFlight: integer("webhook.max_in_flight", draft.maxInFlight),
+    maxPerSecond: integer("webhook.max_per_second", draft.maxPerSecond),
+    handshake: draft.handshake,
+    ...(draft.timeout !== "" && { timeout: duration("webhook.timeout", draft.timeout) }),
+  };
+  return { case: "webhook", value } as const;
+}
+
+function details(webhook: Webhook) {
+  const { url, format, signature, publicKey, headers, timeout, maxInFlight, maxPerSecond, handshake } =
+    webhook;
+  const { template, oauth, tls } = webhook;
+  return [
+    [
+      "Endpoint",
+      <>
+        <code>{url}</code> {webhook.secretUrl && <span className="muted">(the rest is secret)</span>}
+      </>,
+    ],
+    ["Format", format === WebhookFormat.JSON ? "JSON" : labelOf(WebhookFormat, format)],
+    ["Template", template && <CodeBlock label="Template" text={template} />],
+    ["Signature", signature === Signature.ED25519 ? "Ed25519" : "HMAC-SHA256"],
+    [
+      "Public key",
+      publicKey && (
+        <>
+          <code>{publicKey}</code> <CopyButton text={publicKey} />
+        </>
+      ),
+    ],
+    ["Headers", Object.keys(headers).join(", ")],
+    ["OAuth client", oauth && <code>{oauth.clientId}</code>],
+    ["Token URL", oauth && <code>{oauth.tokenUrl}</code>],
+    ["OAuth scopes", oauth?.scope],
+    [
+      "Certificates",
+      [tls?.ca && "Own authority", tls?.clientCertificate && "Client certificate"].filter(Boolean).join(", "),
+    ],
+    ["Timeout", formatExact(timeout)],
+    [
+      "Limits",
+      `${formatCount(maxInFlight)} concurrent requests${maxPerSecond > 0 ? `, ${formatCount(maxPerSecond)} per second` : ""}`,
+    ],
+    ["Handshake", handshake ? "On" : "Off"],
+  ] as const;
+}
+
+function WebhookFields(props: FieldsProps) {
+  const { draft, isNew, change, errorAt } = props;
+  return (
+    <>
+      <UrlField fields={props} placeholder="https://example.com/webhooks" />
+      <Checkbox
+        label="The URL is a credential: show only its origin from now on"
+        checked={draft.secretUrl}
+        onChange={(secretUrl) => change({ secretUrl })}
+      />
+      <div className="field-row">
+        <Select
+          label="Format"
+          options={FORMATS}
+          value={String(draft.format)}
+          onChange={(value) => change({ format: Number(value) as Draft["format"] })}
+        />
+        <Select
+          label="Signature"
+          options={SIGNATURES}
+          disabled={!isNew}
+          value={String(draft.signature)}
+          onChange={(value) => change({ signature: Number(value) as Draft["signature"] })}
+        />
+      </div>
+      {draft.format === WebhookFormat.TEMPLATE && <TemplateField {...props} />}
+      <div className="field-row">
+        <TextField
+          label="Timeout"
+          placeholder="15s"
+          value={draft.timeout}
+          onChange={(timeout) => change({ timeout })}
+          error={errorAt("webhook.timeout")}
+        />
+        <TextField
+          label="Concurrent requests"
+          placeholder="50"
+          value={draft.maxInFlight}
+          onChange={(maxInFlight) => change({ maxInFlight })}
+          error={errorAt("webhook.max_in_flight")}
+        />
+        <RateField {...props} />
+      </div>
+      <Checkbox
+        label="Ask the endpoint for consent first (CloudEvents handshake)"
+        checked={draft.handshake}
+        onChange={(handshake) => change({ handshake })}
+      />
+    </>
+  );
+}
+
+/** The URL. `hint` shows unless the field stands for a stored, secret one. */
+export function UrlField({
+  fields,
+  hint,
+  ...rest
+}: { readonly fields: FieldsProps } & Partial<ComponentProps<typeof TextField>>) {
+  const { draft, stored, change, errorAt } = fields;
+  return (
+    <TextField
+      mono
+      label="Endpoint URL"
+      {...rest}
+      value={draft.url}
+      onChange={(url) => change({ url })}
+      hint={
+        stored?.secretUrl && draft.url === stored.url
+          ? "The rest of the URL is secret. Leave this as it is to keep it."
+          : hint
+      }
+      error={errorAt("webhook.url")}
+    />
+  );
+}
+
+export function RateField({ draft, change, errorAt }: FieldsProps) {
+  return (
+    <TextField
+      label="Requests per second"
+      placeholder="Unlimited"
+      value={draft.maxPerSecond}
+      onChange={(maxPerSecond) => change({ maxPerSecond })}
+      error={errorAt("webhook.max_per_second")}
+    />
+  );
+}
+
+/** The template of a webhook, with one to start from for each chat tool. Their URLs are credentials. */
+export function TemplateField({ draft, change, errorAt }: FieldsProps) {
+  return (
+    <>
+      <TextArea
+        mono
+        label="Template"
+        rows={7}
+        placeholder='{"text": "Order ${subject}", "amount": "${data.amount}"}'
+        hint="JSON with placeholders for the event's fields, such as ${data.amount}. One that is alone in its string keeps its JSON type."
+        value={draft.template}
+        onChange={(template) => change({ template })}
+        error={errorAt("webhook.template")}
+      />
+      <div className="row">
+        <small className="muted">Start from</small>
+        {Object.entries(STARTERS).map(([name, template]) => (
+          <Button key={name} size="small" onClick={() => change({ template, secretUrl: true })}>
+            {name}
+          </Button>
+        ))}
+      </div>
+    </>
+  );
+}

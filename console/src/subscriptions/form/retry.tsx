@@ -1,0 +1,88 @@
+import { type RetryPolicy } from "#gen/weir/v1/subscription_pb.ts";
+import { Checkbox, TextField } from "../../ui/fields.tsx";
+import { Panel } from "../../ui/panel.tsx";
+import { KINDS } from "../destinations/kinds.ts";
+import type { Draft, FieldsProps } from "./draft.ts";
+import { formatExact, type Parser } from "./values.ts";
+
+/** The part of a draft that is for the retry policy. */
+export function retryDraft(retry: RetryPolicy | undefined) {
+  return {
+    delays: retry?.delays.map(formatExact).join(", ") ?? "",
+    retryStatuses: retry?.retryStatuses.join(", ") ?? "",
+    retryAllStatuses: retry?.retryAllStatuses ?? false,
+  };
+}
+
+export function readRetry(draft: Draft, { integer, duration }: Parser) {
+  const { isPush } = KINDS[draft.kind];
+  const items = (text: string): string[] => text.split(",").filter((item) => item.trim() !== "");
+  return {
+    delays: items(draft.delays).map((item) => duration("retry.delays", item)),
+    retryStatuses: isPush
+      ? items(draft.retryStatuses).map((item) => integer("retry.retry_statuses", item))
+      : [],
+    retryAllStatuses: isPush && draft.retryAllStatuses,
+  };
+}
+
+export function retryDetails(retry: RetryPolicy) {
+  return [
+    ["Retry delays", formatDelays(retry)],
+    ["Also retries", retry.retryAllStatuses ? "Every 4xx status but 410" : retry.retryStatuses.join(", ")],
+  ] as const;
+}
+
+/** Shortens runs of equal delays: "5s, 10h × 12". */
+function formatDelays({ delays }: RetryPolicy): string {
+  const texts = delays.map(formatExact);
+  const starts = texts.flatMap((text, index) => (text === texts[index - 1] ? [] : [index]));
+  return starts
+    .map((start, index) => {
+      const count = (starts[index + 1] ?? texts.length) - start;
+      return count === 1 ? texts[start] : `${texts[start]} × ${count}`;
+    })
+    .join(", ");
+}
+
+export function RetryFields({ draft, isNew, change, errorAt }: FieldsProps) {
+  const { isPush } = KINDS[draft.kind];
+  return (
+    <Panel title="Retries and order">
+      <div className="field-row">
+        <TextField
+          label="Retry delays"
+          placeholder="5s, 5m, 30m, 2h, 5h, 10h, …"
+          hint="One for each retry. The default is 18 attempts."
+          value={draft.delays}
+          onChange={(delays) => change({ delays })}
+          error={errorAt("retry.delays")}
+        />
+        {isPush && (
+          <TextField
+            label="4xx statuses to retry"
+            placeholder="None"
+            hint="408, 429 and 5xx are always retried."
+            value={draft.retryStatuses}
+            onChange={(retryStatuses) => change({ retryStatuses })}
+            error={errorAt("retry.retry_statuses")}
+          />
+        )}
+      </div>
+      {isPush && (
+        <Checkbox
+          label="Retry every 4xx status but 410"
+          checked={draft.retryAllStatuses}
+          onChange={(retryAllStatuses) => change({ retryAllStatuses })}
+        />
+      )}
+      {isNew && (
+        <Checkbox
+          label="Deliver in order for each partition key (cannot be changed later)"
+          checked={draft.ordered}
+          onChange={(ordered) => change({ ordered })}
+        />
+      )}
+    </Panel>
+  );
+}
