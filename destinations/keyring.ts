@@ -41,10 +41,7 @@ export function createKeyring(keys: readonly string[]): Keyring {
         );
       const nonce = randomBytes(NONCE_END - KEY_ID_END);
       const cipher = createCipheriv("aes-256-gcm", current.key, nonce).setAAD(Buffer.from(subscriptionId));
-      const json = JSON.stringify(
-        "isVersion2" in secrets && secrets.isVersion2 ? { version2: secrets } : secrets,
-      );
-      const encrypted = Buffer.concat([cipher.update(json), cipher.final()]);
+      const encrypted = Buffer.concat([cipher.update(JSON.stringify(secrets)), cipher.final()]);
       return Buffer.concat([current.id, nonce, cipher.getAuthTag(), encrypted]);
     },
     decrypt(ciphertext, subscriptionId) {
@@ -57,6 +54,7 @@ export function createKeyring(keys: readonly string[]): Keyring {
         .setAAD(Buffer.from(subscriptionId))
         .setAuthTag(ciphertext.subarray(NONCE_END, TAG_END));
       const json = Buffer.concat([decipher.update(ciphertext.subarray(TAG_END)), decipher.final()]);
+      // Weir 0.3 wraps the secrets of some webhooks.
       const parsed = JSON.parse(json.toString()) as { readonly version2?: object };
       return parsed.version2 ?? parsed;
     },

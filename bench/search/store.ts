@@ -242,7 +242,7 @@ async function passCheckpoints(url: string, rows: number): Promise<void> {
   for (let partition = 0; partition < LOG_PARTITIONS; partition++) {
     await takeOver(db, { group: GROUP, topic: TOPIC, partition, owner: "bench" });
     await db.pool.query(
-      "update consumer.checkpoint set next_offset = $3, high_water = $3, records = $3 where topic = $1 and partition = $2",
+      "update consumer.checkpoint set next_offset = $3, high_water = $3 where topic = $1 and partition = $2",
       [TOPIC, partition, Math.ceil((rows - partition) / LOG_PARTITIONS)],
     );
   }

@@ -80,8 +80,7 @@ async function readSubscriptions(client: WeirDeliveryClient): Promise<Check[]> {
     first.nextPageToken === ""
       ? first.subscriptions
       : (await listSubscriptions(client, { failing: true })).items;
-  // A 0.2.0 server has no total, and returns every subscription.
-  return checkSubscriptions(relevant, Math.max(first.totalSize, relevant.length));
+  return checkSubscriptions(relevant, first.totalSize);
 }
 
 async function readReadiness(url: string): Promise<Readiness> {

@@ -4,7 +4,7 @@ import { type AttemptOutcome } from "./delivery.ts";
 // attempts of deliveries open the circuit, the probe is the newest delivery that has had no attempt, and any success
 // closes the circuit.
 
-/** Only workers of Weir 0.2 write HALF_OPEN. It is treated as OPEN. */
+/** HALF_OPEN is only found in circuits that Weir 0.2 stored. It is treated as OPEN. */
 export type CircuitState = "CLOSED" | "OPEN" | "HALF_OPEN";
 
 /** A webhook's circuit breaker. It is stored, so another worker can take over. Times are milliseconds since 1970. */
@@ -12,8 +12,6 @@ export interface Circuit {
   readonly state: CircuitState;
   /** The deliveries whose first attempt has failed since the last success. */
   readonly failures: number;
-  /** Always empty. Workers of Weir 0.2 need it. */
-  readonly failedDeliveries: readonly string[];
   /** How often the wait between probes has doubled. */
   readonly failedProbes: number;
   /** The pauses for Retry-After since the last success. */
@@ -28,12 +26,7 @@ export interface Circuit {
   readonly unavailableSince?: number | undefined;
 }
 
-export const CLOSED_CIRCUIT: Circuit = {
-  state: "CLOSED",
-  failures: 0,
-  failedDeliveries: [],
-  failedProbes: 0,
-};
+export const CLOSED_CIRCUIT: Circuit = { state: "CLOSED", failures: 0, failedProbes: 0 };
 
 export interface CircuitSettings {
   /** The wait before the first probe. It doubles after each failed probe, up to `maxProbeDelayMs`. */

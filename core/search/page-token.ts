@@ -31,7 +31,7 @@ export interface PageTokenQuery {
 
 const VERSION = 2;
 const CURSOR_BYTES = 29;
-/** This version adds `hint` after the cursor. Other tokens keep the earlier one, which older servers can read. */
+/** This version adds `hint` after the cursor. Tokens without one have {@link VERSION}. */
 const HINT_VERSION = 3;
 const HINT_CURSOR_BYTES = CURSOR_BYTES + 4;
 const CHECKSUM_BYTES = 4;

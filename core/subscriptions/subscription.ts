@@ -122,17 +122,6 @@ export function isSameUrl(a: PushSettings, b: PushSettings): boolean {
   return a.url === b.url && a.secretUrlId === b.secretUrlId;
 }
 
-/**
- * Whether a webhook uses something that Weir 0.2 does not know. Such a webhook is stored so that a process of that
- * version can neither send nor change it, since it would use another body or leave out a credential.
- */
-export function needsVersion2(webhook: WebhookDestination): boolean {
-  const { format, secretUrlId, oauth, tls, missingCredentials } = webhook;
-  return (
-    format === "json" || format === "template" || Boolean(secretUrlId ?? oauth ?? tls ?? missingCredentials)
-  );
-}
-
 const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000];
 
 /** 17 retries over about five days. */

@@ -3,7 +3,6 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
 import { checkCustomHeader } from "#core/subscriptions/custom-headers.ts";
 import {
-  needsVersion2,
   WEBHOOK_FORMATS,
   type WebhookDestination,
   type WebhookOAuth,
@@ -92,7 +91,6 @@ export function readWebhook(
     ...credentials,
     url: message.secretUrl ? url : undefined,
     keys: before?.secrets.keys ?? [],
-    isVersion2: needsVersion2(destination),
   };
   return { destination, secrets };
 }

@@ -16,8 +16,6 @@ export interface WebhookCredentials {
 export interface WebhookSecrets extends WebhookCredentials {
   /** The current signing key first. A replaced one signs until `expiresAt`, in milliseconds since 1970. */
   readonly keys: readonly { readonly secret: string; readonly expiresAt?: number }[];
-  /** Set if the webhook `needsVersion2`. Weir 0.2 can then re-encrypt the secrets, but finds no key to sign with. */
-  readonly isVersion2?: boolean | undefined;
 }
 
 export type PlainWebhook = Plain<"webhook", WebhookSecrets>;

@@ -23,7 +23,7 @@ const [command, ...flags] = process.argv.slice(2);
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
 const AFTER_SWITCH = `OpenSearch keeps the events of this installation. Next:
-  1. Restart the workers with the WEIR_OPENSEARCH_ settings. Until then nothing is stored or delivered. Stop those of Weir 0.2.
+  1. Restart the workers with the WEIR_OPENSEARCH_ settings. Until then nothing is stored or delivered.
   2. Restart the servers with them, one at a time. Until then they accept events, but cannot read them.
   3. Run \`${weirCommand("audit")}\`, and take a snapshot of OpenSearch.
   4. Run \`${weirCommand("store clean")}\` to free PostgreSQL's space. Until then no new erasure completes.`;

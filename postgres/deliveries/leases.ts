@@ -67,7 +67,7 @@ with recursive front as (
   ) as next
 )
 select
-  array(select name from delivery.worker where leases_on_demand and alive_until > now()) as workers,
+  array(select name from delivery.worker where alive_until > now()) as workers,
   coalesce(json_agg(json_build_array(
     subscription, (select revision from delivery.subscription where key = subscription), ${microsSql("due_at")}::text, position::text
   )), '[]') as due,

@@ -32,10 +32,3 @@ export async function countNotStored(
   const [row] = await read<{ unstored: number; skipped: number }>(db, { text: GAPS, values });
   return { unstoredRecords: row!.unstored, skippedRecords: row!.skipped };
 }
-
-/** Returns the name of a running worker of Weir 0.2, if there is one. Only those with the deliver role are known. */
-export async function findOldWorker(db: Database): Promise<string | undefined> {
-  const text = "select name from delivery.worker where alive_until > now() and not leases_on_demand limit 1";
-  const [row] = await read<{ name: string }>(db, { text });
-  return row?.name;
-}

@@ -1,8 +1,8 @@
-import { type Destination, needsVersion2, PUSH_KINDS } from "#core/subscriptions/subscription.ts";
+import { type Destination, PUSH_KINDS } from "#core/subscriptions/subscription.ts";
 
 import { customType } from "../db/drizzle.ts";
 
-/** Weir 0.2 takes only the kind "webhook" for a webhook, so it leaves those of this kind alone. */
+/** The kind under which Weir 0.3 stores some webhooks. */
 const VERSION_2 = "webhook-v2";
 
 /** SQL: the kind of the column `destination`. */
@@ -20,7 +20,6 @@ export function toDestination(json: unknown): Destination {
 /** The type of that column. */
 export const destinationColumn = customType<{ data: Destination; driverData: unknown }>({
   dataType: () => "jsonb",
-  toDriver: (value) =>
-    JSON.stringify(value.kind === "webhook" && needsVersion2(value) ? { ...value, kind: VERSION_2 } : value),
+  toDriver: (value) => JSON.stringify(value),
   fromDriver: toDestination,
 });

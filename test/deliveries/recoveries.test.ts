@@ -87,19 +87,6 @@ describe("a recovery", () => {
     expect(mixed.message).toMatch(/not both[^]*Only RECOVERY_MODE_FAILED/);
   });
 
-  it("cannot be run by a worker of Weir 0.2, which would misread its mode or range", async () => {
-    const queue = await fixture.pull({}, NOTHING);
-    const ranges = [
-      { mode: RecoveryMode.ALL },
-      { mode: RecoveryMode.FAILED, since: undefined, failedSince: timestampAt(0) },
-    ];
-    for (const range of ranges) {
-      const id = (await run(queue, range)).name.split("/").at(-1);
-      const oldStep = sql(fixture.weir, `update delivery.recovery set updated_at = now() where id = ${id}`);
-      await expect(oldStep).rejects.toThrow("too old");
-    }
-  });
-
   it("retries the failed deliveries of its time range", async () => {
     await using receiver = await startReceiver(() => 400);
     const hook = await fixture.webhook({ url: receiver.url });

@@ -31,7 +31,7 @@ afterAll(async () => {
 const getEvent = async (source: string, id: string) =>
   (await clients.search.getEvent({ name: formatEventName(source, id) })).event!;
 
-test("it waits for storing and for old workers, survives a crash, and spares later events", async () => {
+test("it waits for storing, survives a crash, and spares later events", async () => {
   const send = (id: string) =>
     clients.ingest.createEvent({ event: toMessage(sketch({ source: "/late", id, subject: "dave" })) });
   const start = async (filter: string) =>
@@ -43,15 +43,12 @@ test("it waits for storing and for old workers, survives a crash, and spares lat
   await clients.consumers.pauseConsumer(consumer);
   await send("accepted");
 
-  await db.pool.query(
-    "insert into delivery.worker (name, alive_until) values ('old', now() + interval '1 h')",
-  );
+  await worker.stop();
   const [name, cancelled] = [await start("subject = dave"), await start("source = /late")];
-  await send("later");
-  await expect.poll(async () => (await get(name)).waitingFor).toContain("The worker old runs Weir 0.2");
   await clients.erasures.cancelErasure({ name: cancelled });
+  await send("later");
   await db.pool.query("update admin.erasure set updated_at = now() - interval '1 min'");
-  await db.pool.query("delete from delivery.worker where name = 'old'");
+  worker = await weir.startWorker();
 
   await expect
     .poll(() => get(name))

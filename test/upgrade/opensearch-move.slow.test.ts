@@ -1,12 +1,9 @@
-import { randomBytes, randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { afterAll, beforeAll, expect, inject, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readMove } from "#event-store/opensearch/catalog/move.ts";
 
-import { type Child } from "../../dev/process/child.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { rewind, textOf, until, untilCompleted } from "../erasures/fixture.ts";
@@ -14,29 +11,13 @@ import { runStoreCommand, startStoreCommand } from "../event-store/opensearch/st
 import { openDatabase } from "../postgres/fixture.ts";
 import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
-import { createEmptyDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
 import { createTestCluster, type TestCluster } from "../support/opensearch.ts";
-import { deleteTopics } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { checkOutReleased, RELEASES } from "./released.ts";
+import { install, type Installation } from "./installation.ts";
 
 // Weir 0.2 writes the data, and its server runs throughout. The tests run in order.
 
-const suite = randomUUID().slice(0, 8);
-const env = {
-  WEIR_TOPIC_EVENTS: `test.events.${suite}`,
-  WEIR_TOPIC_EVENTS_PARTITIONS: "3",
-  WEIR_TOPIC_DEAD_LETTERS: `test.dlq.${suite}`,
-  WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1",
-  WEIR_TOPIC_DELIVERY_RESULTS: "off",
-  WEIR_TOPIC_DELIVERY_DEAD_LETTERS: "off",
-  WEIR_TOPIC_DELIVERY_STATE: "off",
-  WEIR_PERSIST_GROUP: `test.persist.${suite}`,
-  WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
-  WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
-  WEIR_TIME_REQUIRED: "false",
-};
 const TIMED = { id: "timed", time: new Date(Date.now() - 86_400_000).toISOString(), data: "café" };
 const TIMELESS = { id: "timeless", time: undefined as never };
 const BULK = 3_600;
@@ -44,11 +25,11 @@ const SLOW = 180_000;
 
 const stack = new AsyncDisposableStack();
 let [databaseUrl, cursor] = ["", ""];
+let env: Installation["env"];
 let db: Database;
 let cluster: TestCluster;
 let receiver: Receiver;
 let old: DeliveryFixture;
-let [oldWorker, upgradedWorker]: Child[] = [];
 let [webhook, paused, bulk]: TestSubscription[] = [];
 let upgraded: Weir;
 let [api, moved]: Clients[] = [];
@@ -85,20 +66,14 @@ async function eraseUntil(clients: Clients, filter: string, command: string): Pr
 }
 
 beforeAll(async () => {
-  const released = stack.use(await checkOutReleased(RELEASES["0.2.0"]));
-  databaseUrl = stack.use(await createEmptyDatabase()).url;
-  const brokers = inject("kafkaBrokers");
-  stack.defer(() => deleteTopics(brokers, [env.WEIR_TOPIC_EVENTS, env.WEIR_TOPIC_DEAD_LETTERS]));
-  await released.run("workers/setup.ts", [], {
-    ...env,
-    WEIR_DATABASE_URL: databaseUrl,
-    WEIR_KAFKA_BROKERS: brokers,
-  });
+  const installation = stack.use(await install("0.2.0", { WEIR_TIME_REQUIRED: "false" }));
+  const { released } = installation;
+  ({ databaseUrl, env } = installation);
   db = stack.use(openDatabase(databaseUrl));
   cluster = stack.use(await createTestCluster());
   receiver = stack.use(await startReceiver());
   old = stack.use(await startDeliveryFixture({ root: released.root, databaseUrl, env, workers: false }));
-  oldWorker = await old.weir.startWorker();
+  const oldWorker = await old.weir.startWorker();
 
   [webhook, paused] = [await old.webhook({ url: receiver.url }), await old.webhook({ url: receiver.url })];
   bulk = await old.pull({}, { filter: "type = none" });
@@ -117,6 +92,7 @@ beforeAll(async () => {
     break;
   }
   await sendLive(old.clients);
+  await oldWorker.stop();
 }, SLOW);
 afterAll(() => stack.disposeAsync(), SLOW);
 
@@ -157,13 +133,11 @@ test(
 test(
   "an erasure waits for the move, which switches while every version ingests",
   async () => {
-    await oldWorker!.stop();
     upgraded = stack.use(await startWeir({ databaseUrl, env }));
-    upgradedWorker = await upgraded.startWorker();
+    const upgradedWorker = await upgraded.startWorker();
     api = await clientsOf(upgraded);
     const firstOfEach = `source = "${bulk!.source}" offset < 10`;
     const erasure = await eraseUntil(api, firstOfEach, "store move");
-    oldWorker = await old.weir.startWorker({ WEIR_WORKER_ROLES: "persist" });
 
     using second = startStoreCommand(databaseUrl, cluster, "move --yes");
     const move = { hasEnded: false };
@@ -182,10 +156,6 @@ test(
         reason: "DATABASE_UNAVAILABLE",
       });
     }
-    await expect
-      .poll(() => readFileSync(oldWorker!.logFile, "utf8"))
-      .toContain("keeps its events in OpenSearch");
-    await oldWorker.stop();
 
     await migrate({ url: databaseUrl, logger: silentLogger });
     moved = await clientsOf(

@@ -6,7 +6,8 @@ import { promisify } from "node:util";
 
 /** The commit of each released version. */
 export const RELEASES = { "0.1.0": "967abb7", "0.2.0": "bf1724c", "0.3.0": "441c2d69" } as const;
-const ROOT = join(import.meta.dirname, "../..");
+/** This checkout. */
+export const CURRENT: string = join(import.meta.dirname, "../..");
 
 /** A commit's files, in a temporary folder. */
 export interface Released extends Disposable {
@@ -16,19 +17,19 @@ export interface Released extends Disposable {
 }
 
 /** Extracts a commit from git history. It runs on this checkout's dependencies. */
-export async function checkOutReleased(commit: string = RELEASES["0.1.0"]): Promise<Released> {
+export async function checkOutReleased(commit: string): Promise<Released> {
   const exec = promisify(execFile);
   const root = realpathSync(mkdtempSync(join(tmpdir(), "weir-released-")));
   const archive = join(root, "released.tar");
   await exec("git", ["-c", "safe.directory=*", "archive", "--output", archive, commit], {
-    cwd: ROOT,
+    cwd: CURRENT,
   }).catch((cause: unknown) => {
     throw new Error(`Commit ${commit} is not in this clone. Run: git fetch --unshallow`, {
       cause,
     });
   });
   await exec("tar", ["-xf", archive, "-C", root]);
-  symlinkSync(join(ROOT, "node_modules"), join(root, "node_modules"));
+  symlinkSync(join(CURRENT, "node_modules"), join(root, "node_modules"));
   return {
     root,
     run: async (entry, args, env) =>

@@ -1,5 +1,4 @@
-import { randomBytes, randomUUID } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it, vi } from "vitest";
 
@@ -7,32 +6,20 @@ import { migrate } from "#event-store/setup.ts";
 import { DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
-import { type Child } from "../../dev/process/child.ts";
 import { startCommand } from "../cli/command.ts";
 import { createClients } from "../server/clients.ts";
 import { POISON, publish } from "../server/dead-letters/poison.ts";
-import { createEmptyDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
-import { deleteTopics } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { checkOutReleased, type Released } from "./released.ts";
+import { install } from "./installation.ts";
+import { type Released, RELEASES } from "./released.ts";
 
-// The released version writes everything, and its SDK reads it before and after the upgrade. The tests run in order.
+// A released version writes everything, and its SDK reads it before and after the upgrade. The tests run in order.
 
 type Sdk = typeof import("../../sdk/index.ts") &
   typeof import("../../sdk/admin.ts") &
   typeof import("../../sdk/tail.ts");
 
-const suite = randomUUID().slice(0, 8);
-const env = {
-  WEIR_TOPIC_EVENTS: `test.events.${suite}`,
-  WEIR_TOPIC_EVENTS_PARTITIONS: "3",
-  WEIR_TOPIC_DEAD_LETTERS: `test.dlq.${suite}`,
-  WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1",
-  WEIR_PERSIST_GROUP: `test.persist.${suite}`,
-  WEIR_JWT_SECRET: randomBytes(32).toString("hex"),
-};
-const consumer = { name: `consumers/${env.WEIR_PERSIST_GROUP}` };
 const PAYLOADS = {
   json: { datacontenttype: "application/json", data: '{"total": 12345678901234567890, "note": "café"}' },
   binary: { datacontenttype: "application/octet-stream", data: Uint8Array.of(0, 255, 1) },
@@ -40,11 +27,10 @@ const PAYLOADS = {
 };
 const SLOW = { timeout: 60_000 };
 
-const stack = new AsyncDisposableStack();
 let released: Released;
 let sdk: Sdk;
 let weir: Weir;
-let oldWorker: Child;
+let consumer: { readonly name: string };
 let client: Awaited<ReturnType<typeof connect>>;
 let before: Awaited<ReturnType<typeof readEverything>>;
 let tailCursor: string | undefined;
@@ -83,23 +69,19 @@ async function readEverything(pageToken?: string) {
   };
 }
 
-beforeAll(async () => {
-  released = stack.use(await checkOutReleased());
+async function writeAndUpgrade(version: keyof typeof RELEASES, stack: AsyncDisposableStack): Promise<void> {
+  const installation = stack.use(await install(version));
+  const { databaseUrl, env } = installation;
+  ({ released } = installation);
+  consumer = { name: `consumers/${env.WEIR_PERSIST_GROUP}` };
   const modules = await Promise.all(
     ["index", "admin", "tail"].map((name) => import(join(released.root, `sdk/${name}.ts`))),
   );
   sdk = Object.assign({}, ...modules) as Sdk;
-  const { url: databaseUrl } = stack.use(await createEmptyDatabase());
   const brokers = inject("kafkaBrokers");
-  stack.defer(() => deleteTopics(brokers, [env.WEIR_TOPIC_EVENTS, env.WEIR_TOPIC_DEAD_LETTERS]));
-  await released.run("workers/setup.ts", [], {
-    ...env,
-    WEIR_KAFKA_BROKERS: brokers,
-    WEIR_DATABASE_URL: databaseUrl,
-  });
 
   weir = stack.use(await startWeir({ root: released.root, databaseUrl, brokers, env }));
-  oldWorker = await weir.startWorker();
+  const oldWorker = await weir.startWorker();
   client = await connect(weir);
   for (const [id, payload] of Object.entries(PAYLOADS))
     await client.ingest.createEvent(
@@ -132,15 +114,17 @@ beforeAll(async () => {
   await client.ingest.createEvent({ event: event("while-paused") });
   before = await readEverything();
 
-  // The old worker keeps running, as in a rolling upgrade.
-  await weir.server.stop();
+  await Promise.all([weir.server.stop(), oldWorker.stop()]);
   await migrate({ url: databaseUrl, logger: silentLogger });
-  weir = stack.use(await startWeir({ databaseUrl, brokers, env }));
+  weir = stack.use(await startWeir({ databaseUrl, brokers, env, workers: true }));
   client = await connect(weir);
-}, 240_000);
-afterAll(() => stack.disposeAsync(), 60_000);
+}
 
-describe("after an upgrade from the released version", () => {
+describe.each(Object.keys(RELEASES) as (keyof typeof RELEASES)[])("after an upgrade from %s", (version) => {
+  const stack = new AsyncDisposableStack();
+  beforeAll(() => writeAndUpgrade(version, stack), 240_000);
+  afterAll(() => stack.disposeAsync(), 60_000);
+
   it("its events, dead letters and page token read the same through its SDK", async () => {
     expect([before.secondPage, before.byWord, before.deadLetters].map(({ length }) => length)).toEqual([
       2, 1, 3,
@@ -170,26 +154,4 @@ describe("after an upgrade from the released version", () => {
     const { stations } = await search.getEventJourney({ name: "events/%2Fupgrade:sent" });
     expect([code, stations.filter(({ station }) => station.case === "accepted").length]).toEqual([0, 1]);
   });
-
-  it("its worker cannot store an event past a subscription, and a new worker delivers it", async () => {
-    const { subscriptions, deliveries } = createClients(weir.baseUrl, await weir.token());
-    await subscriptions.createSubscription({
-      subscriptionId: "all",
-      subscription: { destination: { case: "pull", value: {} } },
-    });
-    await client.publisher().publish(event("subscribed"));
-    await expect
-      .poll(() => readFileSync(oldWorker.logFile, "utf8"), SLOW)
-      .toContain("too old to create deliveries");
-    expect((await client.search.searchEvents({ filter: "id = subscribed" })).events).toEqual([]);
-    expect((await client.admin.deadLetters.listDeadLetters({})).deadLetters).toHaveLength(3);
-
-    await oldWorker.stop();
-    await weir.startWorker();
-    const pulled = await deliveries.pullDeliveries({
-      subscription: "subscriptions/all",
-      wait: { seconds: 30n },
-    });
-    expect(pulled.deliveries.map((delivery) => delivery.event!.cloudEvent!.id)).toEqual(["subscribed"]);
-  }, 120_000);
 });

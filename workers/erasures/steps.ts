@@ -11,7 +11,7 @@ import {
   toEndOffsets,
 } from "#postgres/erasures/erasures.ts";
 import { addItems } from "#postgres/erasures/list.ts";
-import { countNotStored, findOldWorker } from "#postgres/erasures/storing.ts";
+import { countNotStored } from "#postgres/erasures/storing.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { addCounts, eraseListed } from "./erase.ts";
@@ -32,12 +32,6 @@ const PATIENCE_MS = 5_000;
 
 /** Takes one step of an erasure, and gives up its claim. Returns false if it has to wait. */
 export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
-  const { db } = options;
-  const oldWorker = await findOldWorker(db);
-  if (oldWorker !== undefined) {
-    const waitingFor = `The worker ${oldWorker} runs Weir 0.2, which could bring erased content back. Upgrade it.`;
-    return wait(options, erasure, { waitingFor });
-  }
   if (erasure.erasedItem < erasure.lastItem) {
     await eraseListed(options, erasure);
     return true;

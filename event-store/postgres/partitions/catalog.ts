@@ -62,18 +62,3 @@ export async function unusedName(tx: Tx, { from, before }: TimeSpan): Promise<st
 function dateOf(time: number): string {
   return new Date(time).toISOString().slice(0, "YYYY-MM-DD".length).replaceAll("-", "_");
 }
-
-const RESERVATIONS = `
-with needed as (select distinct left(name, length('event_YYYY_MM')) as name from ${PARTITIONS})
-select format('create view events.%I as select', name) as text from needed where to_regclass('events.' || name) is null
-union all
-select format('drop view events.%I', relname) from ${NAMED} and relkind = 'v' and relname not in (table needed)`;
-
-/**
- * Keeps an empty view under the name of each month that has only other partitions. Weir 0.1 and 0.2 create a month's
- * partition unless its name is taken, and would keep failing on the overlap.
- */
-export async function reserveMonthNames(tx: Tx): Promise<void> {
-  const { rows } = await tx.query<{ text: string }>({ text: RESERVATIONS });
-  for (const statement of rows) await tx.query(statement);
-}

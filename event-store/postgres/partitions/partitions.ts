@@ -10,7 +10,7 @@ import {
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 
-import { listPartitions, type Partition, PARTITIONS, reserveMonthNames, unusedName } from "./catalog.ts";
+import { listPartitions, type Partition, PARTITIONS, unusedName } from "./catalog.ts";
 
 const LOCK_TIMEOUT_MS = 5_000;
 
@@ -83,9 +83,7 @@ export function changePartitions<T>(
 ): Promise<T> {
   const work = async (tx: Tx): Promise<T> => {
     await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.partitions'))" });
-    const result = await change(tx, await listPartitions(tx));
-    await reserveMonthNames(tx);
-    return result;
+    return change(tx, await listPartitions(tx));
   };
   return transaction(db, work, { lockTimeoutMs });
 }

@@ -150,5 +150,6 @@ export const notices = schema.table(
 export const deliveryWorkers = schema.table("worker", {
   name: text().primaryKey(),
   aliveUntil: timestampMicros("alive_until").notNull(),
+  /** Must be true: that is how the database tells a current worker from one of Weir 0.2. */
   leasesOnDemand: boolean("leases_on_demand").notNull().default(false),
 });

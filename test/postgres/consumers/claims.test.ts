@@ -204,7 +204,7 @@ test("a takeover terminates a worker's session that has stalled in the middle of
   frozen.on("error", () => ended.resolve());
   await frozen.connect();
   await frozen.query("begin");
-  await frozen.query("update consumer.checkpoint set records = 1 where topic = $1", [partition.topic]);
+  await frozen.query("update consumer.checkpoint set owner = owner where topic = $1", [partition.topic]);
   await frozen.query("create temporary table copied (a text)");
   // PostgreSQL waits for COPY data that never comes, and none of its timeouts covers that.
   const asked = Promise.withResolvers<void>();

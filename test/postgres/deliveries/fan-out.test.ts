@@ -157,19 +157,6 @@ describe("fan-out", () => {
     );
     expect(rows).toEqual([{ state: "CANCELLED" }, { state: "CANCELLED" }]);
   });
-
-  it("stops a worker that cannot fan out from advancing its checkpoint", async () => {
-    const { id, subscribe } = await setUp();
-    await subscribe();
-    const advance = suite.db.pool.query(
-      "update consumer.checkpoint set records = records + 1 where topic = $1",
-      [id],
-    );
-    await expect(advance).rejects.toMatchObject({
-      code: "55000",
-      message: expect.stringContaining("Upgrade it"),
-    });
-  });
 });
 
 describe("recording attempts", () => {

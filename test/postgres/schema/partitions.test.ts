@@ -201,12 +201,7 @@ test("partitions of different sizes fit together when the retention changes", as
   const now = new Date("2136-02-27T12:00:00Z");
   const create = async (retention?: Age): Promise<string> =>
     (await ensurePartitions(suite.db, now, retention)).join(" ").replaceAll("event_2136_", "");
-  const views = async (): Promise<unknown> =>
-    (await suite.db.pool.query("select viewname from pg_views where viewname like 'event_2136%' order by 1"))
-      .rows;
   expect(await create({ months: 0, days: 1 })).toBe("02_26 02_27 02_28 02_29 03_01 03_02 03_03 03_04 03_05");
-  // Older workers create a month unless its name is taken.
-  expect(await views()).toEqual([{ viewname: "event_2136_02" }, { viewname: "event_2136_03" }]);
   expect(await create({ months: 0, days: 32 })).toBe(
     "01_22_31 02_01_07 02_08_14 02_15_21 02_22_25 03_06_07 03_08_14 03_15_21",
   );

@@ -7,10 +7,7 @@ import { severityOf } from "#core/search/severity.ts";
 import { tagsOf } from "#core/search/tags.ts";
 import { ANY_ELEMENT, MAX_PATH, MAX_TERMS_BYTES } from "#core/search/terms.ts";
 
-/**
- * The shape that reveals nothing. Used for rows from before migration 0036, rows written by older workers, and very
- * large JSON payloads.
- */
+/** The shape that reveals nothing. Used for rows that were stored without one, and for very large JSON payloads. */
 export const UNKNOWN_SHAPE = 0n;
 
 /** The attributes whose values are part of the shape. */

@@ -1296,7 +1296,7 @@ export const CircuitState = {
   OPEN: 2,
 
   /**
-   * A probe succeeded, and one more success closes the circuit. Only workers of Weir 0.2 use this state.
+   * A probe succeeded, and one more success closes the circuit. Only in circuits that Weir 0.2 stored.
    *
    * @generated from enum value: CIRCUIT_STATE_HALF_OPEN = 3;
    */

@@ -180,7 +180,7 @@ test("a prefilter parses only a few large payloads and still evaluates the small
   await suite.db.pool.query("delete from events.event where type = 'large'");
 });
 
-test("events with an unknown shape, as older workers write them, are still found", async () => {
+test("events with an unknown shape are still found", async () => {
   await suite.db.pool.query(`update events.event set shape = default where "offset" between 20000 and 21500`);
   expect(await readForPage("data.audit.level:*")).toBeLessThan(15_000);
   expect(await readForPage("NOT subject:*")).toBeLessThan(15_000);

@@ -1,0 +1,107 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { migrate } from "#event-store/setup.ts";
+
+import { type Child } from "../../dev/process/child.ts";
+import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
+import { queryOnce } from "../faults/query.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { silentLogger } from "../support/logger.ts";
+import { install, type Installation } from "./installation.ts";
+
+// From the previous release to this code and back, while events flow. The tests run in order.
+
+const SLOW = 180_000;
+const SLOWLY = { timeout: 120_000, interval: 200 };
+const WEBHOOKS_OF_EACH = 8;
+
+const stack = new AsyncDisposableStack();
+let installation: Installation;
+let receiver: Receiver;
+let [previous, current]: DeliveryFixture[] = [];
+let [previousWorker, currentWorker]: Child[] = [];
+const hooks: TestSubscription[] = [];
+const overlaps: string[] = [];
+let sent = 0;
+
+async function start(root?: string): Promise<[DeliveryFixture, Child]> {
+  const { databaseUrl, env } = installation;
+  const options = { databaseUrl, env, workers: false, ...(root !== undefined && { root }) };
+  const fixture = stack.use(await startDeliveryFixture(options));
+  return [fixture, await fixture.weir.startWorker()];
+}
+
+/** The two versions store a webhook of this format differently. */
+async function createWebhooks(fixture: DeliveryFixture): Promise<void> {
+  for (let count = 0; count < WEBHOOKS_OF_EACH; count++) {
+    const url = `${receiver.url}?${hooks.length}`;
+    hooks.push(await fixture.webhook({ url, format: WebhookFormat.JSON, maxInFlight: 1 }));
+  }
+}
+
+/** Keeps every webhook supplied until exactly these workers store and send, and then waits for every request. */
+async function sendUntilShared({ clients }: DeliveryFixture, workers: readonly Child[]): Promise<void> {
+  const pids = workers.map(({ pid }) => pid).toSorted((a, b) => a - b);
+  const pidsIn = (rows: string): string =>
+    `array(select distinct split_part(owner, '/', 2)::int from ${rows} order by 1)`;
+  const look = async (): Promise<unknown> => {
+    const events = [...hooks, ...hooks].map(({ source }, at) =>
+      toMessage(sketch({ source, subject: `${at}` })),
+    );
+    await clients.ingest.batchCreateEvents({ events });
+    sent += events.length;
+    const text = `select ${pidsIn("consumer.checkpoint where updated_at > now() - interval '1 s'")} as storing,
+      ${pidsIn("delivery.queue where owner is not null")} as sending`;
+    return (await queryOnce(installation.databaseUrl, text))[0];
+  };
+  await expect.poll(look, SLOWLY).toEqual({ storing: pids, sending: pids });
+  const ids = () => new Set(receiver.requests.map(({ headers }) => headers["webhook-id"]));
+  await expect.poll(() => ids().size, SLOWLY).toBe(sent);
+  expect([overlaps, receiver.requests.length]).toEqual([[], sent]);
+}
+
+beforeAll(async () => {
+  installation = stack.use(await install("0.3.0"));
+  const open = new Set<string>();
+  receiver = stack.use(
+    await startReceiver(async ({ path }) => {
+      if (open.has(path)) overlaps.push(path);
+      open.add(path);
+      await sleep(20);
+      open.delete(path);
+      return 200;
+    }),
+  );
+  [previous, previousWorker] = await start(installation.released.root);
+  await createWebhooks(previous);
+}, SLOW);
+afterAll(() => stack.disposeAsync(), SLOW);
+
+test("0.3.0 goes on through the migration", { timeout: SLOW }, async () => {
+  const migrating = migrate({ url: installation.databaseUrl, logger: silentLogger });
+  await Promise.all([migrating, sendUntilShared(previous!, [previousWorker!])]);
+  await sendUntilShared(previous!, [previousWorker!]);
+});
+
+test("both versions share storing and delivering, and send each event once", { timeout: SLOW }, async () => {
+  [current, currentWorker] = await start();
+  await createWebhooks(current);
+  await sendUntilShared(current, [previousWorker!, currentWorker]);
+});
+
+test("the current version takes over", { timeout: SLOW }, async () => {
+  const stopping = Promise.all([previousWorker!.stop(), previous!.weir.server.stop()]);
+  await Promise.all([stopping, sendUntilShared(current!, [currentWorker!])]);
+});
+
+test("0.3.0 starts again on the new schema, and takes everything back", { timeout: SLOW }, async () => {
+  [previous, previousWorker] = await start(installation.released.root);
+  const stopping = Promise.all([currentWorker!.stop(), current!.weir.server.stop()]);
+  await Promise.all([stopping, sendUntilShared(previous, [previousWorker])]);
+  await expect(installation.released.run("workers/setup.ts", [], installation.env)).rejects.toThrow(
+    "The database is ahead of this code",
+  );
+});
