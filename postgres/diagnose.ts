@@ -7,6 +7,7 @@ import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connecti
 import { certificateRemedy, isPermissionDenied } from "./db/errors.ts";
 import { maxConnections, serverPools, workerPools } from "./db/pools.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
+import { findOlderProcesses, listProcesses } from "./db/version-gate.ts";
 import { compareHistory, listMigrations } from "./schema/migrate.ts";
 
 /** The groups of settings that {@link diagnosePostgres} reads. */
@@ -59,6 +60,7 @@ export async function diagnosePostgres(settings: PostgresSettings, storeChecks: 
       ...REQUIREMENTS,
       rights: checkRights,
       schema: checkSchema,
+      processes: checkProcesses,
       clock: checkClock,
       "connection limit": (client) => checkConnectionLimit(client, settings),
       durability: checkDurability,
@@ -69,6 +71,7 @@ export async function diagnosePostgres(settings: PostgresSettings, storeChecks: 
       : diagnose("Read replica", "WEIR_READ_DATABASE_URL", search.databaseUrl, {
           ...REQUIREMENTS,
           rights: checkReadRights,
+          processes: checkProcesses,
         }),
   ]);
   return [
@@ -285,6 +288,15 @@ async function checkSchema(client: pg.Client): Promise<Result> {
   if (pending.length > 0)
     return note(`Pending migrations: ${listMigrations(pending)}.`, "Run `weir migrate`.");
   return ok("The schema is up to date.");
+}
+
+async function checkProcesses(client: pg.Client): Promise<Result> {
+  const older = await findOlderProcesses(client);
+  if (older.length === 0) return ok("No older server or worker is connected.");
+  return note(
+    `An older version of Weir is running: ${listProcesses(older)}.`,
+    "Upgrade or stop it. Until then, features that it would mishandle are refused.",
+  );
 }
 
 async function checkClock(client: pg.Client): Promise<Result> {

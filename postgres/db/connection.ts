@@ -40,14 +40,14 @@ export async function inspectConnection(
 }
 
 /** A statement that fails in the client after `timeoutMs`, whatever the connection's own limit. */
-export function withTimeout(text: string, timeoutMs: number): pg.QueryConfig {
+function withTimeout(text: string, timeoutMs: number): pg.QueryConfig {
   // pg's type declarations omit the option.
   return { text, query_timeout: timeoutMs } as pg.QueryConfig;
 }
 
-/** Returns the first row of a query on a connection whose session has not been set up. */
+/** Returns the first row of a query on any connection, even one whose session has not been set up. */
 export async function queryRow<Row extends pg.QueryResultRow>(
-  client: pg.ClientBase,
+  client: Pick<pg.ClientBase, "query">,
   text: string,
   timeoutMs: number,
 ): Promise<Row> {

@@ -80,7 +80,7 @@ export function createDatabase(options: DatabaseOptions): Database {
   const { url, logger } = options;
   const createPool = (size: number, connectTimeoutMs: number, statementTimeoutMs: number): pg.Pool => {
     const settings = {
-      // Set again because the URL can override the startup parameter, and stalled workers are found by this name.
+      // Stalled workers and older processes are found by this name, so the URL must not override it.
       application_name: options.applicationName,
       statement_timeout: String(statementTimeoutMs),
       idle_in_transaction_session_timeout: String(statementTimeoutMs),
@@ -89,7 +89,8 @@ export function createDatabase(options: DatabaseOptions): Database {
     };
     const pool = new pg.Pool({
       connectionString: url,
-      application_name: options.applicationName,
+      // Under its real name, a session that does not show its feature level yet would look like an older process.
+      application_name: "weir connecting",
       max: size,
       connectionTimeoutMillis: connectTimeoutMs,
       query_timeout: statementTimeoutMs + CLIENT_GRACE_MS,

@@ -1,7 +1,8 @@
 import pg from "pg";
 
-import { type ConnectionFacts, inspectConnection, withTimeout } from "./connection.ts";
+import { type ConnectionFacts, inspectConnection, queryRow } from "./connection.ts";
 import { UnsupportedDatabaseError } from "./errors.ts";
+import { SHOW_FEATURE_LEVEL } from "./version-gate.ts";
 
 /** The oldest and the newest major version that Weir is tested with. Only older ones are rejected. */
 export const VERSIONS = { oldest: 16, newest: 18 } as const;
@@ -44,8 +45,8 @@ export interface SessionOptions {
 const backendPids = new WeakMap<pg.ClientBase, number>();
 
 /**
- * Checks a new connection to Weir's database and applies its settings. They are set with SET, because PgBouncer rejects
- * them as startup parameters.
+ * Checks a new connection to Weir's database, shows the process's feature level in it, and applies its settings. They are
+ * set with SET, because PgBouncer rejects them as startup parameters.
  *
  * @throws UnsupportedDatabaseError before anything is set, if {@link unmetRequirements} finds any.
  */
@@ -63,7 +64,7 @@ export async function setUpSession(client: pg.ClientBase, options: SessionOption
   const statements = Object.entries(settings).map(
     ([name, value]) => `set ${name} = ${pg.escapeLiteral(value)}`,
   );
-  await client.query(withTimeout(statements.join("; "), options.timeoutMs));
+  await queryRow(client, [SHOW_FEATURE_LEVEL, ...statements].join("; "), options.timeoutMs);
   backendPids.set(client, facts.pid);
 }
 

@@ -47,7 +47,8 @@ export function openOutboxes(process: ProcessContext<"outbox" | "database" | "ad
   const { config, resources } = process;
   const log = process.log.scope("outbox");
   const pool = {
-    applicationName: "weir server",
+    // Not "weir server": in Weir's own database, the version gate would take it for an older one.
+    applicationName: "weir outbox monitor",
     poolSize: POOL_SIZE,
     connectTimeoutMs: config.database.connectTimeoutMs,
     timeoutMs: config.admin.statementTimeoutMs,

@@ -77,6 +77,7 @@ test("passes a new installation, and changes nothing in Kafka, the database or a
   expect(findings.filter(({ status }) => status === "ok").map(({ check }) => check)).toEqual(
     expect.arrayContaining([
       "Settings",
+      "PostgreSQL processes",
       "PostgreSQL clock",
       "Outbox shop",
       "Kafka version",

@@ -8,6 +8,7 @@ import { type Child } from "../../dev/process/child.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { queryOnce } from "../faults/query.ts";
+import { diagnose } from "../postgres/compatibility/diagnose.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 import { install, type Installation } from "./installation.ts";
@@ -63,6 +64,10 @@ async function sendUntilShared({ clients }: DeliveryFixture, workers: readonly C
   expect([overlaps, receiver.requests.length]).toEqual([[], sent]);
 }
 
+/** What the version gate finds, as `weir doctor` reports it. */
+const olderProcesses = async (): Promise<string | undefined> =>
+  (await diagnose(installation.databaseUrl))["PostgreSQL processes"]?.message;
+
 beforeAll(async () => {
   installation = stack.use(await install("0.3.0"));
   const open = new Set<string>();
@@ -92,9 +97,12 @@ test("both versions share storing and delivering, and send each event once", { t
   await sendUntilShared(current, [previousWorker!, currentWorker]);
 });
 
-test("the current version takes over", { timeout: SLOW }, async () => {
-  const stopping = Promise.all([previousWorker!.stop(), previous!.weir.server.stop()]);
-  await Promise.all([stopping, sendUntilShared(current!, [currentWorker!])]);
+test("the version gate names each process of 0.3.0 until it has stopped", { timeout: SLOW }, async () => {
+  expect(await olderProcesses()).toMatch(/running: a server at 127.0.0.1 .*, a worker at 127.0.0.1 /);
+  await Promise.all([previousWorker!.stop(), sendUntilShared(current!, [currentWorker!])]);
+  await expect.poll(olderProcesses).toMatch(/running: a server at [^,]*$/);
+  await previous!.weir.server.stop();
+  await expect.poll(olderProcesses).toBe("No older server or worker is connected.");
 });
 
 test("0.3.0 starts again on the new schema, and takes everything back", { timeout: SLOW }, async () => {

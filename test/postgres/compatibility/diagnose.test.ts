@@ -33,7 +33,7 @@ afterEach(() => void vi.useRealTimers());
 describe("before the first migration", () => {
   it("only notes that, and creates nothing", async () => {
     const findings = Object.values(await diagnose(database.url));
-    expect(findings).toHaveLength(10);
+    expect(findings).toHaveLength(11);
     expect(findings.filter(({ status }) => status !== "ok")).toEqual([
       finding("note", "not been migrated", "weir migrate"),
     ]);

@@ -1,0 +1,58 @@
+import type pg from "pg";
+
+import { queryRow } from "./connection.ts";
+
+// Every pooled session holds a shared advisory lock whose key is its process's feature level. Any role can read pg_locks,
+// and the lock ends with the session. Weir 0.3 and older take none, which is level 0 whatever version they report.
+
+/**
+ * What an older process would mishandle, named so that "Cannot use NAME" reads well. A feature's level is its position
+ * from 1, so only append, and do so in the commit that implements it.
+ */
+const FEATURES = [
+  "the version gate", // level 1
+] as const;
+
+/** A feature that needs every process to know it. */
+export type GatedFeature = (typeof FEATURES)[number];
+
+const LOCK_CLASS = "pg_catalog.hashtext('weir.feature_level')";
+
+/** The statement with which a session shows its level. It must precede the session's `application_name`. */
+export const SHOW_FEATURE_LEVEL: string = `select pg_catalog.pg_advisory_lock_shared(${LOCK_CLASS}, ${FEATURES.length})`;
+
+const TIMEOUT_MS = 5_000;
+
+// A running server or worker queries its database every few seconds, so it always has a session. The helpers of a
+// parallel query have their leader's name, but not its lock.
+const findBelow = (level: number): string => `
+select array(
+  select format('a %s%s (backend pid %s)', kind, ' at ' || host(client_addr), min(pid))
+  from pg_stat_activity, substring(application_name from '^weir (server|worker)') as kind
+  where datname = current_database() and kind is not null and leader_pid is null and pid not in (
+    select pid from pg_locks
+    where locktype = 'advisory' and classid = ${LOCK_CLASS}::oid and objsubid = 2 and objid::int8 >= ${level} and pid is not null)
+  group by kind, client_addr order by kind, client_addr
+) as processes`;
+
+/**
+ * Names the servers and workers that are connected to this database and lack a feature, by default the newest one. An
+ * example is "a worker at 10.0.0.7 (backend pid 4711)". Those of one kind and address count as one. Call it outside a
+ * transaction.
+ */
+export async function findOlderProcesses(
+  db: Pick<pg.ClientBase, "query">,
+  feature: GatedFeature = FEATURES.at(-1)!,
+): Promise<readonly string[]> {
+  const text = findBelow(FEATURES.indexOf(feature) + 1);
+  const look = async () => (await queryRow<{ processes: string[] }>(db, text, TIMEOUT_MS)).processes;
+  // A session that is just ending has lost its lock and is still listed.
+  return (await look()).length === 0 ? [] : look();
+}
+
+/** Lists processes in a message. A long list is shortened to its first two and a count. */
+export function listProcesses(processes: readonly string[]): string {
+  return processes.length <= 3
+    ? processes.join(", ")
+    : `${processes.slice(0, 2).join(", ")} and ${processes.length - 2} more`;
+}

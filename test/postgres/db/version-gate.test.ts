@@ -1,0 +1,92 @@
+import { Code, createContextValues } from "@connectrpc/connect";
+import pg from "pg";
+import { expect, it } from "vitest";
+
+import { type Database } from "#postgres/db/pool.ts";
+import { findOlderProcesses } from "#postgres/db/version-gate.ts";
+
+import { type Caller, callerKey } from "../../../server/auth/auth.ts";
+import { requireFeature } from "../../../server/rpc/version-gate.ts";
+import { rejectionOf } from "../../server/clients.ts";
+import { createOwnedDatabase } from "../compatibility/owned-database.ts";
+import { openDatabase, useDatabase } from "../fixture.ts";
+
+// test/upgrade/rolling.slow.test.ts has the same with real processes of the previous release.
+
+const suite = useDatabase();
+const other = useDatabase();
+
+/** A session that is not set up by this code. Without a level, it is like one of Weir 0.3. */
+async function connect(url: string, name: string, level?: number) {
+  const client = new pg.Client({ connectionString: url, application_name: name });
+  await client.connect();
+  if (level !== undefined)
+    await client.query("select pg_advisory_lock_shared(hashtext('weir.feature_level'), $1)", [level]);
+  const { rows } = await client.query<{ pid: number }>("select pg_backend_pid() as pid");
+  return { pid: rows[0]!.pid, [Symbol.asyncDispose]: () => client.end() };
+}
+
+function pass(replica: Database, caller: Partial<Caller> = {}): Promise<void> {
+  const values = createContextValues().set(callerKey, caller as Caller);
+  const databases = { adminDatabase: suite.db, progressDatabase: replica };
+  return requireFeature(databases, "the version gate", { values });
+}
+
+it("names the servers and workers below the level, once each, until they are gone", async () => {
+  {
+    await using worker = await connect(suite.url, "weir workers");
+    await using same = await connect(suite.url, "weir workers deliver");
+    await using server = await connect(suite.url, "weir server admin", 0);
+    expect(await findOlderProcesses(suite.db.pool)).toEqual([
+      `a server at 127.0.0.1 (backend pid ${server.pid})`,
+      `a worker at 127.0.0.1 (backend pid ${Math.min(worker.pid, same.pid)})`,
+    ]);
+  }
+  await expect.poll(() => findOlderProcesses(suite.db.pool)).toEqual([]);
+});
+
+it("ignores newer processes, commands and other databases", async () => {
+  await using _newer = await connect(suite.url, "weir server", 1_000);
+  await using _command = await connect(suite.url, "weir migrate");
+  await using _elsewhere = await connect(other.url, "weir workers");
+  expect(await findOlderProcesses(suite.db.pool)).toEqual([]);
+});
+
+it("ignores this version's sessions while they start, run parallel queries and end", async () => {
+  const settings = { debug_parallel_query: "on" };
+  const work = async (): Promise<void> => {
+    for (let round = 0; round < 10; round++) {
+      await using db = openDatabase(suite.url, { applicationName: "weir server", settings });
+      await db.pool.query("select pg_sleep(0.02)");
+    }
+  };
+  const state = { isDone: false };
+  const working = work().finally(() => (state.isDone = true));
+  const found: string[] = [];
+  while (!state.isDone) found.push(...(await findOlderProcesses(suite.db.pool)));
+  await working;
+  expect(found).toEqual([]);
+});
+
+it("tells the processes of another role apart, though not their address", async () => {
+  await using owned = await createOwnedDatabase();
+  await using db = openDatabase(owned.url);
+  await using current = openDatabase(owned.superuserUrl, { applicationName: "weir server" });
+  await current.pool.query("select");
+  await using worker = await connect(owned.superuserUrl, "weir workers");
+  expect(await findOlderProcesses(db.pool)).toEqual([`a worker (backend pid ${worker.pid})`]);
+});
+
+it("refuses a call for a server that only the read replica sees, and does not tell a tenant where it is", async () => {
+  await pass(other.db);
+  await using _server = await connect(other.url, "weir server");
+  const refusal = { code: Code.FailedPrecondition, reason: "OLDER_VERSION_RUNNING" };
+  expect(await rejectionOf(pass(other.db))).toMatchObject({
+    ...refusal,
+    message: expect.stringContaining("a server at 127.0.0.1") as string,
+  });
+  expect(await rejectionOf(pass(other.db, { tenant: { id: "acme" } as never }))).toMatchObject({
+    ...refusal,
+    message: expect.not.stringContaining("127.0.0.1") as string,
+  });
+});
