@@ -61,8 +61,11 @@ async function sendUntilShared({ clients }: DeliveryFixture, workers: readonly C
   await expect.poll(look, SLOWLY).toEqual({ storing: pids, sending: pids });
   const ids = () => new Set(receiver.requests.map(({ headers }) => headers["webhook-id"]));
   await expect.poll(() => ids().size, SLOWLY).toBe(sent);
-  expect([overlaps, receiver.requests.length]).toEqual([[], sent]);
 }
+
+/** The requests that repeated an event, or that reached a webhook while it had another. */
+const faults = () => ({ repeated: receiver.requests.length - sent, overlaps });
+const NONE = { repeated: 0, overlaps: [] };
 
 /** What the version gate finds, as `weir doctor` reports it. */
 const olderProcesses = async (): Promise<string | undefined> =>
@@ -89,12 +92,14 @@ test("0.3.0 goes on through the migration", { timeout: SLOW }, async () => {
   const migrating = migrate({ url: installation.databaseUrl, logger: silentLogger });
   await Promise.all([migrating, sendUntilShared(previous!, [previousWorker!])]);
   await sendUntilShared(previous!, [previousWorker!]);
+  expect(faults()).toEqual(NONE);
 });
 
 test("both versions share storing and delivering, and send each event once", { timeout: SLOW }, async () => {
   [current, currentWorker] = await start();
   await createWebhooks(current);
   await sendUntilShared(current, [previousWorker!, currentWorker]);
+  expect(faults()).toEqual(NONE);
 });
 
 test("the version gate names each process of 0.3.0 until it has stopped", { timeout: SLOW }, async () => {
@@ -109,6 +114,7 @@ test("0.3.0 starts again on the new schema, and takes everything back", { timeou
   [previous, previousWorker] = await start(installation.released.root);
   const stopping = Promise.all([currentWorker!.stop(), current!.weir.server.stop()]);
   await Promise.all([stopping, sendUntilShared(previous, [previousWorker])]);
+  expect(faults()).toEqual(NONE);
   await expect(installation.released.run("workers/setup.ts", [], installation.env)).rejects.toThrow(
     "The database is ahead of this code",
   );
