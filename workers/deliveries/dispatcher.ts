@@ -7,9 +7,11 @@ import { type QueuePosition } from "#postgres/deliveries/position.ts";
 import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
 import { type Logger } from "#runtime/log.ts";
 
+import { createLeaseTimer } from "./lease-timer.ts";
 import { type MemoryBudget } from "./memory-budget.ts";
 import { createPrefetch } from "./prefetch.ts";
-import { createSender, type Sender, type SenderOptions } from "./sender.ts";
+import { type Sender, type SenderEvents } from "./sender.ts";
+import { createWriteBuffer, isAwaited } from "./write-buffer.ts";
 
 /**
  * ```
@@ -31,7 +33,9 @@ export type DispatcherState =
   | { readonly name: "closed" };
 
 /** What all dispatchers of a worker share. */
-export interface DispatcherOptions extends SenderOptions {
+export interface DispatcherOptions {
+  /** @throws SecretKeyError if the subscription's secrets cannot be decrypted. */
+  readonly createSender: (loaded: DispatchState, events: SenderEvents) => Sender;
   readonly budget: MemoryBudget;
   readonly leaseMs: number;
   readonly log: Logger;
@@ -45,12 +49,12 @@ export interface DispatcherOptions extends SenderOptions {
 
 /**
  * Delivers one leased webhook. It runs no statement: the worker's reader and recorder serve all dispatchers together.
+ * The prefetch has what is to be sent, the sender what is in flight, and the write buffer what is to be recorded.
  * Times are on the clock of `performance.now()`.
  */
 export interface Dispatcher {
   readonly lease: QueueLease;
   readonly state: DispatcherState;
-  /** When the statement that last renewed the lease began, so that the lease ends here no later than in the database. */
   readonly renewedAt: number;
   /** Nothing would be lost or delayed if it gave up its lease now. */
   readonly isIdle: boolean;
@@ -68,8 +72,8 @@ export interface Dispatcher {
   /** Returns what to record, unless a record is under way. `endRecord` must then follow. */
   beginRecord(limit: number): DispatchReport | undefined;
   endRecord(report: DispatchReport, isCommitted: boolean): void;
-  /** A statement that began at this time found the lease still held. */
-  confirm(startedAt: number, held: ConfirmedLease): void;
+  /** A statement that began at this time found that the lease is still this worker's. */
+  confirm(startedAt: number, confirmed: ConfirmedLease): void;
   /** Starts whatever can be started. Every event ends here. */
   advance(): void;
   drain(): void;
@@ -83,28 +87,26 @@ export function createDispatcher(
   lease: QueueLease,
   claimedAt: number,
 ): Dispatcher {
-  const { budget, leaseMs, log, requestRead, requestRecord, onClosed } = options;
+  const { budget, leaseMs, log, createSender, requestRead, requestRecord, onClosed } = options;
   const prefetch = createPrefetch(budget);
+  const writes = createWriteBuffer(budget);
+  // Once the lease has run out, no request starts, but those in flight go on until it may be another worker's. What has
+  // finished is still recorded, unless that worker is first.
+  const leaseTimer = createLeaseTimer(leaseMs, claimedAt, () => {
+    sender?.abort();
+    enter({ name: "draining" });
+  });
+  /** The subscription's revision and lane, as last read from or written to the database. */
+  const stored = { revision: 0, lane: undefined as string | undefined };
   let state: DispatcherState = { name: "loading" };
   /** It outlives the state "sending", because its requests do. */
   let sender: Sender | undefined;
-  let revision = 0;
-  let renewedAt = claimedAt;
-  /** Like `renewedAt`, for the last statement that found the lease unclaimed, even if it could not renew it. */
-  let confirmedAt = claimedAt;
-  let expiry = watchLease();
-  let timer: NodeJS.Timeout | undefined;
-
-  /** The last read chose a probe, and nothing else has become ready since. */
-  let hasProbe = false;
-  const unrecorded: DeliveryUpdate[] = [];
-  let storedLane: string | undefined;
-  /** What the last read found in the way. The next read waits until it is cleared, or it would find the same. */
-  let obstacles: Pick<DueBatch, "blockedFrom" | "orphans"> | undefined;
-  let recording: { readonly obstacles: typeof obstacles } | undefined;
+  let nextAdvance: NodeJS.Timeout | undefined;
 
   const isOpen = (): boolean => state.name !== "draining" && state.name !== "closed";
   const isDrained = (): boolean => state.name === "draining" && !sender?.inFlight;
+  const readInMs = (): number =>
+    writes.obstacles === undefined ? prefetch.readAt - performance.now() : Infinity;
 
   function enter(next: DispatcherState): void {
     state = next;
@@ -114,124 +116,87 @@ export function createDispatcher(
   }
 
   function advance(): void {
-    clearTimeout(timer);
+    clearTimeout(nextAdvance);
     if (isDrained()) requestRecord(dispatcher, true);
-    if (state.name !== "sending" || performance.now() >= renewedAt + leaseMs) return;
+    if (state.name !== "sending" || !leaseTimer.isValid) return;
     const waitMs = sendReady(state.sender);
-    if (waitMs !== Infinity) timer = setTimeout(advance, Math.min(waitMs, 60_000)).unref();
-    if (state.sender.report().lane !== storedLane) requestRecord(dispatcher, false);
+    if (waitMs !== Infinity) nextAdvance = setTimeout(advance, Math.min(waitMs, 60_000)).unref();
+    if (state.sender.report().lane !== stored.lane) requestRecord(dispatcher, false);
   }
 
   /** Returns how long to wait before looking again, unless something happens first. */
   function sendReady(to: Sender): number {
-    if (to.probe !== undefined && !hasProbe) prefetch.discard();
+    if (to.probe !== undefined && !prefetch.hasProbe) prefetch.discard();
     for (;;) {
       const waitMs = to.waitMs();
       if (waitMs > 0) return waitMs;
       const delivery = prefetch.take();
-      if (delivery !== undefined) {
-        hasProbe = false;
-        to.send(delivery);
-      }
-      const readInMs = obstacles === undefined ? prefetch.readAt - performance.now() : Infinity;
-      if (readInMs <= 0) requestRead(dispatcher);
+      if (delivery !== undefined) to.send(delivery);
+      const untilRead = readInMs();
+      if (untilRead <= 0) requestRead(dispatcher);
       if (delivery !== undefined) continue;
       if (!prefetch.isDue) to.idle();
-      return readInMs > 0 ? readInMs : Infinity;
+      return untilRead > 0 ? untilRead : Infinity;
     }
   }
 
   function onUpdate(update: DeliveryUpdate): void {
-    unrecorded.push(update);
-    budget.add(1);
+    writes.add(update);
     requestRecord(dispatcher, isAwaited(update));
-  }
-
-  function configure(loaded: DispatchState | undefined): void {
-    if (!isOpen()) return;
-    if (loaded === undefined) return drain();
-    const { subscription } = loaded;
-    [revision, storedLane] = [subscription.revision, loaded.lane];
-    try {
-      if (sender === undefined) sender = createSender(options, loaded, { onUpdate, onChange: advance });
-      else sender.configure(loaded);
-    } catch (error) {
-      const name = formatSubscriptionName(subscription.id);
-      const corrupt = `The secrets of ${name} are corrupt.`;
-      const problem = error instanceof SecretKeyError ? error.message : corrupt;
-      log.error("A webhook cannot be signed", { subscription: name, reason: problem });
-      return enter({ name: "unsignable", problem });
-    }
-    // The change may have made waiting deliveries due.
-    prefetch.wake();
-    enter({ name: "sending", sender, isOrdered: subscription.ordered });
-  }
-
-  function notice(latest: number): void {
-    if (latest > revision && isOpen()) enter({ name: "loading" });
-  }
-
-  /**
-   * No request starts after the lease has run out. Those in flight go on while the lease is known to be unclaimed, and
-   * what has finished is recorded unless another worker claims it first.
-   */
-  function watchLease(): NodeJS.Timeout {
-    const giveUp = (): void => {
-      sender?.abort();
-      enter({ name: "draining" });
-    };
-    return setTimeout(giveUp, confirmedAt + leaseMs - performance.now()).unref();
-  }
-
-  function drain(): void {
-    if (isOpen()) enter({ name: "draining" });
-  }
-
-  function close(): void {
-    if (state.name === "closed") return;
-    clearTimeout(expiry);
-    enter({ name: "closed" });
-    sender?.abort();
-    budget.remove(unrecorded.splice(0).length);
-    onClosed(dispatcher, prefetch.isDue);
   }
 
   const dispatcher: Dispatcher = {
     lease,
-    notice,
-    configure,
     advance,
-    drain,
-    close,
     get state() {
       return state;
     },
     get renewedAt() {
-      return renewedAt;
+      return leaseTimer.renewedAt;
     },
     get isIdle() {
-      if (state.name !== "sending" || prefetch.held > 0 || state.sender.isPacing) return false;
+      if (state.name !== "sending" || prefetch.outstanding > 0 || state.sender.isPacing) return false;
       return state.sender.isOnHold || !prefetch.isDue;
     },
     wake(from) {
       prefetch.wake(from);
       advance();
     },
+    notice(revision) {
+      if (revision > stored.revision && isOpen()) enter({ name: "loading" });
+    },
+    configure(loaded) {
+      if (!isOpen()) return;
+      if (loaded === undefined) return dispatcher.drain();
+      const { subscription } = loaded;
+      [stored.revision, stored.lane] = [subscription.revision, loaded.lane];
+      try {
+        if (sender === undefined) sender = createSender(loaded, { onUpdate, onChange: advance });
+        else sender.configure(loaded);
+      } catch (error) {
+        const name = formatSubscriptionName(subscription.id);
+        const corrupt = `The secrets of ${name} are corrupt.`;
+        const problem = error instanceof SecretKeyError ? error.message : corrupt;
+        log.error("A webhook cannot be signed", { subscription: name, reason: problem });
+        return enter({ name: "unsignable", problem });
+      }
+      // The change may have made waiting deliveries due.
+      prefetch.wake();
+      enter({ name: "sending", sender, isOrdered: subscription.ordered });
+    },
     beginRead(limit) {
-      if (state.name !== "sending" || obstacles !== undefined || prefetch.readAt > performance.now())
-        return undefined;
+      if (state.name !== "sending" || readInMs() > 0) return undefined;
       const { probe, inFlight, isOnHold } = state.sender;
       // A probe is chosen at the last moment, so that it is the newest delivery.
       if (probe !== undefined && (inFlight > 0 || isOnHold)) return undefined;
-      hasProbe = probe !== undefined;
-      return { key: lease.id, ...prefetch.beginRead(limit), ...probe };
+      return { key: lease.id, ...prefetch.beginRead(limit, probe !== undefined), ...probe };
     },
     endRead(batch) {
-      if (batch !== undefined) notice(batch.revision ?? Infinity);
+      if (batch !== undefined) dispatcher.notice(batch.revision ?? Infinity);
       const usable = state.name === "sending" ? batch : undefined;
       prefetch.endRead(usable);
       if (usable !== undefined && (usable.blockedFrom !== undefined || usable.orphans.length > 0)) {
-        obstacles = { blockedFrom: usable.blockedFrom, orphans: usable.orphans };
+        writes.obstacles = { blockedFrom: usable.blockedFrom, orphans: usable.orphans };
         requestRecord(dispatcher, true);
       }
       advance();
@@ -239,56 +204,51 @@ export function createDispatcher(
     expect(deliveries) {
       // Only a read can tell whether it is an ordered delivery's turn, or which delivery is the probe.
       if (state.name !== "sending" || state.isOrdered || state.sender.probe !== undefined) return undefined;
-      if (!prefetch.expect(deliveries)) return undefined;
+      const end = prefetch.expect(deliveries);
+      if (end === undefined) return undefined;
       return (isCommitted) => {
-        hasProbe = false;
-        if (isCommitted && state.name === "sending") prefetch.accept(deliveries);
-        else prefetch.putBack(deliveries);
+        end(isCommitted && state.name === "sending");
         advance();
       };
     },
     beginRecord(limit) {
-      if (state.name === "closed" || recording !== undefined) return undefined;
-      recording = { obstacles };
+      const write = state.name === "closed" ? undefined : writes.begin(limit);
+      if (write === undefined) return undefined;
       return {
         lease,
-        updates: [...unrecorded.slice(0, limit), ...(obstacles?.orphans ?? [])],
+        updates: [...write.outcomes, ...(write.obstacles?.orphans ?? [])],
         health: sender?.report(),
-        parkFrom: obstacles?.blockedFrom,
-        release: isDrained() && unrecorded.length <= limit,
+        parkFrom: write.obstacles?.blockedFrom,
+        release: isDrained() && write.isComplete,
       };
     },
-    endRecord(report, isCommitted) {
-      const cleared = recording!.obstacles;
-      recording = undefined;
-      if (!isCommitted || state.name === "closed") return;
-      const recorded = unrecorded.splice(0, report.updates.length - (cleared?.orphans.length ?? 0));
-      budget.remove(recorded.length);
-      for (const { delivery, transition } of recorded) prefetch.release(delivery.id, transition.delayMs);
-      if (report.release) return close();
-      if (report.health?.revision === revision) storedLane = report.health.lane;
-      if (cleared !== undefined) {
-        obstacles = undefined;
-        prefetch.wake(cleared.blockedFrom);
-      }
-      if (unrecorded.length > 0 || obstacles !== undefined)
-        requestRecord(dispatcher, obstacles !== undefined || unrecorded.some(isAwaited));
+    endRecord({ release, health }, isCommitted) {
+      const written = writes.end(isCommitted && state.name !== "closed");
+      if (written === undefined) return;
+      for (const { delivery, transition } of written.outcomes)
+        prefetch.release(delivery.id, transition.delayMs);
+      if (release) return dispatcher.close();
+      if (health?.revision === stored.revision) stored.lane = health.lane;
+      if (written.obstacles !== undefined) prefetch.wake(written.obstacles.blockedFrom);
+      if (!writes.isEmpty) requestRecord(dispatcher, writes.isUrgent);
       advance();
     },
-    confirm(startedAt, held) {
+    confirm(startedAt, { isRenewed, revision }) {
       if (state.name === "closed") return;
-      if (held.isRenewed) renewedAt = Math.max(renewedAt, startedAt);
-      // A slow transaction can end after heartbeats that began later.
-      confirmedAt = Math.max(confirmedAt, startedAt);
-      clearTimeout(expiry);
-      expiry = watchLease();
-      notice(held.revision);
+      leaseTimer.confirm(startedAt, isRenewed);
+      dispatcher.notice(revision);
+    },
+    drain() {
+      if (isOpen()) enter({ name: "draining" });
+    },
+    close() {
+      if (state.name === "closed") return;
+      leaseTimer.stop();
+      enter({ name: "closed" });
+      sender?.abort();
+      writes.clear();
+      onClosed(dispatcher, prefetch.isDue);
     },
   };
   return dispatcher;
-}
-
-/** Whether something waits for an update to be recorded: the next delivery of its key, its retry, or an operator. */
-function isAwaited({ delivery, transition }: DeliveryUpdate): boolean {
-  return delivery.orderKey !== null || transition.state !== "DELIVERED";
 }

@@ -1,17 +1,21 @@
-import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
 import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
 import { earlier, FRONT, type QueuePosition } from "#postgres/deliveries/position.ts";
 
-import { type MemoryBudget, weightOf } from "./memory-budget.ts";
+import { type MemoryBudget } from "./memory-budget.ts";
+import { createReadyQueue } from "./ready-queue.ts";
 
-/** Holds one subscription's due deliveries, and hands each out once until it is released. It does not use the database. */
+/**
+ * Decides when and where to read one subscription's queue, and hands out each due delivery once until it is released. It
+ * does not use the database. A delivery is outstanding in all three states, and reads leave it out:
+ *
+ * ```
+ *              endRead ───┐
+ * expect ──▶ expected ──▶ ready ──▶ taken ──▶ release
+ *                └──────────┴──▶ put back for a later read
+ * ```
+ */
 export interface Prefetch {
-  /** The next delivery, if one is ready. */
-  take(): DueDelivery | undefined;
-  /** The outcome of this delivery is committed. If it is unfinished, it is due again in `delayMs`. */
-  release(id: bigint, delayMs: number | undefined): void;
-  /** The number of deliveries that are expected, ready, or taken and not released. */
-  readonly held: number;
+  readonly outstanding: number;
   /** When to read next, on the clock of `performance.now()`. Infinity while enough is ready or a read is under way. */
   readonly readAt: number;
   /** Due deliveries may be waiting in the database. */
@@ -19,155 +23,111 @@ export interface Prefetch {
   /** Notes that something may have become due. `from` is where, if it may be behind what was read. */
   wake(from?: QueuePosition): void;
   /** Starts a read of at most `limit` deliveries. */
-  beginRead(limit: number): Omit<DueRequest, "key">;
+  beginRead(limit: number, isProbe: boolean): Omit<DueRequest, "key">;
   /** Ends the read. Without a batch, it counts as not made. */
   endRead(batch: DueBatch | undefined): void;
-  /** Keeps reads from returning deliveries that are about to be committed. Returns false if others are ahead of them. */
-  expect(deliveries: readonly DueDelivery[]): boolean;
-  /** Makes expected deliveries ready. */
-  accept(deliveries: readonly DueDelivery[]): void;
-  /** Leaves deliveries that were expected or ready to a later read. */
-  putBack(deliveries: readonly DueDelivery[]): void;
+  /**
+   * Offers deliveries that are about to be committed. Unless others are ahead of them, it returns the function that makes
+   * them ready or puts them back.
+   */
+  expect(deliveries: readonly DueDelivery[]): ((isReady: boolean) => void) | undefined;
+  /** The next delivery, if one is ready. */
+  take(): DueDelivery | undefined;
+  /** The outcome of this delivery is committed. If it is unfinished, it is due again in `delayMs`. */
+  release(id: bigint, delayMs: number | undefined): void;
   /** Puts back everything that is ready. */
   discard(): void;
+  /** The last read chose a probe, and nothing was taken or handed over since. */
+  readonly hasProbe: boolean;
 }
 
-interface Batch {
-  /** In reverse order. */
-  readonly deliveries: DueDelivery[];
-  /** How many it had at first. */
-  readonly size: number;
-  readonly expiry: NodeJS.Timeout;
-}
-
-const FIRST_BATCH = 8;
-const MAX_BATCH = 500;
-/** A delivery that was read this long ago may have been cancelled or erased since, so it is read again. */
-const MAX_AGE_MS = MAX_STALE_MS;
-/** Reading pauses at this many deliveries without a recorded outcome, so that one webhook cannot fill the worker. */
-const MAX_HELD = 2_500;
+/** Reading pauses at this many deliveries without a recorded outcome, so that one subscription cannot fill the worker. */
+const MAX_OUTSTANDING = 2_500;
 
 export function createPrefetch(budget: MemoryBudget): Prefetch {
-  const held = new Map<bigint, QueuePosition & Pick<DueDelivery, "orderKey">>();
-  let batches: Batch[] = [];
-  let batchSize = FIRST_BATCH;
-  let dueAt = 0;
-  let hasBacklog = false;
-  /** Where the next read starts. While one is under way, only what has turned up since it began. */
-  let from: QueuePosition | undefined = FRONT;
+  const outstanding = new Map<bigint, QueuePosition & Pick<DueDelivery, "orderKey">>();
+  const ready = createReadyQueue(budget, putBack);
+  /** When the next read is due, and where it starts. During a read, these cover only what has turned up since it began. */
+  let next: { at: number; from?: QueuePosition } = { at: 0, from: FRONT };
   /** The read under way, and the deliveries that have been expected since it began, which it may still return. */
   let reading: { readonly from: QueuePosition; readonly expected: Set<bigint> } | undefined;
+  /** Due deliveries are known to wait in the database, and new ones must not overtake them. */
+  let hasBacklog = false;
+  let hasProbe = false;
 
-  function wake(position?: QueuePosition): void {
-    dueAt = 0;
-    if (position !== undefined) rewind(position);
+  function schedule(at: number, from?: QueuePosition): void {
+    next.at = Math.min(next.at, at);
+    if (from !== undefined) next.from = earlier(next.from ?? from, from);
   }
 
-  function rewind(position: QueuePosition): void {
-    from = earlier(from ?? position, position);
-  }
-
-  function hold(deliveries: readonly DueDelivery[]): void {
+  function track(deliveries: readonly DueDelivery[]): void {
     for (const { id, queuedAt, position, orderKey } of deliveries)
-      held.set(id, { time: queuedAt, position, orderKey });
-  }
-
-  function accept(deliveries: readonly DueDelivery[]): void {
-    if (deliveries.length === 0) return;
-    for (const delivery of deliveries) budget.add(weigh(delivery));
-    const expiry = setTimeout(expire, MAX_AGE_MS).unref();
-    batches.push({ deliveries: deliveries.toReversed(), size: deliveries.length, expiry });
+      outstanding.set(id, { time: queuedAt, position, orderKey });
   }
 
   function putBack(deliveries: readonly DueDelivery[]): void {
     for (const { id, queuedAt, position } of deliveries) {
-      held.delete(id);
-      wake({ time: queuedAt, position });
+      outstanding.delete(id);
+      schedule(0, { time: queuedAt, position });
       hasBacklog = true;
     }
   }
 
-  // The size follows the endpoint's pace: it grows when a batch is used up, and shrinks to what was used of an expired one.
-  function expire(): void {
-    const { size, deliveries } = batches[0]!;
-    batchSize = Math.max(1, size - deliveries.length);
-    discard();
-  }
-
-  function discard(): void {
-    for (const { deliveries, expiry } of batches) {
-      clearTimeout(expiry);
-      putBack(deliveries);
-      for (const delivery of deliveries) budget.remove(weigh(delivery));
-    }
-    batches = [];
-  }
-
   return {
-    wake,
-    accept,
-    putBack,
-    discard,
-    get held() {
-      return held.size;
+    get outstanding() {
+      return outstanding.size;
     },
     get readAt() {
-      // A fast endpoint gets its next batch while the last one is sent.
-      const isLow = batches.length <= (batchSize > FIRST_BATCH ? 1 : 0);
-      return isLow && reading === undefined && held.size < MAX_HELD ? dueAt : Infinity;
+      return ready.isLow && reading === undefined && outstanding.size < MAX_OUTSTANDING ? next.at : Infinity;
     },
     get isDue() {
-      return reading !== undefined || dueAt <= performance.now();
+      return reading !== undefined || next.at <= performance.now();
+    },
+    get hasProbe() {
+      return hasProbe;
+    },
+    wake: (from) => schedule(0, from),
+    beginRead(limit, isProbe) {
+      reading = { from: next.from!, expected: new Set() };
+      next = { at: Infinity };
+      hasProbe = isProbe;
+      return { limit: Math.min(limit, ready.batchSize), from: reading.from, skip: [...outstanding.keys()] };
+    },
+    endRead(batch) {
+      const { from, expected } = reading!;
+      reading = undefined;
+      if (batch === undefined) return schedule(0, from);
+      schedule(performance.now() + (batch.nextDueMs ?? Infinity), batch.next);
+      hasBacklog = batch.nextDueMs === 0;
+      // The database lets a key go on when its delivery is cancelled, but that delivery's request may still be in flight.
+      const busyKeys = new Set(Array.from(outstanding.values(), ({ orderKey }) => orderKey));
+      busyKeys.delete(null);
+      const found = batch.ready.filter(({ id, orderKey }) => !expected.has(id) && !busyKeys.has(orderKey));
+      track(found);
+      ready.push(found);
+    },
+    expect(deliveries) {
+      if (hasBacklog || !budget.hasRoom || outstanding.size >= MAX_OUTSTANDING) return undefined;
+      track(deliveries);
+      for (const { id } of deliveries) reading?.expected.add(id);
+      return (isReady) => {
+        hasProbe = false;
+        if (isReady) ready.push(deliveries);
+        else putBack(deliveries);
+      };
     },
     take() {
-      const [batch] = batches;
-      if (batch === undefined) return undefined;
-      const delivery = batch.deliveries.pop()!;
-      budget.remove(weigh(delivery));
-      if (batch.deliveries.length === 0) {
-        clearTimeout(batch.expiry);
-        batches.shift();
-        batchSize = Math.min(Math.max(batchSize, 2 * batch.size), MAX_BATCH);
-      }
+      const delivery = ready.take();
+      if (delivery !== undefined) hasProbe = false;
       return delivery;
     },
     release(id, delayMs) {
-      const released = held.get(id);
-      held.delete(id);
+      const released = outstanding.get(id);
+      outstanding.delete(id);
       // The next delivery of its key is due again, at its old place in the queue.
-      if (released !== undefined && released.orderKey !== null) wake(released);
-      if (delayMs !== undefined) dueAt = Math.min(dueAt, performance.now() + delayMs);
+      if (released !== undefined && released.orderKey !== null) schedule(0, released);
+      if (delayMs !== undefined) schedule(performance.now() + delayMs);
     },
-    beginRead(limit) {
-      reading = { from: from!, expected: new Set() };
-      [from, dueAt] = [undefined, Infinity];
-      return { limit: Math.min(limit, batchSize), from: reading.from, skip: [...held.keys()] };
-    },
-    endRead(batch) {
-      const read = reading!;
-      reading = undefined;
-      if (batch === undefined) return wake(read.from);
-      rewind(batch.next);
-      dueAt = Math.min(dueAt, performance.now() + (batch.nextDueMs ?? Infinity));
-      hasBacklog = batch.nextDueMs === 0;
-      // The database lets a key go on when its delivery is cancelled, but that delivery's request may still be in flight.
-      const busyKeys = new Set(Array.from(held.values(), ({ orderKey }) => orderKey));
-      busyKeys.delete(null);
-      const ready = batch.ready.filter(
-        ({ id, orderKey }) => !read.expected.has(id) && !busyKeys.has(orderKey),
-      );
-      hold(ready);
-      accept(ready);
-    },
-    expect(deliveries) {
-      if (hasBacklog || !budget.hasRoom || held.size >= MAX_HELD) return false;
-      hold(deliveries);
-      for (const { id } of deliveries) reading?.expected.add(id);
-      return true;
-    },
+    discard: () => ready.drop(),
   };
-}
-
-function weigh({ stored }: DueDelivery): number {
-  return weightOf(stored.event.data?.bytes.byteLength ?? 0);
 }

@@ -14,7 +14,7 @@ import { createDispatcher, type Dispatcher, type DispatcherOptions } from "./dis
 import { createHeartbeat } from "./heartbeat.ts";
 import { createReader } from "./reader.ts";
 import { createRecorder } from "./recorder.ts";
-import { type SenderOptions } from "./sender.ts";
+import { createSender, type SenderOptions } from "./sender.ts";
 
 export interface SchedulerOptions extends SenderOptions, Claimant {
   readonly db: Database;
@@ -68,8 +68,10 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     },
   });
   const shared: DispatcherOptions = {
-    ...options,
     budget,
+    leaseMs,
+    log,
+    createSender: (loaded, events) => createSender(options, loaded, events),
     requestRead: (dispatcher) => reader.read(dispatcher),
     requestRecord: (dispatcher, isUrgent) => recorder.record(dispatcher, isUrgent),
     onClosed({ lease: { id: key } }, isDue) {

@@ -1,0 +1,83 @@
+import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
+import { type DueDelivery } from "#postgres/deliveries/due.ts";
+
+import { type MemoryBudget, weightOf } from "./memory-budget.ts";
+
+/**
+ * The deliveries that wait in memory to be sent, oldest first. When one has waited for `MAX_STALE_MS` they are all
+ * dropped, because it may have been cancelled or erased since.
+ */
+export interface ReadyQueue {
+  push(deliveries: readonly DueDelivery[]): void;
+  take(): DueDelivery | undefined;
+  drop(): void;
+  /** How many to read next. It grows when a batch is used up, and shrinks to what was used of a stale one. */
+  readonly batchSize: number;
+  /** It is time to read. A fast endpoint gets its next batch while the last one is sent. */
+  readonly isLow: boolean;
+}
+
+interface Batch {
+  /** In reverse order. */
+  readonly deliveries: DueDelivery[];
+  /** How many it had at first. */
+  readonly size: number;
+  readonly expiry: NodeJS.Timeout;
+}
+
+const FIRST_BATCH = 8;
+const MAX_BATCH = 500;
+
+export function createReadyQueue(
+  budget: MemoryBudget,
+  onDropped: (deliveries: readonly DueDelivery[]) => void,
+): ReadyQueue {
+  const batches: Batch[] = [];
+  let batchSize = FIRST_BATCH;
+
+  function drop(): void {
+    for (const { deliveries, expiry } of batches.splice(0)) {
+      clearTimeout(expiry);
+      onDropped(deliveries);
+      for (const delivery of deliveries) budget.remove(weigh(delivery));
+    }
+  }
+
+  function expire(): void {
+    const { size, deliveries } = batches[0]!;
+    batchSize = Math.max(1, size - deliveries.length);
+    drop();
+  }
+
+  return {
+    drop,
+    push(deliveries) {
+      if (deliveries.length === 0) return;
+      for (const delivery of deliveries) budget.add(weigh(delivery));
+      const expiry = setTimeout(expire, MAX_STALE_MS).unref();
+      batches.push({ deliveries: deliveries.toReversed(), size: deliveries.length, expiry });
+    },
+    take() {
+      const [batch] = batches;
+      if (batch === undefined) return undefined;
+      const delivery = batch.deliveries.pop()!;
+      budget.remove(weigh(delivery));
+      if (batch.deliveries.length === 0) {
+        clearTimeout(batch.expiry);
+        batches.shift();
+        batchSize = Math.min(Math.max(batchSize, 2 * batch.size), MAX_BATCH);
+      }
+      return delivery;
+    },
+    get batchSize() {
+      return batchSize;
+    },
+    get isLow() {
+      return batches.length <= (batchSize > FIRST_BATCH ? 1 : 0);
+    },
+  };
+}
+
+function weigh({ stored }: DueDelivery): number {
+  return weightOf(stored.event.data?.bytes.byteLength ?? 0);
+}
