@@ -2,14 +2,10 @@ import { type Circuit } from "#core/deliveries/circuit.ts";
 import { withDelay } from "#core/deliveries/delivery.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 
-import { type Database } from "../db/pool.ts";
-import { transaction, type Tx } from "../db/tx.ts";
-import { announceProblem } from "../subscriptions/failures.ts";
-import { disableSubscription } from "../subscriptions/store.ts";
+import { type Tx } from "../db/tx.ts";
 import { IS_LEASED, leaseEnd, leaseParameters, type QueueLease } from "./leases.ts";
 import { parkBlocked } from "./ordering.ts";
 import { type QueuePosition } from "./position.ts";
-import { lockQueue } from "../subscriptions/queue.ts";
 import { applyToQueues, type DeliveryUpdate } from "./transitions.ts";
 
 /** What a webhook's responses have shown. */
@@ -54,6 +50,14 @@ interface Locked {
   readonly circuit: Circuit | null;
 }
 
+/** A report that was recorded. */
+export interface RecordedDispatch {
+  /** As it was before. */
+  readonly subscription: Locked;
+  /** Absent if the subscription has changed since it was observed. */
+  readonly health: HealthReport | undefined;
+}
+
 const LOCK = `select subscription as key from delivery.queue where ${IS_LEASED} for no key update`;
 
 // A separate statement, because a join would return the subscriptions as they were before the locks were taken.
@@ -69,47 +73,40 @@ from unnest($1::int4[], $2::jsonb[], $3::text[], $4::bool[]) as new (key, circui
 where subscription = new.key`;
 
 /**
- * Records the attempts and health of several subscriptions in one transaction. It is safe to repeat. It writes nothing
- * for a report whose lease is lost or whose queue it skips.
- *
- * @returns the current revision of each subscription that it recorded, by key.
+ * Records the attempts and health of several subscriptions. It is safe to repeat. It leaves out a report whose lease is
+ * lost or whose queue it skips, and returns the others.
  */
-export function recordDispatches(
-  db: Database,
+export async function recordDispatches(
+  tx: Tx,
   reports: readonly DispatchReport[],
   { leaseMs, wait }: RecordOptions,
-): Promise<ReadonlyMap<number, number>> {
-  return transaction(db, async (tx) => {
-    const locked = await lockLeased(tx, reports, wait);
-    const leased = reports.flatMap((report) => {
-      const queue = locked.get(report.lease.id);
-      if (queue === undefined) return [];
-      const health = report.health?.revision === queue.revision ? report.health : undefined;
-      const updates = report.updates.map((update) => dueIfOutdated(update, queue.revision));
-      return { ...report, subscription: queue, health, updates };
-    });
-    const revisions = new Map<number, number>();
-    if (leased.length === 0) return revisions;
-
-    await applyToQueues(tx, leased);
-    await parkBlocked(
-      tx,
-      leased.flatMap(({ lease, parkFrom }) => (parkFrom ? { key: lease.id, from: parkFrom } : [])),
-    );
-    await tx.query({
-      text: UPDATE_QUEUES,
-      values: [
-        leased.map(({ lease }) => lease.id),
-        leased.map(({ health }) => health?.circuit),
-        leased.map(({ health }) => health?.lane),
-        leased.map(({ release }) => release),
-        leaseMs,
-      ],
-    });
-    for (const { subscription, health } of leased)
-      revisions.set(subscription.key, health ? await react(tx, subscription, health) : subscription.revision);
-    return revisions;
+): Promise<readonly RecordedDispatch[]> {
+  const locked = await lockLeased(tx, reports, wait);
+  const leased = reports.flatMap((report) => {
+    const queue = locked.get(report.lease.id);
+    if (queue === undefined) return [];
+    const health = report.health?.revision === queue.revision ? report.health : undefined;
+    const updates = report.updates.map((update) => dueIfOutdated(update, queue.revision));
+    return { ...report, subscription: queue, health, updates };
   });
+  if (leased.length === 0) return [];
+
+  await applyToQueues(tx, leased);
+  await parkBlocked(
+    tx,
+    leased.flatMap(({ lease, parkFrom }) => (parkFrom ? { key: lease.id, from: parkFrom } : [])),
+  );
+  await tx.query({
+    text: UPDATE_QUEUES,
+    values: [
+      leased.map(({ lease }) => lease.id),
+      leased.map(({ health }) => health?.circuit),
+      leased.map(({ health }) => health?.lane),
+      leased.map(({ release }) => release),
+      leaseMs,
+    ],
+  });
+  return leased;
 }
 
 /** A request that was in flight during a change, such as a new URL, must not make its delivery wait. */
@@ -129,17 +126,4 @@ async function lockLeased(
   });
   const { rows } = await tx.query<Locked>({ text: READ_LOCKED, values: [keys.map(({ key }) => key)] });
   return new Map(rows.map((row) => [row.key, row]));
-}
-
-/** Announces a circuit that has opened, and disables the subscription if it must be. Returns its revision. */
-async function react(
-  tx: Tx,
-  stored: Locked,
-  { circuit, failure = "", disable }: HealthReport,
-): Promise<number> {
-  if (circuit.state !== "CLOSED" && (stored.circuit?.state ?? "CLOSED") === "CLOSED")
-    await announceProblem(tx, stored, "circuit_opened", failure);
-  if (disable === undefined) return stored.revision;
-  await disableSubscription((await lockQueue(tx, stored.key))!, disable);
-  return stored.revision + 1;
 }

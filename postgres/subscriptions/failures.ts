@@ -1,17 +1,11 @@
-import { type Subscription } from "#core/subscriptions/subscription.ts";
-
 import { and, eq, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { addSubscriptionEvent } from "./notices.ts";
-import { type LockedQueue, withQueue } from "./queue.ts";
+import { type LockedQueue } from "./queue.ts";
 import { failureSummaries } from "../schema/tables/deliveries.ts";
 
-// Publishes the events that say that a subscription has a problem or has recovered. Every
-// write holds the subscription's queue lock.
-
-const MAX_NOTIFIED_AT_ONCE = 100;
+// Keeps track of which of a subscription's problems have been announced. Every write holds its queue lock.
 
 const IS_REPORT_DUE = "unreported > 0 and report_at <= now()";
 const HAS_RECOVERED = `announced_at is not null and (
@@ -21,10 +15,10 @@ const HAS_RECOVERED = `announced_at is not null and (
 const DUE = `
 select subscription as key from delivery.failure_summary
 where (unreported > 0 or announced_at is not null) and (${IS_REPORT_DUE} or ${HAS_RECOVERED})
-limit ${MAX_NOTIFIED_AT_ONCE}`;
+limit $1`;
 
 const TAKE_REPORT = `
-update delivery.failure_summary set unreported = 0, report_at = now() + interval '1 h', announced_at = now()
+update delivery.failure_summary set unreported = 0, report_at = now() + $2 * interval '1 ms', announced_at = now()
 from (select unreported as count from delivery.failure_summary where subscription = $1) as before
 where subscription = $1 and ${IS_REPORT_DUE} returning count, unreported_reason as reason`;
 
@@ -32,17 +26,13 @@ const TAKE_RECOVERY = `
 update delivery.failure_summary set announced_at = null, circuit_announced = false
 where subscription = $1 and ${HAS_RECOVERED}`;
 
-/**
- * Publishes that a subscription was disabled or that its circuit opened. A circuit that opens again before the
- * subscription has recovered is the same problem, and is not published again.
- */
-export async function announceProblem(
+/** Notes that a problem is announced. Returns false if it is an open circuit, and so was the last one. */
+export async function markAnnounced(
   tx: Tx,
-  { key, id }: Pick<Subscription, "key" | "id">,
-  kind: "disabled" | "circuit_opened",
-  reason: string,
-): Promise<void> {
-  const set = { announcedAt: sql`now()`, circuitAnnounced: kind === "circuit_opened" };
+  key: number,
+  { isCircuit }: { readonly isCircuit: boolean },
+): Promise<boolean> {
+  const set = { announcedAt: sql`now()`, circuitAnnounced: isCircuit };
   const written = await orm(tx)
     .insert(failureSummaries)
     .values({ subscription: key, ...set })
@@ -52,7 +42,7 @@ export async function announceProblem(
       setWhere: sql`not (${failureSummaries.circuitAnnounced} and excluded.circuit_announced)`,
     })
     .returning({ key: failureSummaries.subscription });
-  if (written.length > 0) await addSubscriptionEvent(tx, { kind, subscription: id, reason });
+  return written.length > 0;
 }
 
 /** Makes the next opening of the circuit a new problem. Call it when an operator closes the circuit. */
@@ -63,26 +53,35 @@ export async function forgetOpenedCircuit({ tx, subscription }: LockedQueue): Pr
     .where(and(eq(failureSummaries.subscription, subscription.key), failureSummaries.circuitAnnounced));
 }
 
-/** Queues a batch of the delivery_failed and recovered events that are due. Returns whether more may be due. */
-export async function announceDue(db: Database): Promise<boolean> {
-  const { rows } = await db.pool.query<{ key: number }>({ name: "deliveries.due-reports", text: DUE });
-  for (const { key } of rows) await withQueue(db, key, announce);
-  return rows.length === MAX_NOTIFIED_AT_ONCE;
+/** The keys of subscriptions for which {@link takeUnreported} or {@link takeRecovery} would find something. */
+export async function findUnannounced(db: Database, limit: number): Promise<readonly number[]> {
+  const { rows } = await db.pool.query<{ key: number }>({
+    name: "deliveries.due-reports",
+    text: DUE,
+    values: [limit],
+  });
+  return rows.map(({ key }) => key);
 }
 
-async function announce({ tx, subscription: { key, id, deletedAt } }: LockedQueue): Promise<void> {
-  if (deletedAt !== null) {
-    await orm(tx).delete(failureSummaries).where(eq(failureSummaries.subscription, key));
-    return;
-  }
-  const { rows } = await tx.query<{ count: number; reason: string }>({ text: TAKE_REPORT, values: [key] });
-  if (rows[0] !== undefined)
-    return addSubscriptionEvent(tx, { kind: "delivery_failed", subscription: id, ...rows[0] });
-  const { rowCount } = await tx.query({ text: TAKE_RECOVERY, values: [key] });
-  if (rowCount === 1)
-    await addSubscriptionEvent(tx, {
-      kind: "recovered",
-      subscription: id,
-      reason: "Deliveries succeed again.",
-    });
+/** Returns and resets the unreported failures if their report is due. The next one is not due for `intervalMs`. */
+export async function takeUnreported(
+  { tx, subscription }: LockedQueue,
+  intervalMs: number,
+): Promise<{ readonly count: number; readonly reason: string } | undefined> {
+  const { rows } = await tx.query<{ count: number; reason: string }>({
+    text: TAKE_REPORT,
+    values: [subscription.key, intervalMs],
+  });
+  return rows[0];
+}
+
+/** Ends the announced problem if deliveries have succeeded since. Returns whether it did. */
+export async function takeRecovery({ tx, subscription }: LockedQueue): Promise<boolean> {
+  const { rowCount } = await tx.query({ text: TAKE_RECOVERY, values: [subscription.key] });
+  return rowCount === 1;
+}
+
+/** Forgets all of a subscription's failures and problems. */
+export async function deleteFailures({ tx, subscription }: LockedQueue): Promise<void> {
+  await orm(tx).delete(failureSummaries).where(eq(failureSummaries.subscription, subscription.key));
 }

@@ -9,7 +9,7 @@ import { type LockedQueue, lockQueue, type SubscriptionRow, retryAllNow } from "
 import { changeRecipients } from "./recipients.ts";
 import { announceSubscriptionChange } from "./wakeups.ts";
 import { queues, subscriptions } from "../schema/tables/deliveries.ts";
-import { announceProblem, forgetOpenedCircuit } from "./failures.ts";
+import { forgetOpenedCircuit } from "./failures.ts";
 import { type SubscriptionView, withoutDeliveries } from "./read.ts";
 import { isIn, isNamed, type SubscriptionRef } from "./restriction.ts";
 
@@ -106,10 +106,9 @@ export async function resumeSubscription(locked: LockedQueue): Promise<Subscript
   return write(locked, { state: "ACTIVE", disabledReason: null, disabledAt: null });
 }
 
-/** Disables a subscription and queues the event that says so. */
+/** Disables a subscription until it is resumed. */
 export async function disableSubscription(locked: LockedQueue, reason: string): Promise<void> {
   await write(locked, { state: "DISABLED", disabledReason: reason, disabledAt: sql`now()` });
-  await announceProblem(locked.tx, locked.subscription, "disabled", reason);
 }
 
 /**

@@ -1,8 +1,10 @@
 import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
 import { type DispatchReport, recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { type Logger } from "#runtime/log.ts";
 
+import { reactToHealth } from "../notices/failures.ts";
 import { type PeriodicTask } from "../periodic.ts";
 import { createBatchTask } from "./batch-task.ts";
 import { type Dispatcher } from "./dispatcher.ts";
@@ -34,11 +36,21 @@ export function createRecorder(db: Database, leaseMs: number, log: Logger): Reco
   let collecting: NodeJS.Timeout | undefined;
   let collected = 0;
 
+  /** Returns the current revision of each subscription that it recorded, by key. */
+  function write(reports: readonly DispatchReport[], wait: boolean): Promise<ReadonlyMap<number, number>> {
+    return transaction(db, async (tx) => {
+      const revisions = new Map<number, number>();
+      for (const recorded of await recordDispatches(tx, reports, { leaseMs, wait }))
+        revisions.set(recorded.subscription.key, await reactToHealth(tx, recorded));
+      return revisions;
+    });
+  }
+
   /** Returns the dispatchers whose queue was locked or whose lease is lost. */
   async function commit(entries: readonly Entry[], wait: boolean): Promise<readonly Dispatcher[]> {
     const startedAt = performance.now();
     const reports = entries.map(({ report }) => report);
-    const revisions = await recordDispatches(db, reports, { leaseMs, wait }).catch((error: unknown) => {
+    const revisions = await write(reports, wait).catch((error: unknown) => {
       const retryIn = wait || classify(error) !== "unavailable" ? troubled : waiting;
       for (const { dispatcher, report } of entries) {
         dispatcher.endRecord(report, false);

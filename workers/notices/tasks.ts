@@ -5,12 +5,12 @@ import { encodeRecord } from "#event-log/record.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { dropOldNotices } from "#postgres/deliveries/publishing.ts";
 import { deleteOldAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";
-import { announceDue } from "#postgres/subscriptions/failures.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 import { createDeliveryTopics } from "./delivery-topics.ts";
+import { announceDue } from "./failures.ts";
 import { createPublisher, type Destination } from "./publisher.ts";
 
 /** Each round costs several statements and a Kafka request, however few notices it publishes. */

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { applyRetention, cancelDeleted } from "#postgres/deliveries/cleanup.ts";
+import { transaction } from "#postgres/db/tx.ts";
 import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { readDue } from "#postgres/deliveries/due.ts";
 import { claimQueues } from "#postgres/deliveries/leases.ts";
@@ -184,7 +185,11 @@ describe("recording attempts", () => {
     });
 
     const record = async (time: bigint, attemptCount: number) =>
-      (await recordDispatches(suite.db, [report(time, attemptCount)], { leaseMs: 0, wait: true })).has(key);
+      (
+        await transaction(suite.db, (tx) =>
+          recordDispatches(tx, [report(time, attemptCount)], { leaseMs: 0, wait: true }),
+        )
+      ).some(({ subscription }) => subscription.key === key);
 
     for (const _ of ["once", "again"]) expect(await record(1n, 0)).toBe(true);
     await claim("second");
