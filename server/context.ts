@@ -126,7 +126,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     progress: createProgress({
       ...persist,
       store: storeOn(progressDatabase),
-      url: config.database.url,
+      listener: adminDatabase.listener,
       pollMs: config.progress.pollMs,
       log: log.scope("progress"),
     }),

@@ -1,4 +1,4 @@
-import { type ChannelListenerOptions, createChannelListener } from "#postgres/db/listener.ts";
+import { type Listener } from "#postgres/db/listener.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
@@ -22,10 +22,10 @@ export function createPeriodicTask(
   intervalMs: number,
   log: Logger,
   step: (signal: AbortSignal) => Promise<boolean | void>,
-  wakeOn?: Pick<ChannelListenerOptions, "url" | "channel">,
+  wakeOn?: { readonly listener: Listener; readonly channel: string },
 ): PeriodicTask {
   const wakeup = createWakeup();
-  const listener = wakeOn && createChannelListener({ ...wakeOn, onNotify: wakeup.notify, log });
+  const listener = wakeOn?.listener.on(wakeOn.channel, wakeup.notify);
   let lastError: string | undefined;
   return {
     wake: wakeup.notify,

@@ -81,7 +81,7 @@ export async function compareDrain(platform: Platform, options: DrainOptions): P
       batchSize,
       db,
       target: { producer, topic, partitions, limits: config.limits },
-      listenUrl: undefined,
+      listener: undefined,
       telemetry: { count, record() {} },
       log,
     };

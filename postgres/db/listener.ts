@@ -5,28 +5,26 @@ import { type Logger } from "#runtime/log.ts";
 import { inspectConnection } from "./connection.ts";
 import { UnsupportedDatabaseError } from "./errors.ts";
 
-/** Options for {@link createChannelListener}. */
-export interface ChannelListenerOptions {
-  /** The URL of the primary. Replicas do not support LISTEN. */
-  readonly url: string;
-  /** A constant that is a valid unquoted SQL identifier. */
-  readonly channel: string;
-  /** Called for every notification, and without a payload whenever listening begins, because some may have been missed. */
-  readonly onNotify: (payload?: string) => void;
-  readonly log: Logger;
+/** The one connection on which a process listens to a database. It is open while any of its channels is. */
+export interface Listener {
+  /**
+   * @param channel a constant that is a valid unquoted SQL identifier.
+   * @param onNotify is called for every notification, and without a payload whenever listening begins, because some may
+   * have been missed.
+   */
+  on(channel: string, onNotify: (payload?: string) => void): ChannelListener;
 }
 
-/** Listens on one channel. All listeners of a process with the same URL share one connection. */
+/** Listens on one channel. */
 export interface ChannelListener {
   /** Listens, and reconnects whenever the connection is lost, until {@link close} is called. */
   open(): void;
   close(): void;
 }
 
-/** A connection that stays open while it has listeners. */
-interface SharedConnection {
-  add(listener: ChannelListenerOptions): void;
-  remove(listener: ChannelListenerOptions): void;
+interface Subscriber {
+  readonly channel: string;
+  readonly onNotify: (payload?: string) => void;
 }
 
 const CONNECT_TIMEOUT_MS = 5_000;
@@ -34,26 +32,14 @@ const RETRY_MS = 1_000;
 /** A pooler's mode rarely changes. */
 const UNSUPPORTED_RETRY_MS = 60_000;
 
-const connectionsByUrl = new Map<string, SharedConnection>();
-
 /**
- * Does not connect until it is opened. Logs one warning per outage. Behind a transaction pooler it warns and does not
- * listen, because the backend would pass to other clients.
+ * Logs one warning per outage. Behind a transaction pooler it warns and does not listen, because the backend would pass
+ * to other clients.
+ *
+ * @param url of a primary. Replicas do not support LISTEN.
  */
-export function createChannelListener(options: ChannelListenerOptions): ChannelListener {
-  const listener = { ...options };
-  const { url, log } = listener;
-  return {
-    open() {
-      if (!connectionsByUrl.has(url)) connectionsByUrl.set(url, openConnection(url, log));
-      connectionsByUrl.get(url)!.add(listener);
-    },
-    close: () => connectionsByUrl.get(url)?.remove(listener),
-  };
-}
-
-function openConnection(url: string, log: Logger): SharedConnection {
-  const listeners = new Set<ChannelListenerOptions>();
+export function createListener(url: string, log: Logger): Listener {
+  const listeners = new Set<Subscriber>();
   let client: pg.Client | undefined;
   /** Settles when the connection's last statement has ended. */
   let lastStatement: Promise<void>;
@@ -69,7 +55,7 @@ function openConnection(url: string, log: Logger): SharedConnection {
       .catch((error: unknown) => onLost(connection, error));
   }
 
-  function listen(listener: ChannelListenerOptions): void {
+  function listen(listener: Subscriber): void {
     enqueue(async (connection) => {
       await connection.query(`set idle_session_timeout = 0; listen ${listener.channel}`);
       if (hasWarned) log.info("Receiving PostgreSQL notifications again");
@@ -117,21 +103,27 @@ function openConnection(url: string, log: Logger): SharedConnection {
     for (const listener of listeners) listen(listener);
   }
 
-  connect();
+  function add(listener: Subscriber): void {
+    if (listeners.has(listener)) return;
+    listeners.add(listener);
+    if (listeners.size === 1) connect();
+    else listen(listener);
+  }
+
+  function remove(listener: Subscriber): void {
+    if (!listeners.delete(listener)) return;
+    if (listeners.size === 0) {
+      hasWarned = false;
+      clearTimeout(retry);
+      disconnect();
+    } else if (![...listeners].some(({ channel }) => channel === listener.channel))
+      enqueue((connection) => connection.query(`unlisten ${listener.channel}`));
+  }
+
   return {
-    add(listener) {
-      if (listeners.has(listener)) return;
-      listeners.add(listener);
-      listen(listener);
-    },
-    remove(listener) {
-      if (!listeners.delete(listener)) return;
-      if (listeners.size === 0) {
-        connectionsByUrl.delete(url);
-        clearTimeout(retry);
-        disconnect();
-      } else if (![...listeners].some(({ channel }) => channel === listener.channel))
-        enqueue((connection) => connection.query(`unlisten ${listener.channel}`));
+    on(channel, onNotify) {
+      const listener = { channel, onNotify };
+      return { open: () => add(listener), close: () => remove(listener) };
     },
   };
 }

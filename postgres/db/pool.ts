@@ -5,6 +5,7 @@ import pg from "pg";
 import { type Logger } from "#runtime/log.ts";
 import { type Span, type Tracer } from "#runtime/tracing.ts";
 
+import { createListener, type Listener } from "./listener.ts";
 import { createNotifier, type Notifier } from "./notifier.ts";
 import { setUpSession } from "./session.ts";
 
@@ -17,6 +18,8 @@ export interface Database extends AsyncDisposable {
    * behind the work in the main pool.
    */
   readonly probes: pg.Pool;
+  /** Connects only while it is used. A process uses that of one of its pools, so that it needs one connection. */
+  readonly listener: Listener;
   /** The one notifier of a channel on the main pool, so that the notifications of all callers are batched together. */
   readonly notifierOf: (channel: string) => Notifier;
   /** Present if this is a share of another database's pool. See {@link sharePool}. */
@@ -121,6 +124,7 @@ export function createDatabase(options: DatabaseOptions): Database {
   return {
     pool,
     probes,
+    listener: createListener(url, logger),
     notifierOf(channel) {
       if (!notifiers.has(channel)) notifiers.set(channel, createNotifier(pool, channel));
       return notifiers.get(channel)!;

@@ -4,7 +4,7 @@ import { type StoredLog, type LogProgress } from "#core/store/log.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
-import { createChannelListener } from "../db/listener.ts";
+import { type Listener } from "../db/listener.ts";
 import { PROGRESS_CHANNEL } from "./progress-hints.ts";
 
 /** Receives progress updates. */
@@ -23,8 +23,8 @@ export interface Progress extends Service {
 export interface ProgressOptions {
   /** Must read from the same place as the followers do. */
   readonly store: StoredLog;
-  /** The primary's URL, for LISTEN. */
-  readonly url: string;
+  /** Of the primary. */
+  readonly listener: Listener;
   readonly group: string;
   readonly topic: string;
   /** The maximum time between lookups. */
@@ -45,12 +45,7 @@ export function createProgress(options: ProgressOptions): Progress {
   const { store, group, topic, pollMs, log } = options;
   const followers = new Set<Follower>();
   const wakeup = createWakeup();
-  const listening = createChannelListener({
-    url: options.url,
-    channel: PROGRESS_CHANNEL,
-    onNotify: wakeup.notify,
-    log,
-  });
+  const listening = options.listener.on(PROGRESS_CHANNEL, wakeup.notify);
   let isFailing = false;
 
   async function lookUp(): Promise<void> {

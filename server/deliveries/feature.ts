@@ -15,7 +15,6 @@ const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
 /** Shows and repairs deliveries, and serves pull clients. */
 export function deliveriesFeature(context: ServerContext): FeatureParts {
   const { config, resources, adminDatabase, schema, stopping } = context;
-  const log = context.log.scope("deliveries");
   const pullDatabase = openPool(context, "pull", { settings: QUEUE_SETTINGS, probes: adminDatabase.probes });
   const pulls = createSharedSemaphore(
     { ...PULL_QUEUE, concurrency: serverPools(config).pull.poolSize },
@@ -29,7 +28,7 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
       database: pullDatabase,
       store: context.storeOn(pullDatabase),
       withPermit: createAdminLimiter(pulls, schema, pullCapacityReached),
-      waiters: resources.use(createPullWaiters(config.database.url, log)),
+      waiters: resources.use(createPullWaiters(adminDatabase.listener)),
       stopping,
     }),
   };

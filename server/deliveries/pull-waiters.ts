@@ -1,6 +1,5 @@
-import { createChannelListener } from "#postgres/db/listener.ts";
+import { type Listener } from "#postgres/db/listener.ts";
 import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
-import { type Logger } from "#runtime/log.ts";
 import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
 
 /** The pulls that wait for deliveries. Only the first of each subscription is woken, and it wakes the next as it leaves. */
@@ -14,7 +13,7 @@ export const MAX_WAITING_PULLS = 5_000;
 const POLL_MS = 1_000;
 
 /** Connects to PostgreSQL only when the first pull waits. */
-export function createPullWaiters(databaseUrl: string, log: Logger): PullWaiters {
+export function createPullWaiters(notifications: Listener): PullWaiters {
   const queues = new Map<number, Set<Wakeup>>();
   let waiting = 0;
   const wakeFirst = (key: number): void => queues.get(key)?.values().next().value?.notify();
@@ -22,12 +21,9 @@ export function createPullWaiters(databaseUrl: string, log: Logger): PullWaiters
     for (const key of queues.keys()) wakeFirst(key);
   };
   const poll = setInterval(wakeAll, POLL_MS).unref();
-  const listener = createChannelListener({
-    url: databaseUrl,
-    channel: DELIVERIES_CHANNEL,
-    onNotify: (payload) => (payload ? wakeFirst(Number(payload)) : wakeAll()),
-    log,
-  });
+  const listener = notifications.on(DELIVERIES_CHANNEL, (payload) =>
+    payload ? wakeFirst(Number(payload)) : wakeAll(),
+  );
 
   return {
     join(key) {

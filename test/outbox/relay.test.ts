@@ -179,7 +179,7 @@ describe("waking up", () => {
 
   it.each([
     ["a notification is lost", {}],
-    ["it does not listen", { listenUrl: undefined }],
+    ["it does not listen", { listener: undefined }],
   ])("polls when %s", async (_name, options) => {
     await shop.owner.query("select weir.set_notify(false)");
     await using _ = relay(options);

@@ -1,6 +1,7 @@
 import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { decodeRecord } from "#event-log/record.ts";
+import { createListener } from "#postgres/db/listener.ts";
 import { openOutboxDatabase, type OutboxDatabase } from "#postgres/outbox/database.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -59,7 +60,7 @@ export function startRelay({
   const relay = create({
     db: stack.use(openDatabase(url)),
     target: { producer, topic, partitions: PARTITIONS, limits: DEFAULT_LIMITS },
-    listenUrl: url,
+    listener: createListener(url, log),
     workerId: crypto.randomUUID(),
     batchSize: 200,
     pollMs: 20,

@@ -183,7 +183,6 @@ function startWorker(
   const topic = { name: events, maxMessageBytes: EVENTS.maxMessageBytes };
   const role = createPersistRole({
     db,
-    url: databaseUrl,
     worker: parts.owner,
     createConsumer: () =>
       kafkaClient.createConsumer({ connection, group, topic, handler: persist, batchWaitMs: 50, log }),

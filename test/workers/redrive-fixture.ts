@@ -85,7 +85,6 @@ export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Run
   });
   const role = createRedriveRole({
     db: bench.db,
-    url: bench.databaseUrl,
     admin,
     producer,
     letters: { name: bench.deadLetters, partitions: 1 },

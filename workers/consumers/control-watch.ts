@@ -1,5 +1,4 @@
 import { CONTROL_CHANNEL, type GroupControl, readControl } from "#postgres/consumers/control.ts";
-import { createChannelListener } from "#postgres/db/listener.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -17,8 +16,6 @@ export interface ControlWatch {
 /** Options for {@link createControlWatch}. */
 export interface ControlWatchOptions {
   readonly db: Database;
-  /** The URL of the same database, for the LISTEN connection. */
-  readonly url: string;
   readonly group: string;
   readonly log: Logger;
 }
@@ -28,14 +25,9 @@ const POLL_MS = 5_000;
 const RETRY_MS = 1_000;
 
 /** Listens for changes, and polls in case a notification is lost. */
-export function createControlWatch({ db, url, group, log }: ControlWatchOptions): ControlWatch {
+export function createControlWatch({ db, group, log }: ControlWatchOptions): ControlWatch {
   const wakeup = createWakeup();
-  const listening = createChannelListener({
-    url,
-    channel: CONTROL_CHANNEL,
-    onNotify: wakeup.notify,
-    log,
-  });
+  const listening = db.listener.on(CONTROL_CHANNEL, wakeup.notify);
   let control: GroupControl | undefined;
   let changed = Promise.withResolvers<void>();
   let isUnavailable = false;

@@ -28,8 +28,6 @@ export interface MemberWork extends Pick<MemberReport, "generation" | "records">
 /** Options for {@link createGroupMember}. */
 export interface GroupMemberOptions {
   readonly db: Database;
-  /** The URL of the same database, for the LISTEN connection. */
-  readonly url: string;
   readonly group: string;
   /** The unique id of this worker process. */
   readonly worker: string;

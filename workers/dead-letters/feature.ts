@@ -10,7 +10,6 @@ export function redriveFeature(context: WorkerContext): Role {
   const [events, deadLetters] = topicTable(config.topics);
   return createRedriveRole({
     db,
-    url: config.database.url,
     admin,
     producer: producer(),
     letters: deadLetters,

@@ -17,7 +17,6 @@ import {
 } from "#postgres/dead-letters/redrives.ts";
 import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
-import { createChannelListener } from "#postgres/db/listener.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -30,8 +29,6 @@ import { type Role } from "../role.ts";
 export interface RedriveRoleOptions extends ChunkOptions {
   /** Publishes to the events topic. */
   readonly producer: Pick<Producer, "publish">;
-  /** The URL of the same database, for LISTEN. */
-  readonly url: string;
   /** The unique id of this worker process. */
   readonly name: string;
   readonly telemetry: Telemetry;
@@ -59,12 +56,7 @@ type End = Exclude<RedriveState, "RUNNING"> | "fenced" | "failed" | "stopping";
 export function createRedriveRole(options: RedriveRoleOptions): Role {
   const { db, owner, name, producer, telemetry, log, leaseMs = LEASE_MS, pollMs = POLL_MS } = options;
   const announced = createWakeup();
-  const listener = createChannelListener({
-    url: options.url,
-    channel: JOBS_CHANNEL,
-    onNotify: announced.notify,
-    log,
-  });
+  const listener = db.listener.on(JOBS_CHANNEL, announced.notify);
   let lastError: string | undefined;
 
   async function work(redrive: Redrive, signal: AbortSignal): Promise<void> {

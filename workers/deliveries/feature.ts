@@ -64,8 +64,7 @@ export function deliverFeature(context: WorkerContext): {
       ...createRecoveryTasks(context, db, log),
       ...createNoticeTasks(context, db, log),
     ],
-    databaseUrl: config.database.url,
-    log,
+    notifications: context.db.listener,
   });
   return { role, scheduler };
 }

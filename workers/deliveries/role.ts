@@ -1,6 +1,5 @@
-import { createChannelListener } from "#postgres/db/listener.ts";
+import { type Listener } from "#postgres/db/listener.ts";
 import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
-import { type Logger } from "#runtime/log.ts";
 
 import { type PeriodicTask } from "../periodic.ts";
 import { type Role } from "../role.ts";
@@ -10,18 +9,14 @@ export interface DeliverRoleOptions {
   readonly scheduler: Scheduler;
   /** Their failures are notes, because deliveries go on without them. */
   readonly tasks: readonly PeriodicTask[];
-  readonly databaseUrl: string;
-  readonly log: Logger;
+  readonly notifications: Listener;
 }
 
 /** Sends webhooks. It needs only PostgreSQL, so deliveries go on while Kafka is unavailable. */
-export function createDeliverRole({ scheduler, tasks, databaseUrl, log }: DeliverRoleOptions): Role {
-  const listener = createChannelListener({
-    url: databaseUrl,
-    channel: DELIVERIES_CHANNEL,
-    onNotify: (payload) => (payload ? scheduler.wake(Number(payload)) : scheduler.sweep()),
-    log,
-  });
+export function createDeliverRole({ scheduler, tasks, notifications }: DeliverRoleOptions): Role {
+  const listener = notifications.on(DELIVERIES_CHANNEL, (payload) =>
+    payload ? scheduler.wake(Number(payload)) : scheduler.sweep(),
+  );
   return {
     name: "deliver",
     dependencies: ["postgresql", "opensearch"],

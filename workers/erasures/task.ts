@@ -18,7 +18,7 @@ const WAIT_MS = 400;
 /** The task that runs erasures, one step of each in turn. Any number of workers can run it. */
 export function createErasureTask(context: WorkerContext): PeriodicTask {
   const { config, db, workerId, resources } = context;
-  const { url, connectTimeoutMs, statementTimeoutMs: timeoutMs } = config.database;
+  const { connectTimeoutMs, statementTimeoutMs: timeoutMs } = config.database;
   const [events, letters] = topicTable(config.topics);
   const log = context.log.scope("erasures");
   const pool = { applicationName: "weir erasure", poolSize: 1, connectTimeoutMs, timeoutMs, log };
@@ -49,5 +49,8 @@ export function createErasureTask(context: WorkerContext): PeriodicTask {
     return true;
   }
 
-  return createPeriodicTask("Running erasures", POLL_MS, log, stepAll, { url, channel: JOBS_CHANNEL });
+  return createPeriodicTask("Running erasures", POLL_MS, log, stepAll, {
+    listener: db.listener,
+    channel: JOBS_CHANNEL,
+  });
 }

@@ -1,6 +1,7 @@
 import { once } from "node:events";
 
 import { topicTable } from "#event-log/kafka/admin/topics.ts";
+import { createListener } from "#postgres/db/listener.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { type WorkerContext } from "../context.ts";
@@ -30,12 +31,13 @@ export function relayFeature(context: WorkerContext): Role {
       timeoutMs: config.producer.publishTimeoutMs + CLAIM_MARGIN_MS,
       log,
     });
+    const listener = url === config.database.url ? context.db.listener : createListener(url, log);
     const { name: topic, partitions } = events;
     return createRelay({
       ...settings,
       db: resources.use(db),
       target: { producer: context.producer(), topic, partitions, limits: config.limits },
-      listenUrl: listen ? url : undefined,
+      listener: listen ? listener : undefined,
       workerId,
       telemetry,
       log,

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { BUCKETS, OUTBOX_CHANNEL } from "#core/outbox/tables-sql.ts";
-import { createChannelListener } from "#postgres/db/listener.ts";
+import { type Listener } from "#postgres/db/listener.ts";
 import { deleteExpiredEntries, RETENTION_BATCH } from "#postgres/outbox/retention.ts";
 import { removeRelay, REPORT_INTERVAL_MS, reportRelay } from "#postgres/outbox/status.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
@@ -14,8 +14,8 @@ import { createClaimPositions } from "./positions.ts";
 
 /** Options for {@link createRelay}. Times are in milliseconds. */
 export interface RelayOptions extends PassOptions {
-  /** The URL on which to LISTEN, or undefined to poll only. */
-  readonly listenUrl: string | undefined;
+  /** Of the outbox's database, or undefined to poll only. */
+  readonly listener: Listener | undefined;
   readonly workerId: string;
   /** The most entries in one claim. */
   readonly batchSize: number;
@@ -104,15 +104,7 @@ export function createRelay(options: RelayOptions): Relay {
       return report.error ?? retention.error;
     },
     async run(signal) {
-      const listener =
-        options.listenUrl === undefined
-          ? undefined
-          : createChannelListener({
-              url: options.listenUrl,
-              channel: OUTBOX_CHANNEL,
-              onNotify: wakeup.notify,
-              log,
-            });
+      const listener = options.listener?.on(OUTBOX_CHANNEL, wakeup.notify);
       listener?.open();
       const finished = Promise.all([relay(signal), report.run(signal), retention.run(signal)]).then(() =>
         // If this fails, the report expires by itself.

@@ -44,7 +44,6 @@ export function persistFeature(context: WorkerContext, scheduler: LocalScheduler
     });
   return createPersistRole({
     db,
-    url: config.database.url,
     worker: workerId,
     createConsumer,
     persist,

@@ -14,9 +14,7 @@ import { createStallDetector } from "./stall-detector.ts";
 
 /** Options for {@link createPersistRole}. */
 export interface PersistRoleOptions
-  extends
-    Omit<BacklogOptions, "persist" | "owner">,
-    Pick<GroupMemberOptions, "url" | "worker" | "createConsumer"> {
+  extends Omit<BacklogOptions, "persist" | "owner">, Pick<GroupMemberOptions, "worker" | "createConsumer"> {
   /** The handler that the consumers pass records to. */
   readonly persist: Persist;
   /** Makes OpenSearch one of the likely causes of a stall. */

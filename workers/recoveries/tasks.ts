@@ -12,7 +12,7 @@ const DISCARD_INTERVAL_MS = 10_000;
 
 /** The tasks that run recoveries, one step of each in turn. Any number of workers can run them. */
 export function createRecoveryTasks(
-  { store, config }: Pick<WorkerContext, "store" | "config">,
+  { store, db: { listener } }: Pick<WorkerContext, "store" | "db">,
   db: Database,
   log: Logger,
 ): readonly PeriodicTask[] {
@@ -36,7 +36,7 @@ export function createRecoveryTasks(
 
   return [
     createPeriodicTask("Running recoveries", POLL_MS, log, stepAll, {
-      url: config.database.url,
+      listener,
       channel: JOBS_CHANNEL,
     }),
     createPeriodicTask("Discarding the plans of cancelled recoveries", DISCARD_INTERVAL_MS, log, () =>

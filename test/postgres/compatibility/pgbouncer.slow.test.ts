@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
-import { createChannelListener } from "#postgres/db/listener.ts";
+import { createListener } from "#postgres/db/listener.ts";
 import { probe } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
@@ -77,8 +77,7 @@ describe.skipIf(isSkipped)("PgBouncer in session mode", () => {
 
   it("passes notifications on", async () => {
     const onNotify = vi.fn<(payload?: string) => void>();
-    const options = { channel: "news", log: silentLogger };
-    const listener = createChannelListener({ ...options, url: pooler.url, onNotify });
+    const listener = createListener(pooler.url, silentLogger).on("news", onNotify);
     stack.defer(() => listener.close());
     listener.open();
     await expect.poll(() => onNotify.mock.calls).toHaveLength(1);

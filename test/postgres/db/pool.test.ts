@@ -5,7 +5,6 @@ import type pg from "pg";
 import { expect, test, vi } from "vitest";
 
 import { classify, QueryTimeoutError } from "#postgres/db/errors.ts";
-import { createChannelListener } from "#postgres/db/listener.ts";
 import { countConnections, probe, sharePool } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
@@ -162,7 +161,7 @@ test("listeners share one connection, hear only their own channel, and all resum
   const listen = (channel: string) => {
     const heard: (string | undefined)[] = [];
     const onNotify = (payload?: string): void => void heard.push(payload);
-    const listener = createChannelListener({ url: suite.url, channel, onNotify, log: silentLogger });
+    const listener = suite.db.listener.on(channel, onNotify);
     listener.open();
     return { heard, [Symbol.dispose]: () => listener.close() };
   };

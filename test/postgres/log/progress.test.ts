@@ -1,6 +1,7 @@
 import pg from "pg";
 import { afterEach, describe, expect, test, vi } from "vitest";
 
+import { createListener } from "#postgres/db/listener.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { createProgressHints, PROGRESS_CHANNEL } from "#postgres/log/progress-hints.ts";
@@ -33,7 +34,7 @@ function watch(topic: string, { pollMs = MINUTE_MS, url = suite.url } = {}) {
   const log = { ...silentLogger, info: vi.fn<typeof silentLogger.info>() };
   const progress: Progress = createProgress({
     store: createEventStore(suite.db),
-    url,
+    listener: createListener(url, log),
     group: GROUP,
     topic,
     pollMs,
