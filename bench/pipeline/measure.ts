@@ -39,7 +39,7 @@ export interface Store {
   /** Makes the stored events searchable. */
   refresh(): Promise<void>;
   /** Whether the background work that storing causes is done. */
-  isSettled(): Promise<boolean>;
+  hasCaughtUp(): Promise<boolean>;
   /** The number of events, and the bytes that the store has outside PostgreSQL. */
   size(): Promise<{ readonly events: number; readonly bytes: number }>;
 }
@@ -48,7 +48,7 @@ export interface Store {
 export function postgresStore(weir: Installation): Store {
   return {
     refresh: async () => {},
-    isSettled: async () => (await weir.count(UNSUMMARISED)) < SUMMARISED_WITHIN,
+    hasCaughtUp: async () => (await weir.count(UNSUMMARISED)) < SUMMARISED_WITHIN,
     size: async () => ({ events: await weir.count("select count(*) from events.event"), bytes: 0 }),
   };
 }
@@ -73,7 +73,7 @@ export async function measureStoring(
   await until(async () => (await weir.count(STORED)) === before + events);
   await store.refresh();
   const searchable = rate();
-  await until(() => store.isSettled());
+  await until(() => store.hasCaughtUp());
   const summarised = rate();
   const cpu = Object.entries(cpuSince(weir, cpuBefore)).map(([name, seconds]): [string, number] => [
     name,

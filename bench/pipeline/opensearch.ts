@@ -103,7 +103,7 @@ async function onOpenSearch(stack: AsyncDisposableStack, broker: BenchBroker): P
     weir: { ...weir, cpuSeconds: () => ({ ...weir.cpuSeconds(), opensearch: treeCpuSeconds(pid) }) },
     store: {
       refresh: () => cluster.request({ method: "POST", path: "/_refresh" }),
-      async isSettled() {
+      async hasCaughtUp() {
         const { _all: all } = await cluster.request<{ _all: { total: { merges: { current: number } } } }>({
           method: "GET",
           path: "/_stats/merge",

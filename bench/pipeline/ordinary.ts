@@ -20,7 +20,7 @@ import { openBroker } from "../support/weir.ts";
 const WARM_UP_SECONDS = 5;
 const CONNECTIONS = 32;
 /** Lets the work that one rate leaves behind finish before the next is measured. */
-const SETTLE_MS = 2_000;
+const QUIET_MS = 2_000;
 
 /** CPU milliseconds per second, by process. */
 type Cpu = Readonly<Record<string, number>>;
@@ -97,7 +97,7 @@ async function measure(weir: Installation, receiver: Receiver, seconds: number):
     await Promise.all(responses);
     const { ages } = await receiver.arrivals(count);
     const result = { p50: percentile(ages, 0.5), p99: percentile(ages, 0.99), cpu: cpu() };
-    await sleep(SETTLE_MS);
+    await sleep(QUIET_MS);
     return result;
   }
 

@@ -25,28 +25,28 @@ test("resumes after a signal and a kill, and survives a broken connection", asyn
     Array.from({ length: count }, (_, number) => line(number)).join("\n"),
   );
   const stateFile = join(cwd, "many.ndjson.weir-send.json");
-  const settled = (): number => (JSON.parse(readFileSync(stateFile, "utf8")) as { records: number }).records;
+  const finished = (): number => (JSON.parse(readFileSync(stateFile, "utf8")) as { records: number }).records;
   const polling = { timeout: 60_000, interval: 20 };
 
   const interrupted = start();
-  await expect.poll(() => existsSync(stateFile) && settled(), polling).toBeGreaterThan(0);
+  await expect.poll(() => existsSync(stateFile) && finished(), polling).toBeGreaterThan(0);
   interrupted.kill("SIGINT");
   expect(await interrupted.ended).toMatchObject({
     code: 3,
     stderr: "Interrupted: Received SIGINT.\nRun the same command again to resume.\n",
   });
-  const first = settled();
+  const first = finished();
   expect(first).toBeGreaterThan(0);
   expect(first).toBeLessThan(count);
 
   const killed = start();
-  await expect.poll(() => settled(), polling).toBeGreaterThan(first);
+  await expect.poll(() => finished(), polling).toBeGreaterThan(first);
   killed.kill("SIGKILL");
   expect((await killed.ended).code).toBeNull();
-  const second = settled();
+  const second = finished();
 
   const last = start();
-  await expect.poll(() => settled(), polling).toBeGreaterThan(second);
+  await expect.poll(() => finished(), polling).toBeGreaterThan(second);
   proxy.cut();
   const { code, stdout, stderr } = await last.ended;
   expect(stderr).toBe("");
