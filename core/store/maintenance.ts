@@ -49,7 +49,7 @@ export interface Removal<Tx> {
    * Saves what must outlive the events, and stops storing until the transaction ends. The store calls it while they can
    * still be read, in the transaction that raises the log floor. If it fails, nothing is removed.
    */
-  readonly settle: (tx: Tx) => Promise<void>;
+  readonly preserve: (tx: Tx) => Promise<void>;
 }
 
 /** A periodic task. If it fails, it is retried in the next round. */

@@ -2,7 +2,6 @@ import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
-import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
 import { NAMED, namesAsArrays } from "./names.ts";
 
@@ -11,13 +10,6 @@ import { NAMED, namesAsArrays } from "./names.ts";
 
 /** SQL condition: a row of consumer.dead_letter needs attention. */
 export const IS_UNRESOLVED = "(replayed_at is null and resolved_at is null)";
-
-/** Returns the time on the clock that `recorded_at` uses, in microseconds since 1970. */
-export async function databaseTime(db: Database): Promise<bigint> {
-  const text = "select (extract(epoch from now()) * 1000000)::bigint as micros";
-  const [row] = await read<{ micros: string }>(db, { text });
-  return BigInt(row!.micros);
-}
 
 // Locks rows in the same order as a replay, so that the two cannot deadlock.
 const DISMISS = `

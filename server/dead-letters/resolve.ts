@@ -7,12 +7,13 @@ import {
   type ResolveDeadLettersRequest,
   type ResolveDeadLettersResponseSchema,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { databaseTime } from "#postgres/db/clock.ts";
 import {
   findDeadLetters,
   type IndexedDeadLetter,
   selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
-import { databaseTime, dismissDeadLetters } from "#postgres/dead-letters/resolution.ts";
+import { dismissDeadLetters } from "#postgres/dead-letters/resolution.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
 import { toConnectError } from "../rpc/errors.ts";
@@ -49,7 +50,7 @@ export function createResolve(options: Options) {
       if (audit !== undefined) audit.outcome = { resolved };
     };
     return options.withPermit(context, async () => {
-      const snapshotTime = snapshot ?? (await databaseTime(options.database));
+      const snapshotTime = snapshot ?? (await databaseTime(options.database.pool));
       let nextPageToken = "";
       if (names.length > 0) await resolve(await findUnresolved(options, names));
       else nextPageToken = await resolveSelected(options, selection, snapshotTime, resolve, context.signal);

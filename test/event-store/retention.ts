@@ -9,7 +9,7 @@ import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
-import { type Expiry } from "#postgres/retention/expire.ts";
+import { type Expiry } from "../../workers/retention/expire.ts";
 import { fetchHeld, listHeld } from "#postgres/retention/held-events.ts";
 import { changeSubscription, createSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
 

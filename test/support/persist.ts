@@ -6,7 +6,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Claim } from "#postgres/consumers/claims.ts";
 import { type Batch, commitBatches, type PersistResult } from "#postgres/persist/commit.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { expireEvents, type Expiry } from "#postgres/retention/expire.ts";
+import { expireEvents, type Expiry } from "../../workers/retention/expire.ts";
 import { createEventStore, createStoreMaintenance } from "#event-store/postgres/index.ts";
 import { silentLogger } from "./logger.ts";
 

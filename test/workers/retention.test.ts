@@ -13,7 +13,7 @@ import { safeRetentionTime } from "#event-store/postgres/partitions/retention.ts
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { type Retention } from "../../workers/maintain/retention.ts";
+import { type Retention } from "../../workers/retention/task.ts";
 import { createMaintain } from "../../workers/maintain/role.ts";
 import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";

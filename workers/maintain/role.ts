@@ -5,7 +5,7 @@ import { type Task } from "#core/store/maintenance.ts";
 import { type Reconcile } from "../dead-letters/reconcile.ts";
 import { type PeriodicTask } from "../periodic.ts";
 import { type Role } from "../role.ts";
-import { type RetentionOptions, retentionTask } from "./retention.ts";
+import { type RetentionOptions, retentionTask } from "../retention/task.ts";
 
 /** Options for {@link createMaintain}. */
 export interface MaintainOptions extends RetentionOptions {

@@ -1,4 +1,3 @@
-import { microsSql } from "#postgres/db/columns.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 /** An OpenSearch index and the event times that it holds. */
@@ -58,10 +57,4 @@ export async function listRemovals(db: Pick<Tx, "query">): Promise<readonly Inde
 /** Completes a removal. */
 export async function forgetIndex(db: Pick<Tx, "query">, id: number): Promise<void> {
   await db.query({ text: "delete from events.opensearch_index where id = $1", values: [id] });
-}
-
-/** PostgreSQL's clock, in microseconds since 1970. */
-export async function databaseTime(db: Pick<Tx, "query">): Promise<bigint> {
-  const text = `select ${microsSql("now()")} as micros`;
-  return BigInt((await db.query<{ micros: string }>({ name: "opensearch.time", text })).rows[0]!.micros);
 }

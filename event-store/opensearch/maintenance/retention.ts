@@ -1,12 +1,13 @@
 import { type OffsetRange, type PartitionRange } from "#core/store/log.ts";
 import { type Removal } from "#core/store/maintenance.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
+import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { deleteTimelessKeysIn } from "#postgres/persist/timeless-keys.ts";
 
 import { areCommitted } from "../catalog/committed-offsets.ts";
-import { beginRemoval, databaseTime, listIndices } from "../catalog/indices.ts";
+import { beginRemoval, listIndices } from "../catalog/indices.ts";
 import { type LastRemoved, raiseLogFloor } from "../catalog/log-floor.ts";
 import { type Cluster } from "../cluster.ts";
 import { logOf } from "../document.ts";
@@ -81,7 +82,7 @@ export async function removePeriod(
   cluster: Cluster,
   db: Database,
   period: TimeSpan,
-  { drop, settle }: Removal<Tx>,
+  { drop, preserve }: Removal<Tx>,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const began = await databaseTime(db.pool);
@@ -96,7 +97,7 @@ export async function removePeriod(
   // First, because the retry of an event would follow its key into the removed period.
   await deleteTimelessKeysIn(db, period, signal);
   const isRemoved = await transaction(db, async (tx) => {
-    await settle(tx);
+    await preserve(tx);
     if (!(await listIndices(tx)).some(({ id }) => id === listed.id)) return false;
     const recent = compareLong("stored_at", ">=", began - MAX_WRITE_MICROS);
     const last = [...earlier, ...(await findLast(await openPeriod(cluster, tx, period, signal), recent))];

@@ -3,12 +3,13 @@ import { isDeepStrictEqual } from "node:util";
 import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type Duplicate, type EventBatch, type Written } from "#core/store/writer.ts";
+import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { lockTimelessKeys } from "#postgres/persist/timeless-keys.ts";
 
 import { areCommitted, commitOffsets, isAnyCommitted } from "../catalog/committed-offsets.ts";
-import { databaseTime, type IndexRow, listIndices } from "../catalog/indices.ts";
+import { type IndexRow, listIndices } from "../catalog/indices.ts";
 import { type Write, writeDocuments } from "../bulk.ts";
 import { type Cluster } from "../cluster.ts";
 import { type Document, documentId, keyOf, logOf, toDocument } from "../document.ts";

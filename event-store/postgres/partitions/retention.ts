@@ -29,13 +29,13 @@ export async function safeRetentionTime(db: Database, clock: Date): Promise<Date
 export function removePartition(
   db: Database,
   { from, before }: TimeSpan,
-  { drop, settle }: Removal<Tx>,
+  { drop, preserve }: Removal<Tx>,
 ): Promise<RemovedPartition | undefined> {
   return changePartitions(db, async (tx, existing) => {
     const partition = existing.find((each) => each.from === from && each.before === before);
     if (partition === undefined) return undefined;
     const { name } = partition;
-    await settle(tx);
+    await preserve(tx);
     await raiseFloor(tx, name);
     // DETACH CONCURRENTLY is not allowed on a table with a default partition.
     await tx.query({ text: `alter table events.event detach partition events.${name}` });

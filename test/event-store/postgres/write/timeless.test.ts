@@ -104,7 +104,7 @@ test("retention deletes the keys of the events that it removed, and no others", 
     ),
   );
   const january = { from: Date.parse("2010-01-01"), before: Date.parse("2010-02-01") };
-  const removed = await removePartition(suite.db, january, { drop: true, settle: () => Promise.resolve() });
+  const removed = await removePartition(suite.db, january, { drop: true, preserve: () => Promise.resolve() });
   expect(removed).toEqual({ name: "event_2010_01", outcome: "dropped" });
   const resent = logOf(at("resent", "2020-01-10"), at("resent", "2020-01-11"));
   expect(await store(resent)).toMatchObject({ written: 1, duplicates: 1 });

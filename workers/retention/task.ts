@@ -2,8 +2,9 @@ import { type Age, subtractAge } from "#core/store/age.ts";
 import { type Task } from "#core/store/maintenance.ts";
 import { periodOfSize, periodSize } from "#core/store/periods.ts";
 import { deleteDuplicates } from "#postgres/accounting/retention.ts";
+import { databaseTime } from "#postgres/db/clock.ts";
 import { type LogStarts } from "#postgres/log/positions.ts";
-import { atMostDatabaseTime, expireEvents, type Expiry } from "#postgres/retention/expire.ts";
+import { expireEvents, type Expiry } from "./expire.ts";
 import { releaseHeld } from "#postgres/retention/held-events.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -50,7 +51,8 @@ export function retentionTask(options: RetentionOptions): Task {
   async function timeToCountFrom(clock: Date): Promise<Date> {
     const newest = await store.retentionTime(clock);
     const isQuiet = periodSize(age) !== "month" && clock.getTime() - newest.getTime() < MAX_QUIET_MS;
-    return isQuiet ? atMostDatabaseTime(db, clock) : newest;
+    if (!isQuiet) return newest;
+    return new Date(Math.min(clock.getTime(), Number((await databaseTime(db.pool)) / 1_000n)));
   }
 
   return {

@@ -1,0 +1,154 @@
+import { type StoreMaintenance } from "#core/store/maintenance.ts";
+import { type PartitionRange } from "#core/store/log.ts";
+import { type TimeSpan } from "#core/store/periods.ts";
+import { withinStep } from "#core/store/steps.ts";
+import { type EventWriter } from "#core/store/writer.ts";
+
+import { isLockTimeout } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { type LogStarts } from "#postgres/log/positions.ts";
+import { type DeliveryCursor, findNeeded, fromTime, purgeFinished } from "#postgres/retention/deliveries.ts";
+import { forgetExpired, recordExpired } from "#postgres/retention/expired-ranges.ts";
+import { holdEvents, releaseHeld } from "#postgres/retention/held-events.ts";
+import { type PartitionProgress, pauseStoring, type StoringProgress } from "#postgres/retention/storing.ts";
+
+/** The parameters of {@link expireEvents}. */
+export interface Expiry {
+  readonly db: Database;
+  readonly store: StoreMaintenance<Tx>;
+  readonly events: Pick<EventWriter<Tx>, "fetch" | "listKeys">;
+  /** Periods that end at or before this time are removed. */
+  readonly cutoff: Date;
+  /** Also frees their space. */
+  readonly drop: boolean;
+  /** Earlier offsets cannot be audited or read again, so they are not recorded. */
+  readonly log: LogStarts;
+  readonly signal: AbortSignal;
+}
+
+/** One reading of a period, which saves what must outlive its events. */
+interface Pass {
+  readonly period: TimeSpan;
+  /** Where the previous pass ended. Without it, this one reads everything. */
+  readonly since?: StoringProgress;
+  /** Runs one step, in a transaction of its own or in that of the removal. */
+  readonly step: <T>(work: (tx: Tx) => Promise<T>) => Promise<T>;
+}
+
+const STEP_EVENTS = 20_000;
+const LOCK_TIMEOUT_MS = 5_000;
+const MAX_INT64 = 2n ** 63n - 1n;
+/** Before any event, in microseconds since 1970. */
+const EARLIEST_TIME = -MAX_INT64;
+
+/**
+ * Removes the expired periods from any event store. Before each goes, its offsets are recorded and the events that
+ * deliveries still need are held. Safe to repeat, and to run in several processes at once.
+ *
+ * @throws the first failure. It does not stop the other periods, unless it is a lock timeout, because other sessions
+ * queue behind the lock request.
+ */
+export async function expireEvents(expiry: Expiry): Promise<void> {
+  const { store, cutoff, signal } = expiry;
+  const failures: unknown[] = [];
+  for (const period of await store.listExpired(cutoff)) {
+    await expirePeriod(expiry, period).catch((error: unknown) => failures.push(error));
+    if (signal.aborted) return;
+    if (failures.some((error) => isLockTimeout(error))) break;
+  }
+  await deleteLeftovers(expiry);
+  if (failures.length > 0) throw failures[0];
+}
+
+// Late events can arrive until the period is removed. The first pass is long, the second catches up with what arrived
+// during it, and so the last one, which stops storing, is short.
+async function expirePeriod(expiry: Expiry, period: TimeSpan): Promise<void> {
+  const { db, store, drop, signal } = expiry;
+  const step: Pass["step"] = (work) => {
+    signal.throwIfAborted();
+    return transaction(db, work, { lockTimeoutMs: LOCK_TIMEOUT_MS });
+  };
+  const first = await runPass(expiry, { period, step });
+  const second = await runPass(expiry, { period, step, since: first });
+  let last: StoringProgress | undefined;
+  const preserve = async (tx: Tx): Promise<void> => {
+    last = await runPass(expiry, { period, step: (work) => work(tx), since: second });
+  };
+  await store.remove(period, { drop, preserve }, signal);
+  // Another process has removed the period.
+  if (last === undefined) return;
+  // deleteLeftovers stops at the oldest event, which may be one that has just arrived late.
+  const [from, before] = [new Date(period.from), BigInt(period.before) * 1_000n];
+  await purgeFinished(db, { from, before, lastId: last.lastDelivery }, signal);
+}
+
+/** Returns the progress that the pass has covered. */
+async function runPass(expiry: Expiry, pass: Pass): Promise<StoringProgress> {
+  const progress = await pass.step(pauseStoring);
+  for (const partition of progress.partitions)
+    await recordOffsets(expiry, pass, storedSince(partition, pass.since, expiry.log));
+  await holdNeededEvents(expiry, pass);
+  return progress;
+}
+
+/** The offsets of a partition that may have been stored since `since`, or ever. */
+function storedSince(
+  now: PartitionProgress,
+  since: StoringProgress | undefined,
+  log: LogStarts,
+): PartitionRange {
+  const { topic, partition, logSince } = now;
+  const then = since?.partitions.find((each) => each.topic === topic && each.partition === partition);
+  const start = (topic === log.topic ? log.starts.get(partition)?.start : undefined) ?? 0n;
+  // A cleared checkpoint does not say how far its log was stored.
+  const [from, to] =
+    then?.run === now.run
+      ? [then.nextOffset ?? start, now.nextOffset ?? 0]
+      : [start, now.highWater ?? MAX_INT64];
+  return { topic, partition, logSince, from: BigInt(from), to: BigInt(to) };
+}
+
+/** Records which offsets of a range have the period's events. */
+async function recordOffsets(
+  { store }: Expiry,
+  { period, step }: Pass,
+  range: PartitionRange,
+): Promise<void> {
+  for (let { from } = range; from < range.to;) {
+    const rest = { ...range, from };
+    from = await step(async (tx) => {
+      const offsets = await store.listOffsets(tx, period, rest, STEP_EVENTS);
+      await recordExpired(tx, range, offsets);
+      return offsets.at(-1)?.to ?? range.to;
+    });
+  }
+}
+
+/** Holds the period's events whose deliveries are unfinished or have failed. */
+async function holdNeededEvents({ events }: Expiry, { period, since, step }: Pass): Promise<void> {
+  let cursor: DeliveryCursor | undefined =
+    since === undefined
+      ? fromTime(new Date(period.from).toISOString())
+      : { by: "id", key: [since.lastDelivery] };
+  while (cursor !== undefined) {
+    const after: DeliveryCursor = cursor;
+    const page = await step((tx) => findNeeded(tx, period, after));
+    for (let rest = page.events; rest.length > 0;) {
+      const keys = withinStep(rest);
+      await step((tx) => holdEvents(tx, events, keys));
+      rest = rest.slice(keys.length);
+    }
+    cursor = page.next;
+  }
+}
+
+/** Deletes the finished deliveries of removed events, and the held events and expired offsets that nothing needs any more. */
+async function deleteLeftovers({ db, events, cutoff, log, signal }: Expiry): Promise<void> {
+  const before = BigInt(cutoff.getTime()) * 1_000n;
+  const after = { occurredAt: EARLIEST_TIME, source: "", eventId: "" };
+  const [oldest] = await transaction(db, (tx) => events.listKeys(tx, { after, before }, 1));
+  await purgeFinished(db, { before: oldest?.occurredAt ?? before }, signal);
+  await releaseHeld(db, signal);
+  await forgetExpired(db, log, signal);
+}
