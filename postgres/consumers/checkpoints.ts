@@ -82,14 +82,14 @@ export interface CheckpointMove {
 
 // Writes all of the group's checkpoints, so that the owners of partitions that do not move are fenced too.
 const UPSERT = `
-insert into consumer.checkpoint as held
+insert into consumer.checkpoint as known
   (group_id, topic, partition, next_offset, high_water, log_id, log_since, generation, epoch, owner)
 select $1, topic, partition, next_offset, high_water, log_id, case when is_new then clock_timestamp() else '-infinity' end, $2, 1, ''
 from unnest($3::text[], $4::int4[], $5::int8[], $6::int8[], $7::text[], $8::bool[])
   as moved (topic, partition, next_offset, high_water, log_id, is_new)
 on conflict (group_id, topic, partition) do update
 set next_offset = excluded.next_offset, high_water = excluded.high_water, log_id = excluded.log_id, generation = excluded.generation,
-  epoch = held.epoch + 1, log_since = greatest(held.log_since, excluded.log_since), updated_at = now()
+  epoch = known.epoch + 1, log_since = greatest(known.log_since, excluded.log_since), updated_at = now()
 returning topic, partition, log_since::text`;
 
 /** The new values of one checkpoint. */

@@ -39,13 +39,13 @@ export function isDifferentLog(logId: string | undefined, topicId: string | unde
 
 // A takeover saves the log id and, unless it begins at the log start, a first batch that skips to its offset.
 const TAKE_OVER = `
-insert into consumer.checkpoint as held (group_id, topic, partition, owner, epoch)
+insert into consumer.checkpoint as known (group_id, topic, partition, owner, epoch)
 values ($1, $2, $3, $4, 1)
 on conflict (group_id, topic, partition)
-do update set epoch = held.epoch + 1, owner = excluded.owner, updated_at = now()
+do update set epoch = known.epoch + 1, owner = excluded.owner, updated_at = now()
 returning epoch, generation, next_offset, high_water, log_id, log_since::text, (
   select to_offset from consumer.skip
-  where skip.group_id = held.group_id and skip.topic = held.topic and skip.partition = held.partition and recorded_at >= held.log_since
+  where skip.group_id = known.group_id and skip.topic = known.topic and skip.partition = known.partition and recorded_at >= known.log_since
   order by from_offset desc limit 1
 ) as skipped_to, batches = 0 and generation = 1 and log_id <> '${REJECTED_LOG}' as has_begun`;
 
@@ -110,8 +110,8 @@ export async function adoptClearedCheckpoints(
     text: ADOPT_CLEARED,
     values: [group, partitions.map(({ topic }) => topic), partitions.map(({ partition }) => partition)],
   });
-  const [held] = rows;
-  if (held !== undefined) throw new OtherGroupError(group, held.topic, held.group_id);
+  const [other] = rows;
+  if (other !== undefined) throw new OtherGroupError(group, other.topic, other.group_id);
 }
 
 /**

@@ -52,7 +52,7 @@ export interface NewRestart extends Pick<Restart, "group" | "kind" | "seeks" | "
 }
 
 /** What a server needs to know about a restart that it has leased. */
-export type HeldRestart = Lease & Pick<Restart, "group" | "startedBy">;
+export type LeasedRestart = Lease & Pick<Restart, "group" | "startedBy">;
 
 const IS_OPEN = isNull(restarts.endedAt);
 const leases = createLeases(restarts, IS_OPEN);
@@ -127,10 +127,10 @@ export async function claimRestart(
  */
 export async function renewRestart(
   db: Pick<Database, "probes">,
-  held: HeldRestart,
+  leased: LeasedRestart,
   leaseMs: number,
 ): Promise<boolean> {
-  const select = () => orm(db.probes).select({ id: restarts.id }).from(restarts).where(leases.held(held));
+  const select = () => orm(db.probes).select({ id: restarts.id }).from(restarts).where(leases.fence(leased));
   // Waiting for the lock would keep health checks off the probe connection.
   const unlocked = select().for("no key update", { skipLocked: true });
   await orm(db.probes)
@@ -148,14 +148,14 @@ export async function renewRestart(
  */
 export function beginMoving(
   db: Database,
-  held: HeldRestart,
+  leased: LeasedRestart,
   chooseSeeks: (checkpoints: readonly Checkpoint[]) => readonly Seek[],
 ): Promise<Restart | undefined> {
   const moving = transaction(db, async (tx) => {
-    if (!(await lockRestart(tx, held))) return undefined;
-    const seeks = chooseSeeks(await fenceCheckpoints(tx, held.group));
-    await adoptClearedCheckpoints(tx, held.group, seeks);
-    return updateHeld(tx, held, { step: "MOVING", seeks: seeks.map(toSeekJson) });
+    if (!(await lockRestart(tx, leased))) return undefined;
+    const seeks = chooseSeeks(await fenceCheckpoints(tx, leased.group));
+    await adoptClearedCheckpoints(tx, leased.group, seeks);
+    return updateLeased(tx, leased, { step: "MOVING", seeks: seeks.map(toSeekJson) });
   });
   return terminateStalledSessionsDuring(db, moving);
 }
@@ -167,33 +167,33 @@ export function beginMoving(
 export function beginStarting(
   db: Database,
   store: EventWriter<Tx>,
-  held: HeldRestart & Pick<Restart, "seeks">,
+  leased: LeasedRestart & Pick<Restart, "seeks">,
 ): Promise<Restart | undefined> {
   return transaction(db, async (tx) => {
-    const { group, startedBy: by, seeks } = held;
-    if (!(await lockRestart(tx, held))) return undefined;
+    const { group, startedBy: by, seeks } = leased;
+    if (!(await lockRestart(tx, leased))) return undefined;
     const generation = await moveCheckpoints(tx, store, { group, moves: seeks });
     await commandGroup(tx, { group, command: "MOVED", by });
-    return updateHeld(tx, held, { step: "STARTING", generation });
+    return updateLeased(tx, leased, { step: "STARTING", generation });
   });
 }
 
 /** Ends a restart: as completed if the group runs from the new offsets, or at its current step if a later command superseded it. */
-export async function endRestart(db: Database, held: HeldRestart, isCompleted: boolean): Promise<void> {
-  await updateHeld(db.pool, held, { endedAt: sql`now()`, ...(isCompleted && { step: "COMPLETED" }) });
+export async function endRestart(db: Database, leased: LeasedRestart, isCompleted: boolean): Promise<void> {
+  await updateLeased(db.pool, leased, { endedAt: sql`now()`, ...(isCompleted && { step: "COMPLETED" }) });
 }
 
 /** Ends a restart that cannot succeed and stops its group. The restart keeps its step and records the failure. */
 export function giveUpRestart(
   db: Database,
-  held: HeldRestart,
+  leased: LeasedRestart,
   { reason, error }: NonNullable<Restart["failure"]>,
 ): Promise<void> {
   return transaction(db, async (tx) => {
-    const { group, startedBy: by } = held;
-    if (!(await lockRestart(tx, held))) return;
+    const { group, startedBy: by } = leased;
+    if (!(await lockRestart(tx, leased))) return;
     await commandGroup(tx, { group, command: "GIVE_UP", by });
-    await updateHeld(tx, held, { endedAt: sql`now()`, reason, error: replaceNul(error) });
+    await updateLeased(tx, leased, { endedAt: sql`now()`, reason, error: replaceNul(error) });
   });
 }
 
@@ -225,13 +225,13 @@ function openIn(group: string) {
   return and(eq(restarts.group, group), IS_OPEN);
 }
 
-/** Returns whether the lease is still held. Locks the group before the restart, as commands do, to avoid a deadlock. */
-async function lockRestart(tx: Tx, held: HeldRestart): Promise<boolean> {
-  await lockGroup(tx, held.group);
-  return leases.lock(tx, held);
+/** Returns whether the lease is still current. Locks the group before the restart, as commands do, to avoid a deadlock. */
+async function lockRestart(tx: Tx, leased: LeasedRestart): Promise<boolean> {
+  await lockGroup(tx, leased.group);
+  return leases.lock(tx, leased);
 }
 
-async function updateHeld(
+async function updateLeased(
   target: Queryable,
   lease: Lease,
   changes: PgUpdateSetSource<typeof restarts>,
@@ -239,7 +239,7 @@ async function updateHeld(
   const [row] = await orm(target)
     .update(restarts)
     .set({ ...changes, updatedAt: sql`now()` })
-    .where(leases.held(lease))
+    .where(leases.fence(lease))
     .returning(FIELDS);
   return row && toRestart(row);
 }

@@ -17,7 +17,7 @@ import { type Tx } from "./tx.ts";
 /** The columns that make a table's rows leasable. Spread them into its definition. */
 export function leaseColumns() {
   return {
-    /** The process that holds the lease, or held it when it expired. Null once it is released. */
+    /** The process that has the lease, or had it when it expired. Null once it is released. */
     owner: text(),
     /** The fencing token: every claim increments it. */
     epoch: int8().notNull().default(0n),
@@ -28,7 +28,7 @@ export function leaseColumns() {
 /** A table with {@link leaseColumns} whose primary key is the property `id`. */
 type LeasableTable = PgTable & Readonly<Record<"id" | "owner" | "epoch" | "leaseUntil", PgColumn>>;
 
-/** One claim on one row. It is held until it is released or the row is claimed again: expiry only allows that claim. */
+/** One claim on one row. It is current until it is released or the row is claimed again: expiry only allows that claim. */
 export interface Lease<Id = string> {
   readonly id: Id;
   readonly epoch: bigint;
@@ -54,7 +54,7 @@ export function fromNow(ms: number): SQL {
 }
 
 /**
- * Leases on the rows of a table. A row that does not match `active` can be neither claimed nor held.
+ * Leases on the rows of a table. A row that does not match `active` cannot be claimed, and its lease is not current.
  * `claim`, `renew` and `release` return Drizzle updates: await one, or add `.returning()` for the rows it changed.
  */
 export function createLeases<Table extends LeasableTable>(table: Table, active?: SQL) {
@@ -69,14 +69,14 @@ export function createLeases<Table extends LeasableTable>(table: Table, active?:
       .set(values as PgUpdateSetSource<Table>)
       .where(where);
 
-  /** The fence: a condition that matches only the rows whose leases are still held. Put it on every write. */
-  function held(...leases: readonly RowLease[]): SQL {
+  /** A condition that matches only the rows whose leases are still current. Put it on every write. */
+  function fence(...leases: readonly RowLease[]): SQL {
     const rows = or(...leases.map((lease) => and(eq(id, lease.id), eq(epoch, lease.epoch))));
     return and(rows ?? sql`false`, isNotNull(owner), active)!;
   }
 
   return {
-    held,
+    fence,
 
     /** Claims rows whose lease is absent or expired, and fences their previous holders. Skips locked rows. */
     claim(target: Queryable, options: ClaimOptions) {
@@ -99,17 +99,17 @@ export function createLeases<Table extends LeasableTable>(table: Table, active?:
       return update(target, { owner: options.owner, epoch: sql`${epoch} + 1`, leaseUntil: until }, claimed);
     },
 
-    /** Extends the leases that are still held to `leaseMs` from now. The others are lost and stay unchanged. */
+    /** Extends the leases that are still current to `leaseMs` from now. The others are lost and stay unchanged. */
     renew: (target: Queryable, leases: readonly RowLease[], leaseMs: number) =>
-      update(target, { leaseUntil: fromNow(leaseMs) }, held(...leases)),
+      update(target, { leaseUntil: fromNow(leaseMs) }, fence(...leases)),
 
-    /** Gives up the leases that are still held, so that anyone can claim their rows at once. */
+    /** Gives up the leases that are still current, so that anyone can claim their rows at once. */
     release: (target: Queryable, leases: readonly RowLease[]) =>
-      update(target, { owner: null, leaseUntil: null }, held(...leases)),
+      update(target, { owner: null, leaseUntil: null }, fence(...leases)),
 
-    /** Fences writes to other tables: returns whether the lease is held, and if so keeps it held until `tx` ends. */
+    /** Fences writes to other tables: returns whether the lease is current, and if so keeps it current until `tx` ends. */
     async lock(tx: Tx, lease: RowLease): Promise<boolean> {
-      const rows = await orm(tx).select({ id }).from(source).where(held(lease)).for("no key update");
+      const rows = await orm(tx).select({ id }).from(source).where(fence(lease)).for("no key update");
       return rows.length > 0;
     },
   };

@@ -12,7 +12,7 @@ export interface PlannedDeadLetter extends DeadLetterIdentity {
   readonly state: DeadLetterState | undefined;
 }
 
-/** How long to wait for another replay's locks, and how long publishing may take while the locks are held. */
+/** How long to wait for another replay's locks, and how long publishing may take under the locks. */
 const [LOCK_TIMEOUT, PUBLISH_TIMEOUT] = ["15s", "60s"];
 
 const LOCK = `

@@ -216,7 +216,7 @@ export async function saveProgressIn(
         endedAt: sql`case when ${state} = 'RUNNING' then now() else ${endedAt} end`,
       }),
     })
-    .where(leases.held(redrive))
+    .where(leases.fence(redrive))
     .returning({ state });
   if (replayed.length > 0) {
     await tx.query(

@@ -145,5 +145,5 @@ async function release(target: Pick<Tx, "query">, claimed: ClaimedErasure, chang
   await orm(target)
     .update(erasures)
     .set({ ...changes, owner: null, leaseUntil: null })
-    .where(leases.held(claimed));
+    .where(leases.fence(claimed));
 }

@@ -231,7 +231,7 @@ export async function skipAt(
 }
 
 /**
- * Counts the offsets that a group skipped and that may have held records: those passed by a restart or deleted before
+ * Counts the offsets that a group skipped and that may have had records: those passed by a restart or deleted before
  * they were read.
  */
 export async function countUnread(db: Database, group: string, signal: AbortSignal): Promise<bigint> {

@@ -6,7 +6,7 @@ import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type TransactionOptions, type TransactionSource, type Tx } from "../db/tx.ts";
 import { beginFanOut, type LocalScheduler } from "../deliveries/fan-out.ts";
-import { findSettled, type Settled } from "../retention/rereads.ts";
+import { findPastOutcomes, type PastOutcomes } from "../retention/rereads.ts";
 import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/insert.ts";
 import { type Claim } from "../consumers/claims.ts";
 import { insertDuplicates } from "./duplicates.ts";
@@ -59,13 +59,13 @@ export interface CommitOptions extends TransactionOptions {
 // waits for the batch in flight and starts after it. A retried batch changes only the record count. A checkpoint that is
 // behind the claim has lost committed batches, and advancing it would skip them.
 const ADVANCE = `
-update consumer.checkpoint as held
-set next_offset = greatest(held.next_offset, batch.next_offset), high_water = greatest(held.high_water, batch.next_offset),
-  records = held.records + batch.records, batches = held.batches + 1, updated_at = now()
+update consumer.checkpoint as known
+set next_offset = greatest(known.next_offset, batch.next_offset), high_water = greatest(known.high_water, batch.next_offset),
+  records = known.records + batch.records, batches = known.batches + 1, updated_at = now()
 from unnest($3::int4[], $4::int8[], $5::int8[], $6::int8[], $7::int8[], $8::int8[])
   as batch (partition, epoch, generation, next_offset, records, least)
-where held.group_id = $1 and held.topic = $2 and held.partition = batch.partition and held.epoch = batch.epoch
-  and held.generation = batch.generation and (batch.least is null or held.next_offset >= batch.least)`;
+where known.group_id = $1 and known.topic = $2 and known.partition = batch.partition and known.epoch = batch.epoch
+  and known.generation = batch.generation and (batch.least is null or known.next_offset >= batch.least)`;
 
 /**
  * Stores batches, creates their deliveries and advances their checkpoints in one transaction, and returns one result per batch. The batches must be from
@@ -86,10 +86,10 @@ export async function commitBatches(
     logSince: claim.logSince,
     isReread: isReread(claim, batch),
   }));
-  const settled = await findSettled(db.pool, offered);
+  const past = await findPastOutcomes(db.pool, offered);
   const write = await store.write(
     batches.map(({ claim, batch }) => ({
-      events: settled.size === 0 ? batch.events : batch.events.filter((event) => !settled.has(event)),
+      events: past.size === 0 ? batch.events : batch.events.filter((event) => !past.has(event)),
       logSince: claim.logSince,
       range: {
         topic: claim.topic,
@@ -107,7 +107,7 @@ export async function commitBatches(
       throw new Error("The batches cannot share a transaction because a claim is fenced.");
     }
     // Retention cannot remove anything from here on, because the checkpoints are locked.
-    if ((await findSettled(tx, offered)).size > settled.size)
+    if ((await findPastOutcomes(tx, offered)).size > past.size)
       throw new Error("Events of the batch expired while it was being stored.");
     for (const { claim, batch } of batches) {
       if (isReread(claim, batch))
@@ -116,7 +116,7 @@ export async function commitBatches(
     const outcomes = await write(tx);
     const results: PersistResult[] = [];
     for (const [index, each] of batches.entries())
-      results.push({ outcome: "stored", ...(await accountForRest(tx, each, outcomes[index]!, settled)) });
+      results.push({ outcome: "stored", ...(await accountForRest(tx, each, outcomes[index]!, past)) });
     const inserted = outcomes.flatMap(({ written, adopted = [] }) => [...adopted, ...written]);
     await fanOut.create(
       tx,
@@ -174,7 +174,7 @@ async function accountForRest(
   tx: Tx,
   { claim, batch }: ClaimedBatch,
   { written, repeated: compared }: Written,
-  settled: Settled,
+  past: PastOutcomes,
 ): Promise<StoredCounts> {
   // Nothing is left of an erased event to conflict with.
   const repeated = compared.map((each) =>
@@ -183,7 +183,7 @@ async function accountForRest(
   await insertDuplicates(tx, repeated, claim.logSince);
   await insertDeadLetters(tx, claim.group, batch.deadLetters, claim.logSince);
   await insertSkips(tx, claim, batch.skips);
-  const known = [...repeated, ...batch.events.flatMap((event) => settled.get(event) ?? [])];
+  const known = [...repeated, ...batch.events.flatMap((event) => past.get(event) ?? [])];
   const duplicates = known.filter(({ isSamePosition }) => !isSamePosition);
   const conflicts = duplicates.filter(({ differs }) => differs).length;
   return {

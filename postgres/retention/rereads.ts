@@ -6,14 +6,14 @@ import { type Tx } from "../db/tx.ts";
 import { expiredWithin } from "./expired-ranges.ts";
 
 /** Records that must not be offered to the store again, each with the outcome that it keeps. */
-export type Settled = ReadonlyMap<StoredEvent, Omit<Duplicate, "event">>;
+export type PastOutcomes = ReadonlyMap<StoredEvent, Omit<Duplicate, "event">>;
 
 /** Half of the shortest retention, which leaves room for a worker's clock to be behind. */
 const MIN_EXPIRED_AGE_MS = 12 * 3_600_000;
 
 const RANGE = { topic: "$1", partition: "$2", logSince: "$3", from: "$4::int8", to: "$5::int8" };
 
-const SETTLED = `
+const PAST_OUTCOMES = `
 select wanted as "offset", null as differs from unnest($6::int8[]) as wanted where wanted <@ ${expiredWithin(RANGE)}
 union all
 select "offset", differs from events.duplicate
@@ -26,11 +26,11 @@ where topic = $1 and partition = $2 and "offset" >= $4 and "offset" < $5 and rec
  * Runs no statement for a batch of recent events that is read for the first time. Old events are always checked, because
  * a group whose checkpoints were cleared does not know that it reads them again.
  */
-export async function findSettled(
+export async function findPastOutcomes(
   db: Pick<Tx, "query">,
   batches: readonly (Pick<EventBatch, "events" | "logSince"> & { readonly isReread: boolean })[],
-): Promise<Settled> {
-  const settled = new Map<StoredEvent, Omit<Duplicate, "event">>();
+): Promise<PastOutcomes> {
+  const past = new Map<StoredEvent, Omit<Duplicate, "event">>();
   const recent = Date.now() - MIN_EXPIRED_AGE_MS;
   const isOld = ({ event: { time }, acceptTime }: StoredEvent): boolean =>
     (time === undefined ? acceptTime : time.seconds * 1_000) < recent;
@@ -39,16 +39,16 @@ export async function findSettled(
     const { topic, partition } = events[0]!.position;
     const offsets = events.map(({ position }) => position.offset);
     const { rows } = await db.query<{ offset: string; differs: boolean | null }>({
-      name: "rereads.settled",
-      text: SETTLED,
+      name: "rereads.past-outcomes",
+      text: PAST_OUTCOMES,
       values: [topic, partition, logSince, offsets[0], offsets.at(-1)! + 1n, encodeArray("int8", offsets)],
     });
     const found = new Map(rows.map(({ offset, differs }) => [BigInt(offset), differs]));
     for (const event of events) {
       const differs = found.get(event.position.offset);
       if (differs !== undefined)
-        settled.set(event, { isSamePosition: differs === null, differs: differs === true });
+        past.set(event, { isSamePosition: differs === null, differs: differs === true });
     }
   }
-  return settled;
+  return past;
 }

@@ -163,10 +163,10 @@ async function readMigrations(folder: string): Promise<readonly Migration[]> {
 async function lock(client: pg.Client, waitMs: number): Promise<void> {
   const deadline = Date.now() + waitMs;
   for (;;) {
-    const { rows } = await client.query<{ held: boolean }>(
-      "select pg_try_advisory_lock(hashtext('weir.migrate')) as held",
+    const { rows } = await client.query<{ locked: boolean }>(
+      "select pg_try_advisory_lock(hashtext('weir.migrate')) as locked",
     );
-    if (rows[0]!.held) return;
+    if (rows[0]!.locked) return;
     if (Date.now() >= deadline)
       throw new MigrationError(
         `Another process has been migrating this database for ${waitMs} ms. Wait for it to finish, then try again.`,

@@ -86,7 +86,7 @@ test("an inactive row is neither held nor claimed", async () => {
   await orm(suite.db.pool)
     .update(jobs)
     .set({ done: true })
-    .where(leases.held(...held));
+    .where(leases.fence(...held));
   await expireAll();
   expect(await renew(held)).toEqual([]);
   expect(await claim("two")).toEqual([]);
