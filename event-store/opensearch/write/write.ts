@@ -1,34 +1,24 @@
-import { isDeepStrictEqual } from "node:util";
-
-import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type Duplicate, type EventBatch, type Written } from "#core/store/writer.ts";
+import { type OffsetRange } from "#core/store/log.ts";
+import { type EventBatch, type Written } from "#core/store/writer.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { lockTimelessKeys } from "#postgres/persist/timeless-keys.ts";
 
-import { areCommitted, commitOffsets, isAnyCommitted } from "../catalog/committed-offsets.ts";
+import { type Write } from "../bulk.ts";
+import { commitOffsets, isAnyCommitted, type PartitionLog } from "../catalog/committed-offsets.ts";
 import { type IndexRow, listIndices } from "../catalog/indices.ts";
-import { type Write, writeDocuments } from "../bulk.ts";
 import { type Cluster } from "../cluster.ts";
-import { type Document, documentId, keyOf, logOf, toDocument } from "../document.ts";
-import { ClusterUnavailableError } from "../errors.ts";
-import { getDocuments } from "../get.ts";
+import { documentId, keyOf, logOf } from "../document.ts";
 import { dayOf, indexOfDay, type Layout } from "../index-ranges.ts";
 import { ensureIndices } from "../indices.ts";
+import { markRestored, writeOriginals } from "./originals.ts";
+import { outcomesOf } from "./outcomes.ts";
 import { assertStorable } from "./rejections.ts";
 
 // Documents are written before the transaction, and count once it has recorded their offsets as committed. Whoever
 // meets a document that is not committed takes responsibility for it. See docs/decisions/opensearch.md.
-
-/** The document that has an event's key. */
-interface Holder extends Document {
-  readonly isCommitted: boolean;
-}
-
-/** A document can change between reading and replacing it, but rarely again and again. */
-const MAX_ROUNDS = 10;
 
 /** Implements `EventWriter.write`. */
 export async function writeEvents(
@@ -37,48 +27,44 @@ export async function writeEvents(
   layout: Layout,
   batches: readonly EventBatch[],
 ): Promise<(tx: Tx) => Promise<readonly Written[]>> {
-  const { offered, ended } = await toWrites(cluster, db, layout, batches);
-  const firsts = new Map<string, Write>();
-  for (const write of offered.flat()) if (!firsts.has(write.id)) firsts.set(write.id, write);
-  const holders = await claimKeys(cluster, db, [...firsts.values()]);
-  const ranges = batches
-    .flatMap(({ events, logSince, range }) =>
-      (range === undefined ? events.map(rangeOf) : [range]).map((each) => ({
-        ...each,
-        log: logOf(logSince),
-      })),
-    )
-    .filter(({ from, to }) => from < to);
-  // A new document from a committed offset replaces one that the cluster has lost. Its deliveries exist already.
-  const read = offered.filter((_, index) => batches[index]!.range !== undefined).flat();
-  const isReread = read.length > 0 && (await isAnyCommitted(db.pool, ranges));
-  for (const { id, document } of isReread ? await filterCommitted(db, read) : []) {
-    const holder = holders.get(id)!;
-    if (isSameRecord(holder, document)) holders.set(id, { ...holder, isCommitted: true });
-  }
-  const outcomes = outcomesOf(offered, holders);
+  const { offered, expirable } = await toWrites(cluster, db, layout, batches);
+  const originals = await writeOriginals(cluster, db, offered.flat());
+
+  const ranges = batches.flatMap(rangesToCommit);
+  const fromRanges = offered.filter((_, index) => batches[index]!.range !== undefined).flat();
+  const isReread = fromRanges.length > 0 && (await isAnyCommitted(db.pool, ranges));
+  if (isReread) await markRestored(db, originals, fromRanges);
+
+  const outcomes = outcomesOf(offered, originals);
   return async (tx) => {
     // From here on retention waits for the transaction, which has locked a checkpoint.
-    const listed = ended.length === 0 ? [] : await listIndices(tx);
-    if (!ended.every(({ id }) => listed.some((each) => each.id === id)))
-      throw new Error("Retention removed an index while events were being written to it.");
+    await assertNotRemoved(tx, expirable);
     await commitOffsets(tx, ranges);
     return outcomes;
   };
 }
 
-async function filterCommitted(db: Database, writes: readonly Write[]): Promise<readonly Write[]> {
-  const positions = writes.map(({ document: { stored, log } }) => ({ ...stored.position, log }));
-  const isCommitted = await areCommitted(db.pool, positions);
-  return writes.filter((_, index) => isCommitted[index]);
+/** A batch's range, or else the offset of each of its events. */
+function rangesToCommit({ events, logSince, range }: EventBatch): readonly (PartitionLog & OffsetRange)[] {
+  const log = logOf(logSince);
+  if (range !== undefined) return range.from < range.to ? [{ ...range, log }] : [];
+  return events.map(({ position: { offset, ...partition } }) => ({
+    ...partition,
+    log,
+    from: offset,
+    to: offset + 1n,
+  }));
 }
 
-function rangeOf({ position: { topic, partition, offset } }: StoredEvent): NonNullable<EventBatch["range"]> {
-  return { topic, partition, from: offset, to: offset + 1n };
+async function assertNotRemoved(tx: Tx, indices: readonly IndexRow[]): Promise<void> {
+  if (indices.length === 0) return;
+  const listed = new Set((await listIndices(tx)).map(({ id }) => id));
+  if (!indices.every(({ id }) => listed.has(id)))
+    throw new Error("Retention removed an index while events were being written to it.");
 }
 
 /**
- * Gives each event its document and its place, and creates the indices that are missing. `ended` are those of its indices
+ * Gives each event its document and its place, and creates the indices that are missing. `expirable` are those of its indices
  * that retention could remove.
  */
 async function toWrites(
@@ -86,9 +72,9 @@ async function toWrites(
   db: Database,
   layout: Layout,
   batches: readonly EventBatch[],
-): Promise<{ readonly offered: readonly (readonly Write[])[]; readonly ended: readonly IndexRow[] }> {
+): Promise<{ readonly offered: readonly (readonly Write[])[]; readonly expirable: readonly IndexRow[] }> {
   const events = batches.flatMap((batch) => batch.events);
-  if (events.length === 0) return { offered: batches.map(() => []), ended: [] };
+  if (events.length === 0) return { offered: batches.map(() => []), expirable: [] };
   events.forEach(assertStorable);
   const retries = await findTimelessRetries(db, events);
   const days = new Set(events.map((event) => dayOf(keyOf(retries.get(event) ?? event).occurredAt)));
@@ -105,7 +91,7 @@ async function toWrites(
     });
   });
   const used = [...days].map((day) => indexOfDay(indices, day)!);
-  return { offered, ended: used.filter(({ endDay }) => endDay <= dayOf(storedAt)) };
+  return { offered, expirable: used.filter(({ endDay }) => endDay <= dayOf(storedAt)) };
 }
 
 /**
@@ -125,100 +111,4 @@ async function findTimelessRetries(
         .map((each) => [each, { ...each, acceptTime }] as const),
     ),
   );
-}
-
-/** Creates the documents whose ids are free, and returns the holder of each id. Every holder is durable. */
-async function claimKeys(
-  cluster: Cluster,
-  db: Database,
-  writes: readonly Write[],
-): Promise<Map<string, Holder>> {
-  const holders = new Map<string, Holder>();
-  let pending: readonly (Write & { readonly isCommitted?: boolean })[] = writes;
-  for (let round = 0; pending.length > 0; round++) {
-    if (round === MAX_ROUNDS)
-      throw new ClusterUnavailableError("Other workers keep changing the same events.");
-    const isWritten = await writeDocuments(cluster, pending);
-    for (const [index, { id, document, isCommitted = false }] of pending.entries())
-      if (isWritten[index]) holders.set(id, { ...document, isCommitted });
-
-    const taken = writes.filter(({ id }) => !holders.has(id));
-    const found = await getDocuments(cluster, taken);
-    const existing = taken.map((write, index): Write => {
-      const replaces = found[index];
-      return replaces === undefined ? write : { ...write, document: toDocument(replaces._source), replaces };
-    });
-    const committed = new Set(
-      await filterCommitted(
-        db,
-        existing.filter(({ replaces }) => replaces !== undefined),
-      ),
-    );
-    pending = existing.flatMap((write, index) => {
-      const [{ document }, isCommitted] = [write, committed.has(write)];
-      const { eraseTime } = taken[index]!.document.stored;
-      // A snapshot or a fenced worker can bring back what was erased.
-      if (eraseTime !== undefined && document.stored.eraseTime === undefined)
-        return {
-          ...write,
-          document: { ...document, stored: toErased(document.stored, eraseTime) },
-          isCommitted,
-        };
-      // A read can show a write that was never acknowledged, and that a failover would lose. Writing it again makes it
-      // durable.
-      if (!isCommitted) return write;
-      holders.set(write.id, { ...document, isCommitted });
-      return [];
-    });
-  }
-  return holders;
-}
-
-function outcomesOf(
-  offered: readonly (readonly Write[])[],
-  holders: ReadonlyMap<string, Holder>,
-): readonly Written[] {
-  const isOwn = ({ id, document }: Write): boolean => isSameRecord(holders.get(id)!, document);
-  const own = new Set(
-    offered
-      .flat()
-      .filter(isOwn)
-      .map(({ id }) => id),
-  );
-  const handled = new Set<string>();
-  return offered.map((writes) => {
-    const [written, adopted, repeated]: [StoredEvent[], StoredEvent[], Duplicate[]] = [[], [], []];
-    for (const write of writes) {
-      const [holder, event, isSamePosition] = [holders.get(write.id)!, write.document.stored, isOwn(write)];
-      const isNew = !holder.isCommitted && !handled.has(write.id) && isSamePosition === own.has(write.id);
-      if (isNew) {
-        handled.add(write.id);
-        (isSamePosition ? written : adopted).push(holder.stored);
-      }
-      if (!isNew || !isSamePosition)
-        repeated.push({ event, isSamePosition, differs: !isSamePosition && differ(holder.stored, event) });
-    }
-    return { written, repeated, ...(adopted.length > 0 && { adopted }) };
-  });
-}
-
-function isSameRecord(holder: Document, offered: Document): boolean {
-  const [a, b] = [holder.stored.position, offered.stored.position];
-  return (
-    a.offset === b.offset && a.partition === b.partition && a.topic === b.topic && holder.log >= offered.log
-  );
-}
-
-/** Different spellings of one instant are equal, and an erased event has nothing left to compare. */
-function differ(...events: readonly [StoredEvent, StoredEvent]): boolean {
-  if (events.some(({ eraseTime }) => eraseTime !== undefined)) return false;
-  const [a, b] = events.map(({ event: { time, data, ...attributes } }) => ({
-    ...attributes,
-    time: time && [time.seconds, time.nanos],
-    data: data && [
-      data.protoType,
-      Buffer.from(data.bytes.buffer, data.bytes.byteOffset, data.bytes.byteLength),
-    ],
-  }));
-  return !isDeepStrictEqual(a, b);
 }
