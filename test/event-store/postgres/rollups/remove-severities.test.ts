@@ -19,4 +19,12 @@ test("erased events are counted without their severity, whether or not they were
   await erase({ db, store: createEventStore(db) }, erased, Date.now());
   await rollUpAll(db);
   expect(await differences(db)).toEqual([]);
+  const { rows } = await db.pool.query(
+    "select severity, sum(count)::int as count from events.rollup where kind = 0 group by severity order by severity",
+  );
+  // Four events never had a severity, and four lost theirs, including the only FATAL one.
+  expect(rows).toEqual([
+    { severity: 0, count: 8 },
+    { severity: 3, count: 4 },
+  ]);
 });
