@@ -1,9 +1,8 @@
-import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type PartitionRange } from "#core/store/log.ts";
+import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { withinStep } from "#core/store/steps.ts";
 import { type EventWriter } from "#core/store/writer.ts";
-
 import { isLockTimeout } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";

@@ -4,10 +4,11 @@ import { periodOfSize, periodSize } from "#core/store/periods.ts";
 import { deleteDuplicates } from "#postgres/accounting/retention.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type LogStarts } from "#postgres/log/positions.ts";
-import { expireEvents, type Expiry } from "./expire.ts";
 import { releaseHeld } from "#postgres/retention/held-events.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
+
+import { expireEvents, type Expiry } from "./expire.ts";
 
 /** How long events are kept. */
 export interface Retention {
