@@ -1,6 +1,42 @@
 import { type LogPosition } from "#core/event.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type ProducerConfig } from "#runtime/settings/kafka/producer.ts";
+import { type Telemetry } from "#runtime/telemetry.ts";
 
-/** A record header; Kafka allows repeated names and null values, so headers are a list. */
+import { type Topic, type TopicLayout } from "./topics.ts";
+
+/**
+ * The durable log between accepting an event and storing it: topics of partitions, whose records are numbered by offset.
+ * It connects on first use, and `test/event-log/` states what it must do. Disposing of it closes `admin`; whoever creates a
+ * producer or a consumer stops it.
+ */
+export interface EventLog extends AsyncDisposable {
+  /** What messages call it. */
+  readonly name: string;
+  /** The {@link GroupMember.clientId} of its consumers. */
+  readonly clientId: string;
+  readonly topics: readonly [events: Topic, deadLetters: Topic];
+  readonly admin: Admin;
+  createProducer(options: ProducerOptions): Producer;
+  createConsumer(options: ConsumerOptions): Consumer;
+  /**
+   * Creates or corrects `topics` as far as the settings allow, and logs what it changed; with `isVerbose`, also what it
+   * found. Returns the warnings of {@link inspectTopics}. Safe to run again, and from several processes at once.
+   *
+   * @throws TopicMismatchError, TopicsMissingError or RequestRefusedError. After any other EventLogError, retry.
+   */
+  ensureTopics(log: Logger, options?: { readonly isVerbose: boolean }): Promise<readonly string[]>;
+  /** Returns warnings for operators about `topics`, such as too few replicas, and logs the new ones. Changes nothing. */
+  inspectTopics(log: Logger): Promise<readonly string[]>;
+  /**
+   * Creates those of some other topics that do not exist, and returns each one's partition count.
+   *
+   * @throws EventLogError. The caller should retry.
+   */
+  createMissingTopics(topics: readonly TopicLayout[]): Promise<ReadonlyMap<string, number>>;
+}
+
+/** A record header. Names may repeat and values may be null, so headers are a list. */
 export type RecordHeader = readonly [name: string, value: Uint8Array | null];
 
 /** A header to write. A string value is encoded as UTF-8 directly into the batch, which saves an allocation. */
@@ -38,9 +74,9 @@ export type PublishResult =
   | { readonly outcome: "unknown"; readonly detail: string };
 
 /**
- * The record was definitely not published. `QUEUE_FULL` and `BROKER_AWAY` are transient. `CLOSED` and `CANCELLED` come
- * from this process. The other causes persist until something changes; `REJECTED` means the broker does not accept this
- * record or this client.
+ * The record was definitely not published. `QUEUE_FULL` and `BROKER_AWAY` (the log is unreachable) are transient.
+ * `CLOSED` and `CANCELLED` come from this process. The other causes persist until something changes; `REJECTED` means the
+ * log does not accept this record or this client.
  */
 export interface PublishRejection {
   readonly outcome: "refused";
@@ -57,7 +93,22 @@ export interface PublishRejection {
   readonly detail: string;
 }
 
-/** Publishes records with acks=all from an idempotent producer, in order per partition. */
+/** Options for a producer. Durations are in milliseconds and sizes in bytes. */
+export interface ProducerOptions {
+  /** The topics to publish to. One cannot block another. */
+  readonly topics: readonly Pick<TopicLayout, "name" | "maxMessageBytes">[];
+  readonly telemetry: Pick<Telemetry, "count" | "record" | "observe">;
+  /** The maximum number of records queued or in flight. Default 8,192. */
+  readonly queueRecords?: number;
+  /** Their maximum total size. Default 64 MiB. */
+  readonly queueBytes?: number;
+  /** The time limit from queueing a record to its result. Default 10 s. */
+  readonly publishTimeoutMs?: number;
+  /** The batch compression codec, if the log compresses. Default "none". */
+  readonly compression?: ProducerConfig["compression"];
+}
+
+/** Publishes records in order per partition. An acknowledged record is durable, and is in the log once. */
 export interface Producer extends AsyncDisposable {
   /**
    * Publishes one record, batched with concurrent ones. Never rejects. Aborting the signal ends the wait but cannot
@@ -71,10 +122,10 @@ export interface Producer extends AsyncDisposable {
   offer(record: OutgoingRecord, signal?: AbortSignal): Promise<PublishResult> | PublishRejection;
   /** Resolves when the next record leaves the queue, so a QUEUE_FULL record can be offered again. Never rejects. */
   waitForCapacity(): Promise<void>;
-  /** Resolves once connected with a producer id, however long that takes. Never rejects. */
+  /** Resolves once it is connected, however long that takes. Never rejects. */
   readonly ready: Promise<void>;
   /**
-   * Why the producer cannot publish right now, or undefined if it can. Also set for up to 30 s after the broker rejects
+   * Why the producer cannot publish right now, or undefined if it can. Also set for up to 30 s after the log rejects
    * a record for a reason that applies to all records.
    */
   readonly unhealthyReason: string | undefined;
@@ -108,7 +159,7 @@ export interface ConsumerHandler {
    */
   records(partition: TopicPartition, records: readonly ReceivedRecord[], signal: AbortSignal): Promise<void>;
   /**
-   * Called when there are no records to deliver before this offset, because of control records, aborted transactions or
+   * Called when there are no records to deliver before this offset, because the log has a gap, for example after
    * compaction. As with `records`, resolve only when the progress is durable, because the offset is committed next.
    */
   skipped(partition: TopicPartition, nextOffset: bigint): Promise<void>;
@@ -126,15 +177,36 @@ export interface LogRange {
   readonly stable: bigint;
   /** The group's committed offset, if any. */
   readonly committed: bigint | undefined;
-  /** The broker-assigned topic id, which changes if the topic is recreated. Undefined before Kafka 2.8. */
+  /** An id that changes if the topic is recreated. Undefined if the log has none. */
   readonly topicId: string | undefined;
+}
+
+/** Options for a consumer. Durations are in milliseconds. */
+export interface ConsumerOptions {
+  readonly group: string;
+  readonly topic: Pick<TopicLayout, "name" | "maxMessageBytes">;
+  readonly handler: ConsumerHandler;
+  /** The maximum number of records per handler call. Default 500. */
+  readonly batchRecords?: number;
+  /**
+   * How long to wait for a full batch while the log has more records. There is no wait at the end of the log. Default
+   * 250.
+   */
+  readonly batchWaitMs?: number;
+  /** How long shutdown waits for running handlers before aborting them. Default 10 s. */
+  readonly drainMs?: number;
+  /**
+   * How long the member may be unresponsive, or a partition may go unfetched despite lag, before the member is
+   * replaced. An expired session is detected sooner. Default 60 s.
+   */
+  readonly stuckMs?: number;
 }
 
 /** A member of a consumer group. It rejoins when the topic gains partitions, so that they are assigned. */
 export interface Consumer {
   /**
    * Consumes until the signal is aborted, then drains, commits, leaves the group and resolves. Keeps retrying through
-   * unavailable brokers, a missing topic and failed logins (see `unhealthyReason`). Call it once.
+   * an unavailable log, a missing topic and failed logins (see `unhealthyReason`). Call it once.
    */
   run(signal: AbortSignal): Promise<void>;
   /**
@@ -148,17 +220,17 @@ export interface Consumer {
   readonly isJoined: boolean;
   /** What this member owns now. */
   readonly assignment: readonly TopicPartition[];
-  /** The most recent broker-assigned member id, as listed by `Admin.groupMembers`. Undefined before the first join. */
+  /** The most recent member id, as listed by `Admin.groupMembers`. Undefined before the first join. */
   readonly memberId: string | undefined;
 }
 
-/** Administrative requests. Each completes within the connection's request timeout or rejects with a KafkaError. */
-export interface Admin extends AsyncDisposable {
+/** Requests about topics, groups and single records. Each completes within a time limit or rejects with an EventLogError. */
+export interface Admin {
   /** Returns the offset range of every partition of a topic. */
   logRanges(topic: string): Promise<ReadonlyMap<number, Omit<LogRange, "committed">>>;
   /** The offsets that a group has committed; a partition without one is absent. */
   committedOffsets(group: string, topic: string): Promise<ReadonlyMap<number, bigint>>;
-  /** Returns a group's current members, for either group protocol. Empty if the group does not exist. */
+  /** Returns a group's current members. Empty if the group does not exist. */
   groupMembers(group: string): Promise<readonly GroupMember[]>;
   /**
    * Sets the committed offsets of an empty group and verifies them by reading them back. Other partitions keep their
@@ -170,12 +242,13 @@ export interface Admin extends AsyncDisposable {
    * any.
    */
   offsetAt(partition: TopicPartition, timestamp: number): Promise<bigint | undefined>;
-  /** Whether a topic exists. Rejects if the brokers do not respond. */
+  /** Whether a topic exists. Rejects if the log does not respond. */
   hasTopic(name: string): Promise<boolean>;
-  /** The number of partitions of a topic. Rejects if it does not exist. */
-  partitionCount(name: string): Promise<number>;
-  /** Topics by name; one that does not exist is absent. */
-  describeTopics(names: readonly string[]): Promise<ReadonlyMap<string, TopicDescription>>;
+  /**
+   * Returns how long a record may stay in a topic, in milliseconds: the longer of its actual and its configured retention.
+   * Infinity if it is unlimited.
+   */
+  longestRetention(topic: Pick<TopicLayout, "name" | "retentionMs">): Promise<number>;
   /**
    * Returns the record at an offset, or undefined if there is none. Fetches the record's whole batch. Rejects if an
    * open transaction blocks the record.
@@ -183,7 +256,7 @@ export interface Admin extends AsyncDisposable {
   readAt(partition: TopicPartition, offset: bigint): Promise<ReceivedRecord | undefined>;
   /**
    * Returns the first record with the key, scanning from timestamp `since` (milliseconds since 1970). Gives up and
-   * returns undefined after about `maxRecords` records or half the request timeout.
+   * returns undefined after about `maxRecords` records or half the time limit.
    */
   findByKey(
     partition: TopicPartition,
@@ -195,25 +268,16 @@ export interface Admin extends AsyncDisposable {
    * to read or the offset is out of range.
    */
   readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<FetchedRecords | undefined>;
-  /** The current number of brokers in the cluster. */
-  brokerCount(): Promise<number>;
-  /** Creates a topic. Does nothing if it already exists. */
-  createTopic(topic: NewTopic): Promise<void>;
   /**
-   * Sets the given topic configs and keeps the others. Resolves when the controller has committed the change; brokers
-   * apply it shortly afterwards.
-   */
-  changeTopic(name: string, config: Readonly<Record<string, string>>): Promise<void>;
-  /**
-   * The readiness check, limited to 2 s. Returns undefined if the brokers respond and every partition has a leader and
-   * enough in-sync replicas to accept writes. Otherwise returns the reason.
+   * The readiness check, limited to 2 s. Returns undefined if the log responds and every partition accepts writes.
+   * Otherwise returns the reason.
    */
   probe(topics: readonly string[]): Promise<string | undefined>;
 }
 
-/** A consumer group member, as reported by the brokers. */
+/** A consumer group member, as reported by the log. */
 export interface GroupMember {
-  /** Assigned by the brokers on each join. */
+  /** Assigned on each join. */
   readonly id: string;
   /** Chosen by the client. */
   readonly clientId: string;
@@ -223,35 +287,8 @@ export interface GroupMember {
 
 /** The result of one fetch. */
 export interface FetchedRecords {
-  /** Excludes control records and aborted transactions, so it may be empty. */
+  /** Empty if the fetch covered only a gap in the log. */
   readonly records: readonly ReceivedRecord[];
   /** The offset to read from next. */
   readonly next: bigint;
-}
-
-/** The current state of a topic. */
-export interface TopicDescription {
-  readonly name: string;
-  readonly partitions: number;
-  /** The smallest replica count of any partition, including replicas that are still catching up. */
-  readonly replication: number;
-  /** The smallest in-sync replica count of any partition. */
-  readonly inSync: number;
-  /** All configs by name, including broker defaults. Empty if the brokers refused to report them. */
-  readonly config: ReadonlyMap<string, string>;
-  /** The brokers' reason for that refusal. */
-  readonly configRefusal?: string;
-}
-
-/** A topic to create. */
-export interface NewTopic {
-  readonly name: string;
-  readonly partitions: number;
-  readonly replication: number;
-  readonly config: Readonly<Record<string, string>>;
-}
-
-/** A request to Kafka failed. The message names the request, the brokers and the cause. */
-export class KafkaError extends Error {
-  override readonly name = "KafkaError";
 }

@@ -1,8 +1,8 @@
 import { type EventStore } from "#core/store/store.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
-import { loadKafkaClient } from "#event-log/kafka/client.ts";
-import { type Admin, type Producer } from "#event-log/log.ts";
-import { type Topic, topicTable } from "#event-log/kafka/admin/topics.ts";
+import { type EventLog, type Producer } from "#event-log/log.ts";
+import { openEventLog } from "#event-log/open.ts";
+import { type Topic } from "#event-log/topics.ts";
 import { openStoreProvider, SEARCH_SETTINGS, type StoreProvider } from "#event-store/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
@@ -57,7 +57,7 @@ export type ServerProcess = ProcessContext<Exclude<(typeof SETTINGS)[number], "j
 
 /** What more than one feature needs. Anything that a single feature uses is created in its own `feature.ts`. */
 export interface ServerContext extends ServerProcess {
-  readonly kafkaAdmin: Admin;
+  readonly eventLog: EventLog;
   readonly producer: Producer;
   readonly eventsTopic: Topic;
   readonly deadLettersTopic: Topic;
@@ -92,16 +92,15 @@ export interface ServerContext extends ServerProcess {
   readonly streamsEnd: AbortSignal;
 }
 
-/** Creates the shared clients. They connect lazily, so this succeeds while Kafka or PostgreSQL is unavailable. */
+/** Creates the shared clients. They connect lazily, so this succeeds while the log or PostgreSQL is unavailable. */
 export async function createServerContext(process: ServerProcess): Promise<ServerContext> {
   const { config, log, telemetry, resources, stopping } = process;
-  const { kafka, admin } = config;
+  const { admin } = config;
 
-  const client = await loadKafkaClient(kafka.client);
-  const [eventsTopic, deadLettersTopic] = topicTable(config.topics);
-  const kafkaAdmin = resources.use(client.createAdmin({ connection: kafka, log }));
+  const eventLog = resources.use(await openEventLog(config, log));
+  const [eventsTopic, deadLettersTopic] = eventLog.topics;
   const producer = resources.use(
-    client.createProducer({ ...config.producer, connection: kafka, topics: [eventsTopic], log, telemetry }),
+    eventLog.createProducer({ ...config.producer, topics: [eventsTopic], telemetry }),
   );
 
   const adminDatabase = openPool(process, "admin");
@@ -118,7 +117,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
 
   return {
     ...process,
-    kafkaAdmin,
+    eventLog,
     producer,
     eventsTopic,
     deadLettersTopic,

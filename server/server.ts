@@ -37,11 +37,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
     context.tenantTokens.authenticateOr(jwt && keys ? createJwtAuthenticate({ ...jwt, keys }) : rejectOthers),
   );
   const tenantLimiter = createTenantLimiter(config.search.queueWaitMs);
-  const topics = createTopicSetup({
-    admin: context.kafkaAdmin,
-    topics: config.topics,
-    log: log.scope("topics"),
-  });
+  const topics = createTopicSetup({ eventLog: context.eventLog, log: log.scope("topics") });
   const parts = features.map((feature) => feature(context));
   const rpcServices = parts.flatMap((part) => part.rpcServices ?? []);
   const notes = () => parts.flatMap((part) => part.note?.() ?? []);

@@ -2,19 +2,13 @@ import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers/promises";
 import { beforeAll, expect, test, vi } from "vitest";
 
-import { type Admin } from "#event-log/log.ts";
-import { loadConfig } from "#runtime/config.ts";
-import { type Logger } from "#runtime/log.ts";
+import { silentLogger as log } from "#runtime/log.ts";
 
 import { createTopicSetup } from "./topic-setup.ts";
 
-// Makes every sleep return at once, and counts them.
-const clock = { waits: 0 };
+// Makes every sleep return at once.
 beforeAll(() => {
-  const sleep = vi.spyOn(timers, "setTimeout").mockImplementation(() => {
-    clock.waits += 1;
-    return new Promise(setImmediate);
-  });
+  const sleep = vi.spyOn(timers, "setTimeout").mockImplementation(() => new Promise(setImmediate));
   syncBuiltinESMExports();
   return () => {
     sleep.mockRestore();
@@ -22,95 +16,22 @@ beforeAll(() => {
   };
 });
 
-const warn = vi.fn<Logger["warn"]>();
-const log = { warn } as unknown as Logger;
-const topics = {
-  ...loadConfig(["topics"], {}).topics,
-  events: "events",
-  eventsPartitions: 1,
-  eventsRetentionMs: 1,
-  deadLetters: "dlq",
-  deadLettersPartitions: 1,
-  deadLettersRetentionMs: 1,
-};
-
-/** Topics with this many replicas also have a wrong compression.type. */
-const DRIFTED = 5;
-
-/** What one check finds: the replicas of both topics and the number of brokers. */
-type ClusterState = readonly [copies: number, brokers: number, minInSync?: "1"];
-
-/** An admin that reports these states in turn and records which topics are changed. */
-function adminOf(states: readonly ClusterState[], changed: string[] = []): Admin {
-  clock.waits = 0;
-  const now = (): ClusterState => states[Math.min(clock.waits, states.length - 1)]!;
-  const admin: Pick<Admin, "brokerCount" | "describeTopics" | "changeTopic"> = {
-    brokerCount: async () => now()[1],
-    async describeTopics(names) {
-      const [replicas, , minInSync = replicas < 3 ? "1" : "2"] = now();
-      const config = new Map([["min.insync.replicas", minInSync]]);
-      if (replicas === DRIFTED) config.set("compression.type", "producer");
-      const found = { partitions: 1, replication: replicas, inSync: replicas, config };
-      return new Map(names.map((name) => [name, { name, ...found }]));
-    },
-    changeTopic: async (name) => void changed.push(name),
+test("it is ready after setting the topics up once, and then only inspects them", async () => {
+  const inspected = Promise.withResolvers<readonly string[]>();
+  const eventLog = {
+    ensureTopics: vi.fn<() => Promise<string[]>>(async () => ["one", "two"]),
+    inspectTopics: () => inspected.promise,
   };
-  return admin as Admin;
-}
-
-/** The note after one check per state, and the topics that were changed. */
-async function after(
-  ...states: readonly ClusterState[]
-): Promise<{ note: unknown; changed: readonly string[] }> {
-  const changed: string[] = [];
-  const setup = createTopicSetup({ admin: adminOf(states, changed), topics, log });
-  const stop = new AbortController();
-  const running = setup.run(stop.signal);
-  await expect.poll(() => clock.waits).toBeGreaterThanOrEqual(states.length);
-  stop.abort();
-  await running;
-  return { note: setup.note, changed };
-}
-
-test("brokers that join after the topics were created are counted, and the note says what to do", async () => {
-  const { note } = await after([2, 2], [2, 2], [2, 3]);
-  expect(note).toMatch(
-    /^too few replicas: events has 2 of 3, .*kafka-reassign-partitions.*WEIR_TOPIC_REPLICATION/,
-  );
-  const warnings = warn.mock.calls.filter(([message]) => message === "Topics have too few replicas");
-  expect(warnings).toEqual([["Topics have too few replicas", { reason: note }]]);
-});
-
-test("the note stays while brokers are down, and goes once an operator adds the replicas", async () => {
-  expect((await after([2, 3], [2, 2])).note).toMatch("events has 2 of 3");
-  expect((await after([2, 3], [2, 3], [2, 3], [3, 3])).note).toBeUndefined();
-});
-
-test("added replicas that min.insync.replicas does not require yet are reported", async () => {
-  expect((await after([2, 3], [3, 3, "1"])).note).toMatch("events requires only 1 of its 3");
-});
-
-test("a single replica on a single broker is reported", async () => {
-  expect((await after([1, 1], [1, 1])).note).toMatch(/^one replica: events, dlq /);
-});
-
-test("fully replicated topics get no note", async () => {
-  expect((await after([3, 3], [3, 3])).note).toBeUndefined();
-});
-
-test("settings are corrected only at startup, so an operator's later changes stay and are reported", async () => {
-  const { changed, note } = await after([DRIFTED, 5], [DRIFTED, 5], [DRIFTED, 5]);
-  expect(changed).toEqual(["events", "dlq"]);
-  expect(note).toMatch(/^events has compression.type=producer instead of uncompressed, so /);
-});
-
-test("it is ready after the first check", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout"] });
-  const setup = createTopicSetup({ admin: adminOf([[1, 1]]), topics, log });
+  const setup = createTopicSetup({ eventLog, log });
   const stop = new AbortController();
   const running = setup.run(stop.signal);
-  await expect(setup.ready).resolves.toBeUndefined();
+  await setup.ready;
+  vi.useRealTimers();
+  expect(setup).toMatchObject({ unhealthyReason: undefined, note: "one; two" });
+  inspected.resolve([]);
+  await expect.poll(() => setup.note).toBeUndefined();
   stop.abort();
   await running;
-  vi.useRealTimers();
+  expect(eventLog.ensureTopics).toHaveBeenCalledOnce();
 });

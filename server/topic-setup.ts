@@ -1,20 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Admin, KafkaError } from "#event-log/log.ts";
-import {
-  describeConfigs,
-  describeUnderReplication,
-  ensureTopics,
-  findTopics,
-  type FoundTopic,
-  logTopicChanges,
-  TopicMismatchError,
-  type TopicSettings,
-} from "#event-log/kafka/admin/topics.ts";
+import { EventLogError, TopicMismatchError } from "#event-log/errors.ts";
+import { type EventLog } from "#event-log/log.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
-/** Makes sure that the topics exist, however late the brokers become available. */
+/** Makes sure that the topics exist, however late the log becomes available. */
 export interface TopicSetup extends Service {
   /** Whether the first check has succeeded or failed. Until then `unhealthyReason` names no cause. */
   readonly checked: boolean;
@@ -26,52 +17,27 @@ export interface TopicSetup extends Service {
 
 const RETRY_MS = 1_000;
 const NOT_CHECKED = "the topics have not been checked yet";
-/** How long startup waits for unresponsive brokers. */
+/** How long startup waits for an unresponsive log. */
 const FIRST_CHECK_MS = 3_000;
-/** How often the topics are inspected. Brokers may still be starting, or an operator may change a topic. */
+/** How often the topics are inspected. Replicas may still be starting, or an operator may change a topic. */
 const CHECK_INTERVAL_MS = 60_000;
 
 /** Options of {@link createTopicSetup}. */
 export interface TopicSetupOptions {
-  readonly admin: Admin;
-  readonly topics: TopicSettings;
+  readonly eventLog: Pick<EventLog, "ensureTopics" | "inspectTopics">;
   readonly log: Logger;
 }
 
 /**
- * Creates the topics, retrying every second until the brokers respond. A topic that does not match the settings ends
+ * Creates the topics, retrying every second until the log responds. A topic that does not match the settings ends
  * the process. Once the topics exist they are only inspected, so an operator's changes last until the next start.
- * `ready` resolves after the first attempt, whatever its result, or after FIRST_CHECK_MS: a server without brokers
+ * `ready` resolves after the first attempt, whatever its result, or after FIRST_CHECK_MS: a server without its log
  * starts and reports that it is not ready.
  */
-export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOptions): TopicSetup {
+export function createTopicSetup({ eventLog, log }: TopicSetupOptions): TopicSetup {
   let unhealthyReason: string | undefined = NOT_CHECKED;
-  let wanted = 0;
   let warnings: readonly string[] = [];
   const checked = Promise.withResolvers<void>();
-
-  const setUp = async (): Promise<void> => {
-    const topics = await ensureTopics(admin, settings);
-    logTopicChanges(log, topics);
-    updateNote(topics);
-    unhealthyReason = undefined;
-    checked.resolve();
-  };
-
-  const updateNote = (topics: readonly FoundTopic[]): void => {
-    // Never lowered, because a broker may be down only temporarily.
-    wanted = Math.max(wanted, ...topics.map(({ wantedReplication }) => wantedReplication));
-    const missing = describeUnderReplication(
-      topics.map((topic) => ({ ...topic, wantedReplication: wanted })),
-    );
-    if (missing !== undefined && !warnings.includes(missing))
-      log.warn("Topics have too few replicas", { reason: missing });
-    const configs = describeConfigs(topics);
-    for (const reason of configs)
-      if (!warnings.includes(reason)) log.warn("Check a topic's settings", { reason });
-    const replicas = missing ?? describeSingleReplicas(topics);
-    warnings = replicas === undefined ? configs : [replicas, ...configs];
-  };
 
   return {
     name: "topics",
@@ -81,12 +47,14 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
       signal.addEventListener("abort", () => clearTimeout(timer), { once: true });
       while (unhealthyReason !== undefined && !signal.aborted) {
         try {
-          await setUp();
+          warnings = await eventLog.ensureTopics(log);
+          unhealthyReason = undefined;
+          checked.resolve();
         } catch (error) {
           if (error instanceof TopicMismatchError) throw error;
           const message = error instanceof Error ? error.message : String(error);
           if (message !== unhealthyReason) {
-            const isExpected = error instanceof KafkaError;
+            const isExpected = error instanceof EventLogError;
             log.warn("Cannot check the topics yet", isExpected ? { reason: message } : { error });
             if (isExpected) log.debug("Topic check failed", { error });
           }
@@ -97,8 +65,8 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
       }
       while (!signal.aborted) {
         await sleep(CHECK_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
-        // The readiness probe reports broker failures.
-        if (!signal.aborted) await findTopics(admin, settings).then(updateNote, () => undefined);
+        // The readiness probe reports an unavailable log.
+        if (!signal.aborted) warnings = await eventLog.inspectTopics(log).catch(() => warnings);
       }
     },
     get checked() {
@@ -111,10 +79,4 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
       return warnings.length === 0 ? undefined : warnings.join("; ");
     },
   };
-}
-
-function describeSingleReplicas(topics: readonly FoundTopic[]): string | undefined {
-  const single = topics.filter(({ replication }) => replication === 1).map(({ name }) => name);
-  if (single.length === 0) return undefined;
-  return `one replica: ${single.join(", ")} are stored on one broker each, so losing its disk loses their records`;
 }

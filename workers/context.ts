@@ -3,9 +3,8 @@ import { hostname } from "node:os";
 
 import { type EventStore } from "#core/store/store.ts";
 import { type StoreMaintenance } from "#core/store/maintenance.ts";
-import { type KafkaClient, loadKafkaClient } from "#event-log/kafka/client.ts";
-import { type Admin, type Producer } from "#event-log/log.ts";
-import { topicTable } from "#event-log/kafka/admin/topics.ts";
+import { type EventLog, type Producer } from "#event-log/log.ts";
+import { openEventLog } from "#event-log/open.ts";
 import { openStoreProvider, type StoreProvider } from "#event-store/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
@@ -43,13 +42,12 @@ export interface WorkerContext extends WorkerProcess {
   readonly maintenance: StoreMaintenance<Tx>;
   /** Absent if PostgreSQL keeps the events. */
   readonly clusterHealth?: StoreProvider["clusterHealth"];
-  readonly kafka: KafkaClient;
-  readonly admin: Admin;
+  readonly eventLog: EventLog;
   /** The shared producer, created on first use. */
   readonly producer: () => Producer;
 }
 
-/** Creates the shared clients, which are closed when the process stops. Kafka and PostgreSQL need not be available yet. */
+/** Creates the shared clients, which are closed when the process stops. The log and PostgreSQL need not be available yet. */
 export async function createWorkerContext(context: WorkerProcess): Promise<WorkerContext> {
   const { config, log, telemetry, tracer, resources } = context;
   const db = resources.use(
@@ -60,23 +58,16 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
       tracer,
     }),
   );
-  const kafka = await loadKafkaClient(config.kafka.client);
-  const admin = resources.use(kafka.createAdmin({ connection: config.kafka, log }));
+  const eventLog = resources.use(await openEventLog(config, log));
   resources.use(observePool(telemetry, "write", db));
 
   let sharedProducer: Producer | undefined;
   const producer = (): Producer =>
     (sharedProducer ??= resources.use(
-      kafka.createProducer({
-        ...config.producer,
-        connection: config.kafka,
-        topics: topicTable(config.topics),
-        log,
-        telemetry,
-      }),
+      eventLog.createProducer({ ...config.producer, topics: eventLog.topics, telemetry }),
     ));
   const workerId = `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`;
-  return { ...context, workerId, db, ...(await openStore(context, db)), kafka, admin, producer };
+  return { ...context, workerId, db, ...(await openStore(context, db)), eventLog, producer };
 }
 
 async function openStore(

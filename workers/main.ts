@@ -1,4 +1,3 @@
-import { topicTable } from "#event-log/kafka/admin/topics.ts";
 import { createStoreWatch } from "#event-store/watch.ts";
 import { probe } from "#postgres/db/pool.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
@@ -35,7 +34,7 @@ const FEATURES: Readonly<Record<Exclude<RoleName, "deliver">, Feature>> = {
  */
 async function start(worker: WorkerProcess): Promise<readonly (Service | readonly Service[])[]> {
   const context = await createWorkerContext(worker);
-  const { config, log, telemetry, stopping, db, admin, clusterHealth } = context;
+  const { config, log, telemetry, stopping, db, eventLog, clusterHealth } = context;
   // It comes first, because storing hands new deliveries to its scheduler.
   const deliver = config.workers.roles.includes("deliver") ? deliverFeature(context) : undefined;
   const roles = [...new Set(config.workers.roles)].map((name) =>
@@ -50,7 +49,7 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
     port: config.workers.port,
     roles,
     dependencies: {
-      kafka: () => admin.probe(topicTable(config.topics).map(({ name }) => name)),
+      kafka: () => eventLog.admin.probe(eventLog.topics.map(({ name }) => name)),
       postgresql: () => probe(db),
       ...(clusterHealth && { opensearch: async () => (await clusterHealth()).reason }),
     },

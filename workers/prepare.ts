@@ -2,17 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Age } from "#core/store/age.ts";
 import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
-import { isRefusal } from "#event-log/kafka/errors.ts";
-import { type Admin } from "#event-log/log.ts";
-import {
-  describeConfigs,
-  describeUnderReplication,
-  ensureTopics,
-  logTopicChanges,
-  TopicMismatchError,
-  type TopicSettings,
-  TopicsMissingError,
-} from "#event-log/kafka/admin/topics.ts";
+import { RequestRefusedError, TopicMismatchError, TopicsMissingError } from "#event-log/errors.ts";
+import { type EventLog } from "#event-log/log.ts";
 import { migrate, prepareStore } from "#event-store/setup.ts";
 import { certificateRemedy, classify } from "#postgres/db/errors.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -25,8 +16,7 @@ export interface PrepareOptions {
   readonly retention?: Age | undefined;
   /** The cluster that keeps the events. Default: PostgreSQL keeps them. */
   readonly opensearch?: OpenSearchConfig | undefined;
-  readonly admin: Admin;
-  readonly topics: TopicSettings;
+  readonly eventLog: EventLog;
   /** How long to wait for a service that is still starting, in milliseconds. */
   readonly waitMs: number;
   readonly log: Logger;
@@ -35,7 +25,7 @@ export interface PrepareOptions {
 const RETRY_MS = 500;
 
 /**
- * Migrates the database, prepares the event store and creates missing topics. PostgreSQL and Kafka are
+ * Migrates the database, prepares the event store and creates missing topics. The database and the log are
  * handled concurrently, and each is waited for. Safe to run again, and from several processes at once.
  *
  * Returns one error message for each service that failed.
@@ -44,8 +34,7 @@ export async function prepare({
   databaseUrl,
   retention,
   opensearch,
-  admin,
-  topics,
+  eventLog,
   waitMs,
   log,
 }: PrepareOptions): Promise<readonly string[]> {
@@ -72,20 +61,14 @@ export async function prepare({
         ),
     ),
     withRetries(
-      "Kafka",
-      { waitMs, log, isTransient: (error) => !(error instanceof TopicMismatchError || isRefusal(error)) },
-      async () => {
-        const found = await ensureTopics(admin, topics);
-        logTopicChanges(log, found);
-        for (const reason of describeConfigs(found)) log.warn("Check a topic's settings", { reason });
-        for (const { name, partitions, replication, created } of found) {
-          if (!created) log.info("Topic exists", { topic: name, partitions, replication });
-          if (replication === 1)
-            log.warn("A topic has only one replica: losing its disk loses the log", { topic: name });
-        }
-        const missing = describeUnderReplication(found);
-        if (missing !== undefined) log.warn("Topics have too few replicas", { reason: missing });
+      eventLog.name,
+      {
+        waitMs,
+        log,
+        isTransient: (error) =>
+          !(error instanceof TopicMismatchError || error instanceof RequestRefusedError),
       },
+      () => eventLog.ensureTopics(log, { isVerbose: true }),
     ),
   ]);
   return errors.filter((error) => error !== undefined);
@@ -112,7 +95,7 @@ interface RetryOptions {
 async function withRetries(
   service: string,
   { waitMs, log, isTransient, remedy }: RetryOptions,
-  work: () => Promise<void>,
+  work: () => Promise<unknown>,
 ): Promise<string | undefined> {
   const deadline = performance.now() + waitMs;
   let awaited: string | undefined;

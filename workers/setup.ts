@@ -1,4 +1,4 @@
-import { loadKafkaClient } from "#event-log/kafka/client.ts";
+import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { ConfigError, loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 
@@ -10,17 +10,15 @@ const WAIT_MS = 60_000;
 /** Prepares the database and the topics. Returns one line per error. */
 async function setup(): Promise<readonly string[]> {
   try {
-    const config = loadConfig(["process", "database", "opensearch", "kafka", "topics", "maintenance"]);
+    const config = loadConfig(["process", "database", "opensearch", ...LOG_SETTINGS, "maintenance"]);
     const { logLevel: level, logFormat: format } = config.process;
     const log = await createLogger({ name: "setup", level, format });
-    const client = await loadKafkaClient(config.kafka.client);
-    await using admin = client.createAdmin({ connection: config.kafka, log });
+    await using eventLog = await openEventLog(config, log);
     return await prepare({
       databaseUrl: config.database.url,
       retention: config.maintenance.retention,
       opensearch: config.opensearch.cluster,
-      admin,
-      topics: config.topics,
+      eventLog,
       waitMs: WAIT_MS,
       log,
     });

@@ -1,10 +1,9 @@
-import { ensureTopics, topicTable } from "#event-log/kafka/admin/topics.ts";
+import { openEventLog } from "#event-log/open.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { type Platform } from "../../test/faults/platform.ts";
-import { kafkaClient } from "../../test/support/kafka-client.ts";
 import { silentLogger as log } from "../../test/support/logger.ts";
 import { createRelay } from "../../workers/outbox/relay.ts";
 import { describeRatio, printRow } from "../support/report.ts";
@@ -40,14 +39,12 @@ export async function compareDrain(platform: Platform, options: DrainOptions): P
     WEIR_KAFKA_BROKERS: platform.brokers,
     WEIR_TOPIC_EVENTS: "bench.events",
   });
-  const connection = config.kafka;
-  await ensureTopics(stack.use(kafkaClient.createAdmin({ connection, log })), config.topics);
-  const topics = topicTable(config.topics);
+  const eventLog = stack.use(await openEventLog(config, log));
+  await eventLog.ensureTopics(log);
+  const { topics } = eventLog;
   const [{ name: topic, partitions }] = topics;
   const telemetry = createTelemetry(log);
-  const producer = stack.use(
-    kafkaClient.createProducer({ ...config.producer, connection, topics, log, telemetry }),
-  );
+  const producer = stack.use(eventLog.createProducer({ ...config.producer, topics, telemetry }));
   await producer.ready;
 
   const small = stack.use(await createApplication(platform, "small"));

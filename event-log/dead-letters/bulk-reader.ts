@@ -11,14 +11,14 @@ import {
   type DeadLetterLookup,
 } from "./reader.ts";
 import { type Admin, type FetchedRecords, type ReceivedRecord } from "../log.ts";
-import { type Topic } from "../kafka/admin/topics.ts";
+import { type Topic } from "../topics.ts";
 
 /** Reads many dead letters, each once. It needs few fetches if they are read roughly in the order they were written. */
 export interface DeadLetterBulkReader {
   /**
    * Reads a dead letter, or returns undefined if the topic no longer has it. If the known position has been deleted, no
-   * other copy is searched for, because the index holds the latest position. Rejects with a KafkaError if the brokers
-   * do not respond.
+   * other copy is searched for, because the index holds the latest position. Rejects with an EventLogError if the log
+   * does not respond.
    */
   read(lookup: DeadLetterLookup): Promise<Result<DeadLetter> | undefined>;
 }

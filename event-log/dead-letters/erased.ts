@@ -38,7 +38,7 @@ export interface Judged<Cursor> {
 
 /**
  * Judges a page of dead letters by their records until `performance.now()` reaches `until`, but at least one. Rejects with a
- * KafkaError if the brokers do not respond.
+ * EventLogError if the log does not respond.
  */
 export async function judgeDeadLetters<Cursor>(
   reader: DeadLetterBulkReader,

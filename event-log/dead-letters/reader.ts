@@ -6,7 +6,7 @@ import { type Result } from "#core/reason.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 
 import { type Admin, type OutgoingRecord, type ReceivedRecord } from "../log.ts";
-import { type Topic } from "../kafka/admin/topics.ts";
+import { type Topic } from "../topics.ts";
 
 /** Identifies a dead letter to read. Topic, partition and offset are those of the failed record. */
 export interface DeadLetterLookup extends LogPosition {
@@ -34,7 +34,7 @@ const MAX_SEARCHED = 20_000;
  * partition by key, scanning at most 20,000 records from its write time.
  *
  * Returns undefined if it is not found or the known position has been deleted (the index holds the latest position).
- * Rejects with a KafkaError if the brokers do not respond.
+ * Rejects with an EventLogError if the log does not respond.
  *
  * @param starts Reuse this across calls to avoid one request per deleted dead letter.
  */

@@ -5,8 +5,9 @@ import { REPLAY_ATTEMPT } from "#core/dead-letters/replay.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { decodeUtf8 } from "#core/encoding/utf8.ts";
 
-import { KafkaError, type Producer, type ReceivedRecord } from "../log.ts";
-import { type Topic } from "../kafka/admin/topics.ts";
+import { EventLogError } from "../errors.ts";
+import { type Producer, type ReceivedRecord } from "../log.ts";
+import { type Topic } from "../topics.ts";
 
 /** Options for a dead-letter writer. */
 export interface DeadLetterWriterOptions {
@@ -28,7 +29,7 @@ export interface DeadLetterReceipt {
 }
 
 /**
- * Dead-letters a record. Resolves once the dead letter is durable. Rejects with a KafkaError if that is uncertain, in
+ * Dead-letters a record. Resolves once the dead letter is durable. Rejects with an EventLogError if that is uncertain, in
  * which case a retry may write a duplicate under the same key. `detail` is a human-readable explanation.
  */
 export type DeadLetterWriter = (
@@ -72,7 +73,7 @@ export function createDeadLetterWriter({
       signal,
     );
     if (result.outcome === "acknowledged") return { position: result.position, time: now, attempt };
-    throw new KafkaError(
+    throw new EventLogError(
       `Writing dead letter ${deadLetter.id} to ${topic.name} was not acknowledged: ${result.detail}`,
     );
   };

@@ -2,8 +2,9 @@ import { type Logger } from "#runtime/log.ts";
 
 import { type ConnectionOptions } from "./connection.ts";
 import { type Fetched } from "./consumer/partition-reader.ts";
-import { type Admin, type OutgoingRecord, type TopicPartition } from "../log.ts";
-import { type Topic } from "./admin/topics.ts";
+import { type OutgoingRecord, type TopicPartition } from "../log.ts";
+import { type Topic } from "../topics.ts";
+import { type KafkaAdmin } from "./admin/kafka-admin.ts";
 
 /** The part that each client library implements. All other Kafka code is shared between the libraries. */
 export interface Adapter {
@@ -132,9 +133,10 @@ export interface AdminSessionOptions {
  * `destroy`.
  */
 export interface AdminSession extends Omit<
-  Admin,
+  KafkaAdmin,
   | "probe"
   | "hasTopic"
+  | "longestRetention"
   | "partitionCount"
   | "readAt"
   | "findByKey"

@@ -1,8 +1,9 @@
 import { type Adapter, type AdminSessionOptions } from "./adapter.ts";
 import { createAdmin } from "./admin/admin.ts";
-import { createConsumer, type ConsumerOptions } from "./consumer/consumer.ts";
-import { type Admin, type Consumer, type Producer } from "../log.ts";
-import { createProducer, type ProducerOptions } from "./producer/producer.ts";
+import { createConsumer, type KafkaConsumerOptions } from "./consumer/consumer.ts";
+import { type Consumer, type Producer } from "../log.ts";
+import { type KafkaAdmin } from "./admin/kafka-admin.ts";
+import { createProducer, type KafkaProducerOptions } from "./producer/producer.ts";
 
 /** The supported client libraries, keyed by their WEIR_KAFKA_CLIENT value. Only the selected one is loaded. */
 const ADAPTERS: Readonly<Record<KafkaClientName, () => Promise<Adapter>>> = {
@@ -15,9 +16,9 @@ export type KafkaClientName = "kafkajs" | "platformatic";
 
 /** Creates producers, consumers and admin clients backed by one client library. */
 export interface KafkaClient {
-  createProducer(options: ProducerOptions): Producer;
-  createConsumer(options: ConsumerOptions): Consumer;
-  createAdmin(options: AdminSessionOptions): Admin;
+  createProducer(options: KafkaProducerOptions): Producer;
+  createConsumer(options: KafkaConsumerOptions): Consumer;
+  createAdmin(options: AdminSessionOptions): KafkaAdmin;
 }
 
 /** Loads a client library. */

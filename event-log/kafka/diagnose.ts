@@ -3,19 +3,14 @@ import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { silentLogger } from "#runtime/log.ts";
 
-import { deliveryTopicLayouts } from "./admin/delivery-topics.ts";
-import {
-  describeDeviation,
-  type Deviation,
-  essentialConfig,
-  type TopicLayout,
-} from "./admin/topic-config.ts";
-import { findTopics, type FoundTopic, replicationForNewTopics, topicTable } from "./admin/topics.ts";
+import { describeDeviation, type Deviation, essentialConfig } from "./admin/topic-config.ts";
+import { findTopics, type FoundTopic, replicationForNewTopics } from "./admin/topics.ts";
 import { loadKafkaClient } from "./client.ts";
 import { errorText } from "./errors.ts";
 import { bearerToken } from "./login/bearer.ts";
 import type { Inspector, Right } from "./platformatic/inspector.ts";
-import { type Admin } from "../log.ts";
+import { deliveryTopicLayouts, type TopicLayout, topicTable } from "../topics.ts";
+import { type KafkaAdmin } from "./admin/kafka-admin.ts";
 import { within } from "./waiting.ts";
 
 /** The groups of settings that {@link diagnoseKafka} reads. */
@@ -25,7 +20,7 @@ export type KafkaDiagnosisSettings = Pick<
 >;
 
 interface Context extends KafkaDiagnosisSettings {
-  readonly admin: Admin;
+  readonly admin: KafkaAdmin;
   readonly inspector: Inspector;
 }
 
@@ -46,7 +41,7 @@ const RELEASES = [
   ["2.8", "Produce", 9],
 ] as const;
 
-/** Loads the libraries that {@link diagnoseKafka} needs. That blocks the event loop, for seconds on a busy machine. */
+/** Loads the libraries that {@link diagnoseKafka} needs. */
 export async function loadKafkaLibraries({ kafka }: Pick<Config, "kafka">): Promise<void> {
   await Promise.all([loadKafkaClient(kafka.client), import("./platformatic/inspector.ts")]);
 }
@@ -86,7 +81,7 @@ export async function diagnoseKafka(settings: KafkaDiagnosisSettings): Promise<F
 }
 
 async function checkConnection(
-  admin: Admin,
+  admin: KafkaAdmin,
   { tls, sasl, requestTimeoutMs }: Config["kafka"],
 ): Promise<Finding> {
   const check = "Kafka connection";
@@ -293,7 +288,7 @@ function settingPrefix({ holds }: FoundTopic): string {
   return holds === "events" ? "WEIR_TOPIC_EVENTS" : "WEIR_TOPIC_DEAD_LETTERS";
 }
 
-async function checkReplication(admin: Admin, topic: FoundTopic): Promise<Finding> {
+async function checkReplication(admin: KafkaAdmin, topic: FoundTopic): Promise<Finding> {
   const { name, replication, wantedReplication } = topic;
   const check = `Kafka replication of ${name}`;
   const unhealthyReason = await admin.probe([name]);

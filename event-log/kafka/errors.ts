@@ -1,3 +1,10 @@
+import { EventLogError } from "../errors.ts";
+
+/** A request to Kafka failed. */
+export class KafkaError extends EventLogError {
+  override readonly name = "KafkaError";
+}
+
 /** Unwraps an error down to its innermost cause. */
 export function rootCause(error: unknown): unknown {
   let cause = error;

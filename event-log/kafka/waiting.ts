@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-
-import { KafkaError } from "../log.ts";
+import { KafkaError } from "./errors.ts";
 
 /** Awaits `work`, but rejects with a KafkaError on timeout or abort. `work` itself is not cancelled. */
 export async function within<T>(

@@ -1,5 +1,4 @@
-import { topicTable } from "#event-log/kafka/admin/topics.ts";
-import { loadKafkaClient } from "#event-log/kafka/client.ts";
+import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
@@ -16,14 +15,14 @@ const BAD_RECORDS = [
   },
 ];
 
-/** Writes a few bad records straight to Kafka, as a careless producer would. Ingest would have rejected them. */
+/** Writes a few bad records straight to the log, as a careless producer would. Ingest would have rejected them. */
 export async function causeDeadLetters(): Promise<void> {
-  const config = loadConfig(["kafka", "topics"]);
+  const config = loadConfig(LOG_SETTINGS);
   const log = await createLogger({ name: "demo", level: "warn", format: "json" });
-  const [topic] = topicTable(config.topics);
+  await using eventLog = await openEventLog(config, log);
+  const [topic] = eventLog.topics;
   await using telemetry = createTelemetry(log);
-  const kafka = await loadKafkaClient(config.kafka.client);
-  await using producer = kafka.createProducer({ connection: config.kafka, topics: [topic], log, telemetry });
+  await using producer = eventLog.createProducer({ topics: [topic], telemetry });
   for (const { headers, value } of BAD_RECORDS) {
     const record = { topic: topic.name, partition: 0, key: null, timestamp: Date.now() };
     await producer.publish({ ...record, headers, value: Buffer.from(value) });

@@ -10,7 +10,7 @@ export function accountingFeature(context: ServerContext): FeatureParts {
     database: context.readDatabase,
     store: context.storeOn(context.readDatabase),
     schema: context.schema,
-    admin: context.kafkaAdmin,
+    admin: context.eventLog.admin,
   });
   return { rpcServices: [rpcService(AccountingService, ["kafka", "postgresql", "opensearch"], service)] };
 }

@@ -2,7 +2,8 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 
 import { type EventReader } from "#core/store/store.ts";
-import { type Admin, KafkaError } from "#event-log/log.ts";
+import { EventLogError } from "#event-log/errors.ts";
+import { type Admin } from "#event-log/log.ts";
 import { type AccountingService, type AuditLogResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
@@ -95,7 +96,7 @@ function capacityReached(): ConnectError {
 }
 
 function toAuditError(error: unknown, source: ReadSource): unknown {
-  if (!(error instanceof KafkaError)) return toReadError(error, source) ?? error;
+  if (!(error instanceof EventLogError)) return toReadError(error, source) ?? error;
   return toConnectError(
     {
       code: Code.Unavailable,

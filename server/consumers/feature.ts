@@ -8,7 +8,8 @@ import { createConsumerAdmin } from "./service.ts";
 
 /** Lets operators inspect, pause, resume and restart consumers. */
 export function consumersFeature(context: ServerContext): FeatureParts {
-  const { config, adminDatabase: database, kafkaAdmin: admin } = context;
+  const { config, adminDatabase: database, eventLog } = context;
+  const { admin, clientId } = eventLog;
   const store = context.storeOn(database);
   const runner = createRestartRunner({
     database,
@@ -22,7 +23,7 @@ export function consumersFeature(context: ServerContext): FeatureParts {
     database,
     store,
     admin,
-    clientId: config.kafka.clientId,
+    clientId,
     runner,
     withPermit: context.adminLimiter,
     stopping: context.streamsEnd,

@@ -2,7 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Reason } from "#core/reason.ts";
 import { type EventWriter } from "#core/store/writer.ts";
-import { type Admin, KafkaError } from "#event-log/log.ts";
+import { EventLogError } from "#event-log/errors.ts";
+import { type Admin } from "#event-log/log.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { OtherGroupError } from "#postgres/consumers/claims.ts";
 import { listMembers, readControl } from "#postgres/consumers/control.ts";
@@ -111,7 +112,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
       });
       return { members, isWorking, error: "" };
     } catch (error) {
-      if (!(error instanceof KafkaError)) throw error;
+      if (!(error instanceof EventLogError)) throw error;
       return { members: undefined, isWorking, error: error.message };
     }
   }
@@ -161,7 +162,9 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
       }
       return [];
     } catch (error) {
-      return error instanceof KafkaError ? ["KAFKA_UNAVAILABLE", error.message] : ["INTERNAL", String(error)];
+      return error instanceof EventLogError
+        ? ["KAFKA_UNAVAILABLE", error.message]
+        : ["INTERNAL", String(error)];
     }
   }
 

@@ -1,5 +1,6 @@
-import { firstTimestamp } from "#event-log/kafka/admin/first-timestamp.ts";
-import { type Admin, type GroupMember as JoinedMember, KafkaError, type LogRange } from "#event-log/log.ts";
+import { EventLogError } from "#event-log/errors.ts";
+import { firstTimestamp } from "#event-log/first-timestamp.ts";
+import { type Admin, type GroupMember as JoinedMember, type LogRange } from "#event-log/log.ts";
 import { type Checkpoint, listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import {
   type GroupControl,
@@ -84,7 +85,7 @@ export async function takeSnapshot(
     return { ...known, ...offsets, unknown: "" };
   } catch (error) {
     signal.throwIfAborted();
-    if (!limit.aborted && !(error instanceof KafkaError)) throw error;
+    if (!limit.aborted && !(error instanceof EventLogError)) throw error;
     const why = limit.aborted
       ? `Kafka did not respond within ${KAFKA_TIMEOUT_MS / 1_000} s`
       : (error as Error).message;

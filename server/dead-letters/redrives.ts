@@ -6,7 +6,7 @@ import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, type PageTokenQuery } from "#core/search/page-token.ts";
 import { type Violation } from "#core/reason.ts";
 import { planByIndex, type ReplayOwner } from "#core/dead-letters/replay.ts";
-import { type Topic } from "#event-log/kafka/admin/topics.ts";
+import { type Topic } from "#event-log/topics.ts";
 import {
   type DeadLetterAdminService,
   type RedriveSchema,

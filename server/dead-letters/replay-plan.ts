@@ -10,7 +10,7 @@ import {
 } from "#core/dead-letters/replay.ts";
 import { type LogStarts, readDeadLetter } from "#event-log/dead-letters/reader.ts";
 import { type Admin } from "#event-log/log.ts";
-import { type Topic } from "#event-log/kafka/admin/topics.ts";
+import { type Topic } from "#event-log/topics.ts";
 import {
   findDeadLetters,
   type IndexedDeadLetter,

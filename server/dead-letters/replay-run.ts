@@ -7,7 +7,8 @@ import { type LogPosition } from "#core/event.ts";
 import { type Reason, type Result } from "#core/reason.ts";
 import { planReplay } from "#core/dead-letters/replay.ts";
 import { replayRecord } from "#event-log/dead-letters/reader.ts";
-import { KafkaError, type Producer } from "#event-log/log.ts";
+import { EventLogError } from "#event-log/errors.ts";
+import { type Producer } from "#event-log/log.ts";
 import { ReplayAction, ReplayOutcome, type ReplayStepSchema } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import {
   type IndexedDeadLetter,
@@ -163,7 +164,8 @@ async function publish(
     read = await abortable(fetchDeadLetter(options, letter), signal);
   } catch (error) {
     if (signal.aborted) return deadlineExceeded;
-    if (error instanceof KafkaError) return unavailable(`Could not read the dead letter: ${error.message}`);
+    if (error instanceof EventLogError)
+      return unavailable(`Could not read the dead letter: ${error.message}`);
     throw error;
   }
   // Plan again, because the dead letter may have changed or left the topic since the first read.

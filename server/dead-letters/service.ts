@@ -4,7 +4,8 @@ import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
 import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
 import { readDeadLetter } from "#event-log/dead-letters/reader.ts";
-import { type Admin, KafkaError } from "#event-log/log.ts";
+import { EventLogError } from "#event-log/errors.ts";
+import { type Admin } from "#event-log/log.ts";
 import { type DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 import {
@@ -125,7 +126,7 @@ async function countRecords(admin: Pick<Admin, "logRanges">, topic: string): Pro
     const ranges = await admin.logRanges(topic);
     return [...ranges.values()].reduce((sum, { start, end }) => sum + end - start, 0n);
   } catch (error) {
-    if (error instanceof KafkaError) return undefined;
+    if (error instanceof EventLogError) return undefined;
     throw error;
   }
 }

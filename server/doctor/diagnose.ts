@@ -1,4 +1,9 @@
-import { diagnoseKafka, loadKafkaLibraries } from "#event-log/kafka/diagnose.ts";
+import {
+  diagnoseEventLog,
+  loadEventLogLibraries,
+  LOG_DIAGNOSIS_SETTINGS,
+  LOG_SETTINGS,
+} from "#event-log/open.ts";
 import { diagnosePostgres } from "#postgres/diagnose.ts";
 import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
 import { type Config, ConfigError, loadConfig } from "#runtime/config.ts";
@@ -12,7 +17,7 @@ import { checkTokens } from "./tokens.ts";
 /** Runs every check whose settings are valid, concurrently, and returns the findings in a fixed order. Changes nothing. */
 export async function diagnose(sampleToken: string | undefined): Promise<readonly Finding[]> {
   // Before any connection is opened, so that loading does not use up its timeout. The Kafka check reports a failure.
-  await run("Kafka", ["kafka"], (config) => loadKafkaLibraries(config).then(() => []));
+  await run("Kafka", LOG_SETTINGS, (config) => loadEventLogLibraries(config).then(() => []));
   const findings = await Promise.all([
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
@@ -21,7 +26,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     ),
     run("Event store", ["database", "opensearch"], checkStore),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
-    run("Kafka", ["kafka", "topics", "deliveryTopics", "delivery", "workers"], diagnoseKafka),
+    run("Kafka", LOG_DIAGNOSIS_SETTINGS, diagnoseEventLog),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),
   ]);

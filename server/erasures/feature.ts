@@ -9,7 +9,7 @@ export function erasuresFeature(context: ServerContext): FeatureParts {
     ...context.persist,
     database: context.adminDatabase,
     store: context.storeOn(context.readDatabase),
-    admin: context.kafkaAdmin,
+    admin: context.eventLog.admin,
     events: context.eventsTopic,
     letters: context.deadLettersTopic,
     outboxes: [...context.outboxes.databases.keys()],

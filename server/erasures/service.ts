@@ -4,7 +4,7 @@ import { type ErasedItem, type ErasureCounts } from "#core/erasures/erasure.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { createViolationCollector } from "#core/violations.ts";
-import { longestRetention, type Topic } from "#event-log/kafka/admin/topics.ts";
+import { type Topic } from "#event-log/topics.ts";
 import { type ErasureService, type StartErasureRequest } from "#gen/weir/admin/v1/erasure_pb.ts";
 import {
   cancelErasure,
@@ -55,7 +55,7 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
     context: HandlerContext,
   ): Promise<Planned> {
     const expiryIn = async (of: Topic): Promise<bigint | null> => {
-      const retentionMs = await longestRetention(admin, of);
+      const retentionMs = await admin.longestRetention(of);
       return retentionMs === Infinity ? null : toMicrosWithin(now + retentionMs);
     };
     return {

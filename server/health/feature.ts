@@ -37,7 +37,7 @@ export function createHealth(
   context: ServerContext,
   { rpcServices, topics, keys, notes }: HealthSubjects,
 ): HealthParts {
-  const { kafkaAdmin, producer, eventsTopic, schema } = context;
+  const { eventLog, producer, eventsTopic, schema } = context;
   const opensearch = context.clusterHealth && watchCluster(context.clusterHealth, context);
   const isUsed = (name: Dependency): boolean => name !== "opensearch" || opensearch !== undefined;
   const readiness = createReadiness({
@@ -46,7 +46,7 @@ export function createHealth(
       kafka: async () =>
         (topics.checked ? topics.unhealthyReason : undefined) ??
         producer.unhealthyReason ??
-        (await kafkaAdmin.probe([eventsTopic.name])) ??
+        (await eventLog.admin.probe([eventsTopic.name])) ??
         topics.unhealthyReason,
       postgresql: () => schema.probe(),
       ...(opensearch && { opensearch: opensearch.probe }),

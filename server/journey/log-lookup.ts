@@ -1,7 +1,8 @@
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type Result } from "#core/reason.ts";
 import { REPLAY_OF } from "#core/dead-letters/replay.ts";
-import { type Admin, KafkaError, type LogRange } from "#event-log/log.ts";
+import { EventLogError } from "#event-log/errors.ts";
+import { type Admin, type LogRange } from "#event-log/log.ts";
 import { decodeRecord } from "#event-log/record.ts";
 
 import { abortable } from "../http/deadlines.ts";
@@ -63,7 +64,7 @@ export function createLogLookup(
     } catch (error) {
       signal.throwIfAborted();
       if (timeout.aborted) return "Kafka did not respond in time";
-      if (error instanceof KafkaError) return "Kafka is unavailable";
+      if (error instanceof EventLogError) return "Kafka is unavailable";
       throw error;
     }
   };

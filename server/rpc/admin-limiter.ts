@@ -1,6 +1,6 @@
 import { Code, type HandlerContext } from "@connectrpc/connect";
 
-import { KafkaError } from "#event-log/log.ts";
+import { EventLogError } from "#event-log/errors.ts";
 
 import { tenantIdOf } from "../auth/auth.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
@@ -51,7 +51,7 @@ export function createLimiter(
     } catch (error) {
       if (signal.aborted) throw abortErrorOf(signal);
       // Without the name, which may be the read replica's: admin calls use the primary.
-      throw toKafkaError(error) ?? toReadError(error, { behind: schema.behind }) ?? error;
+      throw toLogError(error) ?? toReadError(error, { behind: schema.behind }) ?? error;
     }
   };
 }
@@ -67,8 +67,8 @@ export function capacityReached(): Error {
   });
 }
 
-function toKafkaError(error: unknown): Error | undefined {
-  if (!(error instanceof KafkaError)) return undefined;
+function toLogError(error: unknown): Error | undefined {
+  if (!(error instanceof EventLogError)) return undefined;
   return toConnectError(
     {
       code: Code.Unavailable,

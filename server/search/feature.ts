@@ -28,7 +28,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     telemetry,
     viewerOf: context.viewerOf,
     mapError: context.mapError,
-    log: { ...context.persist, admin: context.kafkaAdmin, partitions: context.eventsTopic.partitions },
+    log: { ...context.persist, admin: context.eventLog.admin, partitions: context.eventsTopic.partitions },
     outboxes: context.outboxes,
     waits: { progress: context.progress, capacity: config.progress.nameWaits, stopping: context.streamsEnd },
   });

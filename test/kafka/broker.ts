@@ -1,16 +1,20 @@
-import { randomUUID } from "node:crypto";
-
 import type { ProducerConfig, RecordMetadata } from "kafkajs";
 import { inject, vi } from "vitest";
 
+import { type KafkaAdmin } from "#event-log/kafka/admin/kafka-admin.ts";
 import { type KafkaClient, type KafkaClientName, loadKafkaClient } from "#event-log/kafka/client.ts";
 import { type ConnectionOptions } from "#event-log/kafka/connection.ts";
+import { openKafkaLog } from "#event-log/kafka/index.ts";
 import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
-import { type Admin, type OutgoingRecord } from "#event-log/log.ts";
+import { type EventLog } from "#event-log/log.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
+import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 
-/** Both adapters implement the same contract, so its suites run once for each. */
+import { type LogHarness, uniqueName } from "../event-log/harness.ts";
+
+/** Both adapters implement the same contract, so its tests run once for each. */
 export const CLIENTS: readonly KafkaClientName[] = ["kafkajs", "platformatic"];
 
 /** A logger that records its lines for assertions instead of printing them. */
@@ -48,10 +52,19 @@ export function brokerConnection(brokers: string = inject("kafkaBrokers")): Conn
 export interface Broker extends AsyncDisposable {
   readonly connection: ConnectionOptions;
   /** The client under test. */
+  readonly clientName: KafkaClientName;
   readonly client: KafkaClient;
-  readonly admin: Admin;
+  /** False for kafkajs, where a request about a missing topic can fail a concurrent one about another topic. */
+  readonly isConcurrent: boolean;
+  readonly eventLog: EventLog;
+  readonly admin: KafkaAdmin;
   readonly log: RecordingLogger;
   readonly telemetry: Telemetry;
+  /** Opens the event log with other settings, until the broker is disposed of. */
+  openLog(changes: {
+    readonly topics?: TopicsConfig;
+    readonly connection?: ConnectionOptions;
+  }): Promise<EventLog>;
   /** Creates a topic and returns its name. */
   topic(partitions: number, config?: Readonly<Record<string, string>>, name?: string): Promise<string>;
   /** Raises a topic's partition count, and waits until the new partitions accept records. */
@@ -93,7 +106,14 @@ export async function openBroker(
   const kafkaAdmin = kafka.admin();
   await kafkaAdmin.connect();
   const created = new Set<string>();
-  const name = (what: string): string => `test.${what}.${randomUUID().slice(0, 8)}`;
+  const logs = new AsyncDisposableStack();
+  const openLog: Broker["openLog"] = async (changes) => {
+    const config = {
+      kafka: { ...(changes.connection ?? connection), client: clientName },
+      topics: changes.topics ?? loadConfig(["topics"], {}).topics,
+    };
+    return logs.use(await openKafkaLog(config, log));
+  };
   /**
    * A broker acknowledges the end of a transaction before readers can see it. A new producer with the same
    * transactional id connects only once they can.
@@ -105,12 +125,16 @@ export async function openBroker(
   };
   return {
     connection,
+    clientName,
     client,
+    isConcurrent: clientName !== "kafkajs",
+    eventLog: await openLog({}),
+    openLog,
     admin,
     log,
     telemetry,
-    name,
-    async topic(partitions, config = {}, topic = name("topic")) {
+    name: uniqueName,
+    async topic(partitions, config = {}, topic = uniqueName("topic")) {
       await admin.createTopic({ name: topic, partitions, replication: 1, config });
       created.add(topic);
       // Metadata names a leader shortly before it accepts records. This request retries until it is ready.
@@ -133,7 +157,7 @@ export async function openBroker(
       [Symbol.asyncDispose]: () => kafkaAdmin.deleteTopics({ topics: [...topics] }),
     }),
     async transactions(topic, texts) {
-      const settings = { transactionalId: name("transactions"), maxInFlightRequests: 1 };
+      const settings = { transactionalId: uniqueName("transactions"), maxInFlightRequests: 1 };
       const producer = kafka.producer(settings);
       await producer.connect();
       for (const [end, text] of texts) {
@@ -145,7 +169,7 @@ export async function openBroker(
       await untilEnded(settings);
     },
     async openTransaction(topic, text) {
-      const settings = { transactionalId: name("transactions"), maxInFlightRequests: 1 };
+      const settings = { transactionalId: uniqueName("transactions"), maxInFlightRequests: 1 };
       const producer = kafka.producer(settings);
       await producer.connect();
       const transaction = await producer.transaction();
@@ -179,8 +203,22 @@ export async function openBroker(
       if (created.size > 0) await kafkaAdmin.deleteTopics({ topics: [...created] });
       await kafkaAdmin.disconnect();
       await admin[Symbol.asyncDispose]();
+      await logs.disposeAsync();
       await telemetry[Symbol.asyncDispose]();
     },
+  };
+}
+
+/** Adapts a broker to the suite that every event log runs. */
+export function harnessOf(broker: Broker): LogHarness {
+  return {
+    ...broker,
+    open: (topics) => broker.openLog({ topics }),
+    openUnreachable: () => broker.openLog({ connection: brokerConnection("127.0.0.1:1") }),
+    topic: (partitions, { name, maxMessageBytes: bytes } = {}) =>
+      broker.topic(partitions, bytes === undefined ? {} : { "max.message.bytes": String(bytes) }, name),
+    missingTopic: /not host/,
+    memberHost: "/127.0.0.1",
   };
 }
 
@@ -192,11 +230,6 @@ async function expectAccepted(sending: Promise<readonly RecordMetadata[]>): Prom
 
 function message(text: string): { key: null; value: Buffer; headers: never } {
   return { key: null, value: Buffer.from(text), headers: [] as never };
-}
-
-/** Builds a record with a text value. */
-export function textRecord(topic: string, partition: number, value: string): OutgoingRecord {
-  return { topic, partition, key: null, value: Buffer.from(value), headers: [], timestamp: Date.now() };
 }
 
 /** Reads all values of a topic, by partition, with an ordinary kafkajs consumer. */

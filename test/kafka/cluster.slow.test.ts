@@ -1,13 +1,9 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
-import { type Admin } from "#event-log/log.ts";
-import {
-  ensureTopics,
-  findTopics,
-  describeUnderReplication,
-  type TopicSettings,
-} from "#event-log/kafka/admin/topics.ts";
+import { type KafkaAdmin } from "#event-log/kafka/admin/kafka-admin.ts";
+import { ensureTopics, findTopics, describeUnderReplication } from "#event-log/kafka/admin/topics.ts";
 import { loadConfig } from "#runtime/config.ts";
+import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 import { type Cluster, killLeaders, openCluster } from "./cluster-fixture.ts";
@@ -61,7 +57,7 @@ async function experiment(
   return new Map(await Promise.all(verdicts));
 }
 
-const settingsFor = (broker: Broker): TopicSettings => ({
+const settingsFor = (broker: Broker): TopicsConfig => ({
   ...loadConfig(["topics"], {}).topics,
   events: broker.name("events"),
   eventsPartitions: 1,
@@ -72,7 +68,7 @@ const settingsFor = (broker: Broker): TopicSettings => ({
 });
 
 /** An admin that waits until every broker knows each change. Weir's processes retry instead. */
-const settling = (admin: Admin): Admin => ({
+const settling = (admin: KafkaAdmin): KafkaAdmin => ({
   ...admin,
   async createTopic(topic) {
     await admin.createTopic(topic);

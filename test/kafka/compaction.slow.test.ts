@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 
-import { brokerConnection, openBroker, textRecord } from "./broker.ts";
+import { textRecord } from "../event-log/harness.ts";
+import { brokerConnection, openBroker } from "./broker.ts";
 import { startOwnBroker } from "./own-broker.ts";
 
 test("each client reads past a record batch that compaction has emptied", async () => {

@@ -2,8 +2,9 @@ import { expect, test } from "vitest";
 
 import { MEMBERSHIP } from "#event-log/kafka/adapter.ts";
 
-import { brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
-import { consume } from "./consuming.ts";
+import { consume } from "../event-log/consuming.ts";
+import { textRecord } from "../event-log/harness.ts";
+import { brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 
 const soon = { timeout: 30_000 };
 

@@ -1,10 +1,11 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
-import { type ProducerOptions } from "#event-log/kafka/producer/producer.ts";
+import { type KafkaProducerOptions } from "#event-log/kafka/producer/producer.ts";
 import { type Producer, type PublishResult } from "#event-log/log.ts";
 
-import { type Broker, brokerConnection, CLIENTS, openBroker, readAll, textRecord } from "./broker.ts";
-import { consume } from "./consuming.ts";
+import { consume } from "../event-log/consuming.ts";
+import { textRecord } from "../event-log/harness.ts";
+import { type Broker, brokerConnection, CLIENTS, openBroker, readAll } from "./broker.ts";
 import { type OwnBroker, startOwnBroker } from "./own-broker.ts";
 
 const resources = new AsyncDisposableStack();
@@ -26,7 +27,7 @@ describe.each(CLIENTS)("%s", (name) => {
   afterAll(() => broker[Symbol.asyncDispose]());
 
   /** Opens a producer and publishes once to each partition, so that its next request is a Produce request. */
-  async function open(topic: string, options: Partial<ProducerOptions> = {}): Promise<Producer> {
+  async function open(topic: string, options: Partial<KafkaProducerOptions> = {}): Promise<Producer> {
     const { connection, log, telemetry } = broker;
     const topics = [{ name: topic, maxMessageBytes: 1_048_576 }];
     const producer = broker.client.createProducer({

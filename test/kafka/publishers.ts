@@ -4,7 +4,8 @@ import { Worker } from "node:worker_threads";
 import { type KafkaClientName } from "#event-log/kafka/client.ts";
 import { type PublishResult } from "#event-log/log.ts";
 
-import { type Broker, readAll, textRecord } from "./broker.ts";
+import { textRecord } from "../event-log/harness.ts";
+import { type Broker, readAll } from "./broker.ts";
 // Must be `import type`: an inline `type` would still run the worker module here.
 import type { NaiveResponse, NaiveRequest } from "./naive-kafkajs.ts";
 

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { type ProduceSession } from "#event-log/kafka/adapter.ts";
 import { type Producer } from "#event-log/log.ts";
-import { createProducer, type ProducerOptions } from "#event-log/kafka/producer/producer.ts";
+import { createProducer, type KafkaProducerOptions } from "#event-log/kafka/producer/producer.ts";
 
 import { silentLogger } from "../support/logger.ts";
 import { createRecordingLogger } from "./broker.ts";
@@ -11,7 +11,7 @@ const NOT_LEADER = 6;
 const NOT_ENOUGH_REPLICAS = 19;
 const RECORD = { topic: "t", partition: 0, key: null, value: null, headers: [], timestamp: 0 };
 
-function openProducer(session: ProduceSession, options: Partial<ProducerOptions> = {}): Producer {
+function openProducer(session: ProduceSession, options: Partial<KafkaProducerOptions> = {}): Producer {
   return createProducer(
     { openProduceSession: () => session },
     {

@@ -6,8 +6,9 @@ import { createConsumer } from "#event-log/kafka/consumer/consumer.ts";
 import { adapter as kafkajs } from "#event-log/kafka/kafkajs/adapter.ts";
 import { adapter as platformatic } from "#event-log/kafka/platformatic/adapter.ts";
 
-import { type Broker, brokerConnection, openBroker, textRecord } from "./broker.ts";
-import { consume } from "./consuming.ts";
+import { consume } from "../event-log/consuming.ts";
+import { textRecord } from "../event-log/harness.ts";
+import { type Broker, brokerConnection, openBroker } from "./broker.ts";
 import { type OwnBroker, startOwnBroker } from "./own-broker.ts";
 
 const resources = new AsyncDisposableStack();
@@ -35,6 +36,13 @@ describe.each([
     await using producer = client.createProducer({ connection, topics, log, telemetry });
     for (const value of values)
       expect((await producer.publish(textRecord(topic, 0, value))).outcome).toBe("acknowledged");
+  }
+
+  function through(client: KafkaClient): Parameters<typeof consume>[0] {
+    const { connection, log } = broker;
+    return {
+      eventLog: { createConsumer: (options) => client.createConsumer({ ...options, connection, log }) },
+    };
   }
 
   /** Returns a client, and a function that waits for its watchdog to make three timeouts' worth of checks. */
@@ -96,7 +104,7 @@ describe.each([
       createConsumer: (options) => createConsumer(hanging, options),
     };
     await publish(topic, "before");
-    await using consuming = consume(broker, topic, {}, { client, stuckMs: 4_000 });
+    await using consuming = consume(through(client), topic, {}, { stuckMs: 4_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["before"]);
     // Waiting is not a stall while there is nothing to fetch.
     stuck = members;
@@ -113,7 +121,7 @@ describe.each([
     const topic = await broker.topic(1);
     await publish(topic, "only");
     const { client, untilChecked } = observeWatchdog();
-    await using consuming = consume(broker, topic, {}, { client, stuckMs: 5_000 });
+    await using consuming = consume(through(client), topic, {}, { stuckMs: 5_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["only"]);
     const before = broker.log.lines.length;
     await untilChecked();
@@ -126,7 +134,7 @@ describe.each([
     const topic = await broker.topic(1);
     await publish(topic, "before");
     const { client, untilChecked } = observeWatchdog();
-    await using consuming = consume(broker, topic, {}, { client, stuckMs: 5_000 });
+    await using consuming = consume(through(client), topic, {}, { stuckMs: 5_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["before"]);
     const open = await broker.openTransaction(topic, "held");
     await publish(topic, "after");

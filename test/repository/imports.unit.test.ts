@@ -277,6 +277,8 @@ describe("globals and other restrictions", () => {
     "workers/imports-cluster.ts": 'export * from "#event-store/opensearch/cluster.ts";\n',
     "event-store/postgres/imports-client.ts": 'export * from "@opensearch-project/opensearch";\n',
     "event-store/opensearch/imports-client.ts": 'export * from "@opensearch-project/opensearch";\n',
+    "server/imports-kafka.ts": 'export * from "#event-log/kafka/client.ts";\n',
+    "workers/imports-kafka.ts": 'export * from "#event-log/kafka/admin/topics.ts";\n',
     "server/prints.ts": 'console.log("x");\nexport {};\n',
   };
   let errors: readonly string[];
@@ -300,6 +302,8 @@ describe("globals and other restrictions", () => {
     ["workers/imports-store.ts", "no-restricted-imports"],
     ["workers/imports-cluster.ts", "no-restricted-imports"],
     ["event-store/postgres/imports-client.ts", "no-restricted-imports"],
+    ["server/imports-kafka.ts", "no-restricted-imports"],
+    ["workers/imports-kafka.ts", "no-restricted-imports"],
     ["server/prints.ts", "no-console"],
   ])("%s is rejected with %s", (file, rule) => {
     expect(errors).toContain(`${file} ${rule}`);

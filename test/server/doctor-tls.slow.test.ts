@@ -88,7 +88,7 @@ test("connects after either remedy", async () => {
 test("migrating gives the same remedy", async () => {
   await using broker = await openBroker();
   const topics = { ...loadConfig(["topics"], {}).topics, management: "verify" as const };
-  const options = { admin: broker.admin, topics, waitMs: 0, log: broker.log };
+  const options = { eventLog: await broker.openLog({ topics }), waitMs: 0, log: broker.log };
   const [error] = await prepare({ ...options, databaseUrl: `${databaseUrl}?sslmode=verify-full` });
   expect(error).toMatch(/^Cannot connect to PostgreSQL: .*&sslrootcert=FILE/);
 });

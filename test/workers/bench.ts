@@ -6,7 +6,7 @@ import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 import { type OutgoingRecord } from "#event-log/log.ts";
 import { encodeRecord } from "#event-log/record.ts";
-import { topicTable } from "#event-log/kafka/admin/topics.ts";
+import { topicTable } from "#event-log/topics.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { loadConfig } from "#runtime/config.ts";

@@ -1,14 +1,13 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { type TopicSettings } from "#event-log/kafka/admin/topics.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 import { loadConfig } from "#runtime/config.ts";
+import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 
 import { prepare } from "../../workers/prepare.ts";
 import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../kafka/broker.ts";
 import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
 import { createEmptyDatabase } from "../support/database.ts";
-import { kafkaClient } from "../support/kafka-client.ts";
 
 let broker: Broker;
 beforeAll(async () => {
@@ -16,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => broker[Symbol.asyncDispose]());
 
-function topicSettings(): TopicSettings {
+function topicSettings(): TopicsConfig {
   return {
     ...loadConfig(["topics"], {}).topics,
     events: broker.name("events"),
@@ -32,7 +31,7 @@ test("prepares a new database and new topics, and changes nothing the second tim
   await using database = await createEmptyDatabase();
   const topics = topicSettings();
   await using _topics = broker.owning(topics.events, topics.deadLetters);
-  const options = { databaseUrl: database.url, admin: broker.admin, topics, waitMs: 50_000 };
+  const options = { databaseUrl: database.url, eventLog: await broker.openLog({ topics }), waitMs: 50_000 };
   const log = createRecordingLogger();
   expect(await prepare({ ...options, log })).toEqual([]);
   const said = log.lines.map(([, message]) => message);
@@ -62,7 +61,12 @@ test("waits for services that are still starting", async () => {
   await using _topics = broker.owning(topics.events, topics.deadLetters);
   await proxy.cut();
   const log = createRecordingLogger();
-  const preparing = prepare({ databaseUrl: proxy.url, admin: broker.admin, topics, waitMs: 50_000, log });
+  const preparing = prepare({
+    databaseUrl: proxy.url,
+    eventLog: await broker.openLog({ topics }),
+    waitMs: 50_000,
+    log,
+  });
   await expect.poll(() => log.lines.map(([, message]) => message)).toContain("Waiting for PostgreSQL");
   await proxy.restore();
   expect(await preparing).toEqual([]);
@@ -70,12 +74,10 @@ test("waits for services that are still starting", async () => {
 
 test("gives up after the time limit, with one error per unavailable service", async () => {
   const connection = { ...brokerConnection("127.0.0.1:1"), connectTimeoutMs: 200, requestTimeoutMs: 500 };
-  await using admin = kafkaClient.createAdmin({ connection, log: createRecordingLogger() });
   const databaseUrl = "postgres://weir:weir@127.0.0.1:1/weir";
   const errors = await prepare({
     databaseUrl,
-    admin,
-    topics: topicSettings(),
+    eventLog: await broker.openLog({ topics: topicSettings(), connection }),
     waitMs: 600,
     log: createRecordingLogger(),
   });
@@ -88,7 +90,7 @@ test("gives up after the time limit, with one error per unavailable service", as
 test("says that topics are missing, and not that Kafka is unavailable, if it may not create them", async () => {
   await using database = await createEmptyDatabase();
   const topics = { ...topicSettings(), management: "verify" as const };
-  const options = { databaseUrl: database.url, admin: broker.admin, topics };
+  const options = { databaseUrl: database.url, eventLog: await broker.openLog({ topics }) };
   const log = createRecordingLogger();
   expect(await prepare({ ...options, waitMs: 0, log })).toEqual([
     expect.stringMatching(`^Topics are missing.*: ${topics.events}, ${topics.deadLetters}. Create them`),
@@ -112,8 +114,7 @@ test("does not retry permanent errors, and reports both services", async () => {
   missing.pathname = "/no_such_database";
   const preparing = prepare({
     databaseUrl: missing.href,
-    admin: broker.admin,
-    topics,
+    eventLog: await broker.openLog({ topics }),
     waitMs: 600_000,
     log: createRecordingLogger(),
   });

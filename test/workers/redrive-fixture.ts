@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
-import { topicTable } from "#event-log/kafka/admin/topics.ts";
+import { topicTable } from "#event-log/topics.ts";
 import { getRedrive, type Redrive, type NewRedrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";

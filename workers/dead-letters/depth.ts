@@ -4,8 +4,8 @@ import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 import { type WorkerContext } from "../context.ts";
 
 /** The task that keeps the gauge of unresolved dead letters up to date. */
-export function depthTask({ db, telemetry, resources, config }: WorkerContext): Task {
-  const { events: topic, deadLetters: letterTopic } = config.topics;
+export function depthTask({ db, telemetry, resources, config, eventLog }: WorkerContext): Task {
+  const [{ name: topic }, { name: letterTopic }] = eventLog.topics;
   let unresolved: number | undefined;
   resources.use(
     telemetry.observe("weir.dead_letters.unresolved", () =>

@@ -1,16 +1,14 @@
-import { topicTable } from "#event-log/kafka/admin/topics.ts";
-
 import { type WorkerContext } from "../context.ts";
 import { type Role } from "../role.ts";
 import { createRedriveRole } from "./redrive-role.ts";
 
 /** The redrive role: publishes selected dead letters to the events topic again. */
 export function redriveFeature(context: WorkerContext): Role {
-  const { config, log, telemetry, workerId, db, admin, producer } = context;
-  const [events, deadLetters] = topicTable(config.topics);
+  const { config, log, telemetry, workerId, db, eventLog, producer } = context;
+  const [events, deadLetters] = eventLog.topics;
   return createRedriveRole({
     db,
-    admin,
+    admin: eventLog.admin,
     producer: producer(),
     letters: deadLetters,
     owner: {

@@ -9,7 +9,7 @@ import { matchesIndexedRecord, replayedFrom, type ReplayOwner } from "#core/dead
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type Admin, type ReceivedRecord } from "#event-log/log.ts";
 import { principalOf } from "#event-log/record.ts";
-import { type Topic } from "#event-log/kafka/admin/topics.ts";
+import { type Topic } from "#event-log/topics.ts";
 import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 import { findDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";

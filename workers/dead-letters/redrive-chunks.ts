@@ -11,7 +11,7 @@ import {
 import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
 import { replayRecord } from "#event-log/dead-letters/reader.ts";
 import { type Admin, type OutgoingRecord } from "#event-log/log.ts";
-import { type Topic } from "#event-log/kafka/admin/topics.ts";
+import { type Topic } from "#event-log/topics.ts";
 import {
   type IndexedDeadLetter,
   type DeadLetterCursor,

@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type DeadLetterIdentity, formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { KafkaError, type Producer, type PublishResult } from "#event-log/log.ts";
+import { EventLogError } from "#event-log/errors.ts";
+import { type Producer, type PublishResult } from "#event-log/log.ts";
 import { type ReplayedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import {
   claimRedrive,
@@ -139,7 +140,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
         if (ran.state !== "RUNNING") return ran.state;
       }
     } catch (error) {
-      if (!(error instanceof KafkaError)) throw error;
+      if (!(error instanceof EventLogError)) throw error;
       await saveProgress(db, redrive, failing(`Could not read a dead letter: ${error.message}`));
       return "failed";
     } finally {

@@ -1,10 +1,12 @@
-import { type Topic } from "#event-log/kafka/admin/topics.ts";
+import { type Admin } from "#event-log/log.ts";
+import { type Topic } from "#event-log/topics.ts";
 import { type OutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { type WorkerContext } from "../context.ts";
 
 /** What the steps of an erasure need. */
-export interface ErasureOptions extends Pick<WorkerContext, "db" | "store" | "admin" | "log"> {
+export interface ErasureOptions extends Pick<WorkerContext, "db" | "store" | "log"> {
+  readonly admin: Admin;
   /** The consumer group that stores events, and its topic. */
   readonly group: string;
   readonly topic: string;

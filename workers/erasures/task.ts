@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { topicTable } from "#event-log/kafka/admin/topics.ts";
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
 import { claimErasure, listOpen, saveDelay } from "#postgres/erasures/erasures.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
@@ -19,14 +18,15 @@ const WAIT_MS = 400;
 export function createErasureTask(context: WorkerContext): PeriodicTask {
   const { config, db, workerId, resources } = context;
   const { connectTimeoutMs, statementTimeoutMs: timeoutMs } = config.database;
-  const [events, letters] = topicTable(config.topics);
+  const { admin, topics } = context.eventLog;
+  const [events, letters] = topics;
   const log = context.log.scope("erasures");
   const pool = { applicationName: "weir erasure", poolSize: 1, connectTimeoutMs, timeoutMs, log };
   const outboxes = new Map(
     config.outbox.outboxes.map((each) => [each.id, resources.use(openOutboxDatabase({ ...each, ...pool }))]),
   );
   const group = config.workers.persistGroup;
-  const options: ErasureOptions = { ...context, log, group, topic: events.name, letters, outboxes };
+  const options: ErasureOptions = { ...context, admin, log, group, topic: events.name, letters, outboxes };
 
   async function stepAll(signal: AbortSignal): Promise<boolean> {
     const open = await listOpen(db);

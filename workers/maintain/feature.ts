@@ -1,5 +1,3 @@
-import { longestRetention, topicTable } from "#event-log/kafka/admin/topics.ts";
-
 import { type WorkerContext } from "../context.ts";
 import { depthTask } from "../dead-letters/depth.ts";
 import { createReconcile } from "../dead-letters/reconcile.ts";
@@ -10,9 +8,10 @@ import { rowRetentionTasks } from "./row-retention.ts";
 
 /** The maintain role: the event store's upkeep, retention, erasures, and reconciliation of the dead-letter index. */
 export function maintainFeature(context: WorkerContext): Role {
-  const { config, telemetry, db, admin, maintenance: store } = context;
+  const { config, telemetry, db, maintenance: store } = context;
   const { retention: age, retentionDrop: drop } = config.maintenance;
-  const [events, deadLetters] = topicTable(config.topics);
+  const { admin, topics } = context.eventLog;
+  const [events, deadLetters] = topics;
   const log = context.log.scope("maintain");
   return createMaintain({
     db,
@@ -23,7 +22,7 @@ export function maintainFeature(context: WorkerContext): Role {
     retention: age && {
       age,
       drop,
-      logMs: () => longestRetention(admin, events),
+      logMs: () => admin.longestRetention(events),
       logStarts: async () => ({ topic: events.name, starts: await admin.logRanges(events.name) }),
     },
     tasks: [
@@ -33,7 +32,7 @@ export function maintainFeature(context: WorkerContext): Role {
         store,
         admin,
         telemetry,
-        topics: config.topics,
+        topics: { events: events.name, deadLetters: deadLetters.name },
         accounting: config.maintenance.accountingRetention,
         auditLog: config.maintenance.auditLogRetention,
       }),

@@ -3,9 +3,8 @@ import { messagesOf } from "#core/deliveries/change-events.ts";
 import { type DeliveryChange } from "#core/deliveries/change.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { partitionForKey } from "#core/partition-key.ts";
-import { deliveryTopicLayouts } from "#event-log/kafka/admin/delivery-topics.ts";
-import { createMissingTopics } from "#event-log/kafka/admin/topics.ts";
 import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
+import { deliveryTopicLayouts } from "#event-log/topics.ts";
 import { type Notice } from "#postgres/deliveries/publishing.ts";
 import { OperatorError } from "#runtime/service.ts";
 
@@ -18,10 +17,10 @@ import { type Destination } from "./publisher.ts";
  * @throws OperatorError if a topic has the name of another of Weir's topics.
  */
 export function createDeliveryTopics(context: WorkerContext): Destination {
-  const { config, kafka, admin, resources, telemetry, log } = context;
+  const { config, eventLog, resources, telemetry } = context;
   const topics = deliveryTopicLayouts(config);
   const layouts = [...topics.values()];
-  const names = [config.topics.events, config.topics.deadLetters, ...layouts.map(({ name }) => name)];
+  const names = [...eventLog.topics, ...layouts].map(({ name }) => name);
   const repeated = layouts.find(({ name }) => names.indexOf(name) !== names.lastIndexOf(name));
   if (repeated !== undefined)
     throw new OperatorError(
@@ -53,16 +52,13 @@ export function createDeliveryTopics(context: WorkerContext): Destination {
     async connect(hasFailed) {
       if (layouts.length === 0) return undefined;
       // After a failure, in case a topic was deleted.
-      if (hasFailed || partitions === undefined)
-        partitions = await createMissingTopics(admin, layouts, config.topics);
+      if (hasFailed || partitions === undefined) partitions = await eventLog.createMissingTopics(layouts);
       // Its own producer, so that these records cannot fill the queue that dead letters need. The queue gauges
       // describe that one.
       producer ??= resources.use(
-        kafka.createProducer({
-          connection: config.kafka,
+        eventLog.createProducer({
           compression: config.producer.compression,
           topics: layouts,
-          log,
           telemetry: { ...telemetry, observe: () => new DisposableStack() },
         }),
       );

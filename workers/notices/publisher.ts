@@ -1,6 +1,7 @@
 import { setImmediate } from "node:timers/promises";
 
-import { KafkaError, type OutgoingRecord, type Producer } from "#event-log/log.ts";
+import { EventLogError } from "#event-log/errors.ts";
+import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   claimNotices,
@@ -68,6 +69,7 @@ async function publishAll(
     const chunk = records.slice(from, from + MAX_IN_FLIGHT);
     const results = await Promise.all(chunk.map((record) => producer.publish(record, signal)));
     const failure = results.find((result) => result.outcome !== "acknowledged");
-    if (failure !== undefined) throw new KafkaError(`Kafka did not acknowledge a record: ${failure.detail}`);
+    if (failure !== undefined)
+      throw new EventLogError(`Kafka did not acknowledge a record: ${failure.detail}`);
   }
 }

@@ -56,7 +56,8 @@ export function createNoticeTasks(
   ];
 }
 
-function eventsTopic({ config: { topics }, producer }: WorkerContext): Destination {
+function eventsTopic({ eventLog, producer }: WorkerContext): Destination {
+  const [events] = eventLog.topics;
   return {
     connect: () => Promise.resolve(producer()),
     recordsOf({ body, timeMs }) {
@@ -68,7 +69,7 @@ function eventsTopic({ config: { topics }, producer }: WorkerContext): Destinati
         traceParent: undefined,
         traceState: undefined,
       };
-      return [encodeRecord(accepted, topics.events, topics.eventsPartitions)];
+      return [encodeRecord(accepted, events.name, events.partitions)];
     },
   };
 }

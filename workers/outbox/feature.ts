@@ -1,6 +1,5 @@
 import { once } from "node:events";
 
-import { topicTable } from "#event-log/kafka/admin/topics.ts";
 import { createListener } from "#postgres/db/listener.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 
@@ -18,7 +17,7 @@ const CLAIM_MARGIN_MS = 10_000;
 export function relayFeature(context: WorkerContext): Role {
   const { config, telemetry, resources, workerId } = context;
   const { outboxes, listen, ...settings } = config.outbox;
-  const [events] = topicTable(config.topics);
+  const [events] = context.eventLog.topics;
   const relays = outboxes.map(({ id, url }) => {
     const log = context.log.scope(`relay.${id}`);
     const db = openOutboxDatabase({

@@ -1,4 +1,4 @@
-import { firstTimestamp } from "#event-log/kafka/admin/first-timestamp.ts";
+import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin, type LogRange } from "#event-log/log.ts";
 import { listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import { listMembers } from "#postgres/consumers/control.ts";

@@ -1,6 +1,5 @@
 import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type Consumer } from "#event-log/log.ts";
-import { topicTable } from "#event-log/kafka/admin/topics.ts";
 import { traceHandler, traceProducer } from "#event-log/tracing.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 
@@ -11,8 +10,8 @@ import { createPersistRole } from "./role.ts";
 
 /** The persist role: consumes the events topic and stores it. */
 export function persistFeature(context: WorkerContext, scheduler: LocalScheduler | undefined): Role {
-  const { config, telemetry, tracer, workerId, db, store, kafka, admin, producer } = context;
-  const [events, deadLetters] = topicTable(config.topics);
+  const { config, telemetry, tracer, workerId, db, store, eventLog, producer } = context;
+  const [events, deadLetters] = eventLog.topics;
   const group = config.workers.persistGroup;
   const log = context.log.scope("persist");
   const persist = createPersist({
@@ -31,8 +30,7 @@ export function persistFeature(context: WorkerContext, scheduler: LocalScheduler
     log,
   });
   const createConsumer = (): Consumer =>
-    kafka.createConsumer({
-      connection: config.kafka,
+    eventLog.createConsumer({
       group,
       topic: events,
       handler: traceHandler(persist, group, tracer),
@@ -40,7 +38,6 @@ export function persistFeature(context: WorkerContext, scheduler: LocalScheduler
       batchWaitMs: config.workers.persistBatchWaitMs,
       drainMs: config.process.drainTimeoutMs,
       stuckMs: config.workers.consumerStuckMs,
-      log: context.log,
     });
   return createPersistRole({
     db,
@@ -50,7 +47,7 @@ export function persistFeature(context: WorkerContext, scheduler: LocalScheduler
     usesOpenSearch: config.opensearch.cluster !== undefined,
     group,
     topic: events.name,
-    admin,
+    admin: eventLog.admin,
     telemetry,
     log,
   });

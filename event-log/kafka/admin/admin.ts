@@ -1,9 +1,10 @@
 import { type Adapter, type AdminSession, type AdminSessionOptions, TopicMissingError } from "../adapter.ts";
-import { errorText } from "../errors.ts";
+import { errorText, KafkaError } from "../errors.ts";
 import { type Fetched } from "../consumer/partition-reader.ts";
-import { type Admin, KafkaError, type ReceivedRecord, type TopicPartition } from "../../log.ts";
+import { type ReceivedRecord, type TopicPartition } from "../../log.ts";
 import { within } from "../waiting.ts";
-import { defaultMinInSync, MIN_IN_SYNC } from "./topic-config.ts";
+import { type KafkaAdmin } from "./kafka-admin.ts";
+import { defaultMinInSync, MIN_IN_SYNC, retentionOf } from "./topic-config.ts";
 
 interface OpenSession {
   readonly session: AdminSession;
@@ -18,7 +19,7 @@ const SEARCH_BYTES = 1_048_576;
 export function createAdmin(
   adapter: Pick<Adapter, "openAdminSession">,
   { connection, log: parent }: AdminSessionOptions,
-): Admin {
+): KafkaAdmin {
   const log = parent.scope("kafka.admin");
   let open: OpenSession | undefined;
 
@@ -85,6 +86,10 @@ export function createAdmin(
         return topic!.partitions.length;
       }),
     describeTopics: (names) => request("Describing topics", (session) => session.describeTopics(names)),
+    async longestRetention({ name, retentionMs }) {
+      const found = await request("Describing topics", (session) => session.describeTopics([name]));
+      return Math.max(retentionMs, retentionOf(found.get(name)?.config ?? new Map()) ?? 0);
+    },
     readAt(partition, offset) {
       return request(`Reading ${formatPartition(partition)} at offset ${offset}`, async (session) => {
         // Even with a 1-byte limit, the broker returns the whole batch that contains the record.

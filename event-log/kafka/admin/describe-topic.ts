@@ -1,6 +1,6 @@
 import { type TopicReplicas } from "../adapter.ts";
 import { errorText, isRefusal } from "../errors.ts";
-import { type TopicDescription } from "../../log.ts";
+import { type TopicDescription } from "./kafka-admin.ts";
 
 /** Describes topics from their replicas and configs. A topic whose configs the brokers refuse to report has none. */
 export async function toDescriptions(

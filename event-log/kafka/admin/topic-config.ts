@@ -1,22 +1,7 @@
+import { type Topic, type TopicLayout } from "../../topics.ts";
+
 /** The name of the config that says how many replicas must have a record before it is acknowledged. */
 export const MIN_IN_SYNC = "min.insync.replicas";
-
-/** What is needed to create a topic. */
-export interface TopicLayout {
-  readonly name: string;
-  readonly partitions: number;
-  readonly cleanup: "delete" | "compact,delete";
-  readonly retentionMs: number;
-  /** The largest record batch that the broker accepts. A single record also counts as a batch. */
-  readonly maxMessageBytes: number;
-}
-
-/** The definition of the events topic or the dead-letter topic. */
-export interface Topic extends TopicLayout {
-  readonly holds: "events" | "dead letters";
-  /** Whether the operator set the retention. If not, a longer one is kept. */
-  readonly isRetentionExplicit: boolean;
-}
 
 /** A config of an existing topic that is not what Weir would have set. */
 export interface Deviation {

@@ -1,8 +1,10 @@
 import { weirCommand } from "#runtime/installation.ts";
-import { type Logger } from "#runtime/log.ts";
+import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 
-import { isRefusal } from "../errors.ts";
-import { type Admin, KafkaError, type TopicDescription } from "../../log.ts";
+import { TopicMismatchError, TopicsMissingError } from "../../errors.ts";
+import { isRefusal, KafkaError } from "../errors.ts";
+import { type Topic, type TopicLayout, topicTable } from "../../topics.ts";
+import { type KafkaAdmin, type TopicDescription } from "./kafka-admin.ts";
 import {
   defaultMinInSync,
   describeDeviation,
@@ -12,32 +14,7 @@ import {
   findDeviations,
   fullConfig,
   MIN_IN_SYNC,
-  retentionOf,
-  type Topic,
-  type TopicLayout,
 } from "./topic-config.ts";
-
-export type { Topic, TopicLayout };
-
-const DAY_MS = 86_400_000;
-
-/** The configurable topic settings. Durations are in milliseconds. */
-export interface TopicSettings {
-  /** With "verify", no topic is created or changed. */
-  readonly management: "manage" | "verify";
-  /** The replication factor for new topics. Undefined means 3, or the broker count if that is lower. */
-  readonly replication: number | undefined;
-  readonly events: string;
-  readonly eventsPartitions: number;
-  /** Undefined means at least 7 days. */
-  readonly eventsRetentionMs: number | undefined;
-  readonly eventsMaxBytes: number;
-  readonly deadLetters: string;
-  readonly deadLettersPartitions: number;
-  /** Undefined means at least 30 days. */
-  readonly deadLettersRetentionMs: number | undefined;
-  readonly deadLettersMaxBytes: number;
-}
 
 /** A topic as it exists on the brokers. */
 export interface FoundTopic extends Topic {
@@ -63,38 +40,8 @@ export interface EnsuredTopic extends FoundTopic {
   readonly refused: Readonly<Record<string, string>>;
 }
 
-/** A topic differs from the configuration in a way that cannot be repaired, so the process must not start. */
-export class TopicMismatchError extends KafkaError {}
-
-/** The brokers respond, but lack topics that Weir may not create. Someone else may still create them. */
-export class TopicsMissingError extends KafkaError {}
-
-/** Returns the definitions of the events and dead-letter topics. */
-export function topicTable(settings: TopicSettings): readonly [events: Topic, deadLetters: Topic] {
-  return [
-    {
-      name: settings.events,
-      holds: "events",
-      partitions: settings.eventsPartitions,
-      cleanup: "delete",
-      retentionMs: settings.eventsRetentionMs ?? 7 * DAY_MS,
-      isRetentionExplicit: settings.eventsRetentionMs !== undefined,
-      maxMessageBytes: settings.eventsMaxBytes,
-    },
-    {
-      name: settings.deadLetters,
-      holds: "dead letters",
-      partitions: settings.deadLettersPartitions,
-      cleanup: "compact,delete",
-      retentionMs: settings.deadLettersRetentionMs ?? 30 * DAY_MS,
-      isRetentionExplicit: settings.deadLettersRetentionMs !== undefined,
-      maxMessageBytes: settings.deadLettersMaxBytes,
-    },
-  ];
-}
-
 /** Describes the topics that exist. Changes nothing. */
-export async function findTopics(admin: Admin, settings: TopicSettings): Promise<readonly FoundTopic[]> {
+export async function findTopics(admin: KafkaAdmin, settings: TopicsConfig): Promise<readonly FoundTopic[]> {
   const topics = topicTable(settings);
   const wantedReplication = await replicationForNewTopics(admin, settings);
   const found = await admin.describeTopics(topics.map(({ name }) => name));
@@ -109,15 +56,6 @@ export async function findTopics(admin: Admin, settings: TopicSettings): Promise
 }
 
 /**
- * Returns how long a record may stay in a topic, in milliseconds: the longer of its actual and its configured retention.
- * Infinity if it is unlimited.
- */
-export async function longestRetention(admin: Admin, { name, retentionMs }: Topic): Promise<number> {
-  const found = (await admin.describeTopics([name])).get(name);
-  return Math.max(retentionMs, (found && retentionOf(found.config)) ?? 0);
-}
-
-/**
  * Creates missing topics and corrects configs, unless the settings say to verify only, and returns the resulting state.
  * A correction that the brokers refuse is reported, not thrown. No correction deletes records, except for a retention
  * that the operator set. Idempotent, and safe to run from several processes at once.
@@ -127,7 +65,10 @@ export async function longestRetention(admin: Admin, { name, retentionMs }: Topi
  * @throws KafkaError if the brokers do not respond, a topic is missing and cannot be created, or not all brokers know a
  * new topic yet. The caller should retry.
  */
-export async function ensureTopics(admin: Admin, settings: TopicSettings): Promise<readonly EnsuredTopic[]> {
+export async function ensureTopics(
+  admin: KafkaAdmin,
+  settings: TopicsConfig,
+): Promise<readonly EnsuredTopic[]> {
   const topics = topicTable(settings);
   let found = await findTopics(admin, settings);
   const missing = topics.filter(({ name }) => !found.some((each) => each.name === name));
@@ -161,9 +102,9 @@ export async function ensureTopics(admin: Admin, settings: TopicSettings): Promi
 
 /** Sets one config per request, so that one that the service forbids does not hold back the others. */
 async function correctTopic(
-  admin: Admin,
+  admin: KafkaAdmin,
   topic: FoundTopic,
-  { management }: TopicSettings,
+  { management }: TopicsConfig,
 ): Promise<Omit<EnsuredTopic, "created">> {
   const corrected: Deviation[] = [];
   const refused: Record<string, string> = {};
@@ -193,9 +134,9 @@ async function correctTopic(
  * @throws KafkaError as {@link ensureTopics} does. The caller should retry.
  */
 export async function createMissingTopics(
-  admin: Admin,
+  admin: KafkaAdmin,
   topics: readonly TopicLayout[],
-  settings: TopicSettings,
+  settings: TopicsConfig,
 ): Promise<ReadonlyMap<string, number>> {
   const names = topics.map(({ name }) => name);
   let found = await admin.describeTopics(names);
@@ -214,9 +155,9 @@ function notKnownYet(name: string): KafkaError {
 }
 
 async function createTopics(
-  admin: Admin,
+  admin: KafkaAdmin,
   topics: readonly TopicLayout[],
-  settings: TopicSettings,
+  settings: TopicsConfig,
 ): Promise<void> {
   if (settings.management === "verify") {
     throw new TopicsMissingError(
@@ -229,7 +170,7 @@ async function createTopics(
 }
 
 /** Managed services forbid some configs, so a refused topic is tried again with fewer. Durability is given up last. */
-async function createTopic(admin: Admin, topic: TopicLayout, replication: number): Promise<void> {
+async function createTopic(admin: KafkaAdmin, topic: TopicLayout, replication: number): Promise<void> {
   const { name, partitions } = topic;
   const create = (config: Readonly<Record<string, string>>): Promise<void> =>
     admin.createTopic({ name, partitions, replication, config });
@@ -252,7 +193,10 @@ async function createTopic(admin: Admin, topic: TopicLayout, replication: number
 }
 
 /** The replication factor that a topic would be created with now. */
-export async function replicationForNewTopics(admin: Admin, { replication }: TopicSettings): Promise<number> {
+export async function replicationForNewTopics(
+  admin: KafkaAdmin,
+  { replication }: TopicsConfig,
+): Promise<number> {
   return replication ?? Math.min(3, await admin.brokerCount());
 }
 
@@ -289,15 +233,4 @@ export function describeConfigs(topics: readonly FoundTopic[]): readonly string[
           .map((deviation) => describeDeviation(name, deviation))
       : [`the settings of ${name} are not verified, because this login lacks DescribeConfigs on it`],
   );
-}
-
-/** Logs what {@link ensureTopics} created, corrected and was not allowed to correct. */
-export function logTopicChanges(log: Logger, topics: readonly EnsuredTopic[]): void {
-  for (const { name: topic, partitions, replication, created, corrected, refused } of topics) {
-    if (created) log.info("Topic created", { topic, partitions, replication });
-    for (const { config: setting, actual: from, wanted: to } of corrected)
-      log.warn("Topic setting corrected", { topic, setting, from, to });
-    for (const [setting, reason] of Object.entries(refused))
-      log.warn("Kafka refused to change a topic setting", { topic, setting, reason });
-  }
 }

@@ -1,4 +1,4 @@
-import { type Admin } from "../../log.ts";
+import { type KafkaAdmin } from "../admin/kafka-admin.ts";
 import { pause, within } from "../waiting.ts";
 
 /** How often the topic's partitions are counted. No shorter than the time for which a client caches metadata. */
@@ -6,7 +6,7 @@ const CHECK_INTERVAL_MS = 5_000;
 
 /** Returns a topic's partition count, or 0 if the brokers do not report it promptly or the signal is aborted. */
 export async function countPartitions(
-  admin: Pick<Admin, "partitionCount">,
+  admin: Pick<KafkaAdmin, "partitionCount">,
   topic: string,
   signal: AbortSignal,
 ): Promise<number> {
@@ -18,7 +18,7 @@ export async function countPartitions(
  * not rebalance a group when its topic grows, so a member must notice that and rejoin.
  */
 export async function waitForAddedPartitions(
-  admin: Pick<Admin, "partitionCount">,
+  admin: Pick<KafkaAdmin, "partitionCount">,
   topic: string,
   known: number,
   signal: AbortSignal,

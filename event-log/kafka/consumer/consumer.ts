@@ -3,36 +3,19 @@ import { type Logger } from "#runtime/log.ts";
 import { type Adapter, type Member } from "../adapter.ts";
 import { createAdmin } from "../admin/admin.ts";
 import { type ConnectionOptions } from "../connection.ts";
-import { errorText } from "../errors.ts";
+import { errorText, KafkaError } from "../errors.ts";
 import { countPartitions, waitForAddedPartitions } from "./added-partitions.ts";
 import { type Committer, createCommitter } from "./committer.ts";
 import { createPartitionReader, type PartitionReader, type Source } from "./partition-reader.ts";
-import { type Admin, type Consumer, type ConsumerHandler, KafkaError, type LogRange } from "../../log.ts";
-import { type Topic } from "../admin/topics.ts";
+import { type Consumer, type ConsumerOptions, type LogRange } from "../../log.ts";
+import { type KafkaAdmin } from "../admin/kafka-admin.ts";
 import { backoff, pause, within } from "../waiting.ts";
 import { createWatchdog, type Watchdog } from "./watchdog.ts";
 
-/** Options for a consumer. Durations are in milliseconds. */
-export interface ConsumerOptions {
+/** Options for a consumer, and its brokers. */
+export interface KafkaConsumerOptions extends ConsumerOptions {
   readonly connection: ConnectionOptions;
-  readonly group: string;
-  readonly topic: Pick<Topic, "name" | "maxMessageBytes">;
-  readonly handler: ConsumerHandler;
   readonly log: Logger;
-  /** The maximum number of records per handler call. Default 500. */
-  readonly batchRecords?: number;
-  /**
-   * How long to wait for a full batch while the log has more records. There is no wait at the end of the log. Default
-   * 250.
-   */
-  readonly batchWaitMs?: number;
-  /** How long shutdown waits for running handlers before aborting them. Default 10 s. */
-  readonly drainMs?: number;
-  /**
-   * How long the member may be unresponsive, or a partition may go unfetched despite lag, before the member is
-   * replaced. An expired session is detected sooner. Default 60 s.
-   */
-  readonly stuckMs?: number;
 }
 
 /** How long shutdown waits for an aborted handler before leaving the group anyway. */
@@ -46,7 +29,7 @@ const STABLE_MS = 60_000;
  */
 export function createConsumer(
   adapter: Pick<Adapter, "openMember" | "openAdminSession">,
-  options: ConsumerOptions,
+  options: KafkaConsumerOptions,
 ): Consumer {
   const {
     connection,
@@ -117,7 +100,7 @@ export function createConsumer(
    * Runs one membership until it is stopped or the topic gains partitions. Resolves after running handlers have
    * drained.
    */
-  async function runMembership(stopped: AbortSignal, admin: Admin, watchdog: Watchdog): Promise<void> {
+  async function runMembership(stopped: AbortSignal, admin: KafkaAdmin, watchdog: Watchdog): Promise<void> {
     // Counted before joining, so that the assignment covers at least this many partitions.
     const known = await countPartitions(admin, topic.name, stopped);
     if (stopped.aborted) return;
@@ -207,8 +190,10 @@ async function endsWithin(work: Promise<unknown>, ms: number): Promise<boolean> 
 type LogRanges = (partition: number) => Promise<LogRange>;
 
 /** Looks up a partition's offset range. Concurrent lookups share one request. */
-function createLogRanges(admin: Admin, group: string, topic: string): LogRanges {
-  let pending: Promise<[Awaited<ReturnType<Admin["logRanges"]>>, ReadonlyMap<number, bigint>]> | undefined;
+function createLogRanges(admin: KafkaAdmin, group: string, topic: string): LogRanges {
+  let pending:
+    | Promise<[Awaited<ReturnType<KafkaAdmin["logRanges"]>>, ReadonlyMap<number, bigint>]>
+    | undefined;
   return async (partition) => {
     pending ??= Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]).finally(() => {
       pending = undefined;

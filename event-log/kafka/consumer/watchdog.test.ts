@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 
-import { KafkaError } from "../../log.ts";
+import { KafkaError } from "../errors.ts";
 import { type PartitionReader } from "./partition-reader.ts";
 import { createWatchdog } from "./watchdog.ts";
 

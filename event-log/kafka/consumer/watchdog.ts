@@ -1,5 +1,6 @@
 import { type PartitionReader } from "./partition-reader.ts";
-import { KafkaError, type LogRange } from "../../log.ts";
+import { type LogRange } from "../../log.ts";
+import { KafkaError } from "../errors.ts";
 import { pause } from "../waiting.ts";
 
 /** Options for a watchdog. */

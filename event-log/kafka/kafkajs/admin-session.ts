@@ -4,7 +4,7 @@ import type { Admin } from "kafkajs";
 
 import { type AdminSession, type AdminSessionOptions, MEMBERSHIP, TopicMissingError } from "../adapter.ts";
 import { toDescriptions } from "../admin/describe-topic.ts";
-import { type TopicDescription } from "../../log.ts";
+import { type TopicDescription } from "../admin/kafka-admin.ts";
 import { alterTopicConfig } from "./alter-config.ts";
 import { createClient } from "./client.ts";
 import { isConnectionError, protocolError } from "./errors.ts";

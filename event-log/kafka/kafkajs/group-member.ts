@@ -1,7 +1,7 @@
 import type { Consumer as KafkaConsumer, EachBatchPayload } from "kafkajs";
 
 import { inconsistentGroup, type Member, MEMBERSHIP, type MemberOptions } from "../adapter.ts";
-import { KafkaError } from "../../log.ts";
+import { KafkaError } from "../errors.ts";
 import { within } from "../waiting.ts";
 import { createClient } from "./client.ts";
 import { protocolError } from "./errors.ts";

@@ -12,7 +12,9 @@ import {
 
 import { type AdminSession, type AdminSessionOptions, TopicMissingError } from "../adapter.ts";
 import { toDescriptions } from "../admin/describe-topic.ts";
-import { type GroupMember, KafkaError, type TopicDescription } from "../../log.ts";
+import { type GroupMember } from "../../log.ts";
+import { type TopicDescription } from "../admin/kafka-admin.ts";
+import { KafkaError } from "../errors.ts";
 import { clientOptions, ownSockets } from "./client.ts";
 import { isConnectionError, isProtocolError, unknownTopic } from "./errors.ts";
 import { METADATA_RETRIES, describeTopic, getApi, topicIdOf } from "./library.ts";

@@ -2,7 +2,8 @@ import { compressionsAlgorithmsByBitmask } from "@platformatic/kafka";
 
 import { BATCH_OVERHEAD } from "#core/record-size.ts";
 
-import { KafkaError, type ReceivedRecord, type RecordHeader, type TopicPartition } from "../../log.ts";
+import { type ReceivedRecord, type RecordHeader, type TopicPartition } from "../../log.ts";
+import { KafkaError } from "../errors.ts";
 import { LENGTH_PREFIX_BYTES, MAGIC } from "./record-batch.ts";
 
 // Decodes record batches (Kafka protocol guide, Record batch). The library's decoder makes about fifty objects per

@@ -14,7 +14,7 @@ import {
 } from "@platformatic/kafka";
 
 import { type AbortedTransaction } from "../consumer/aborted-transactions.ts";
-import { KafkaError } from "../../log.ts";
+import { KafkaError } from "../errors.ts";
 import { getApi } from "./library.ts";
 
 /** One partition of a Fetch response. */

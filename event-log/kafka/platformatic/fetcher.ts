@@ -1,7 +1,7 @@
 import { type Base } from "@platformatic/kafka";
 
 import { MEMBERSHIP, type MemberOptions, TopicMissingError } from "../adapter.ts";
-import { KafkaError } from "../../log.ts";
+import { KafkaError } from "../errors.ts";
 import { backoff, pause } from "../waiting.ts";
 import { clientOptions, openPool } from "./client.ts";
 import {

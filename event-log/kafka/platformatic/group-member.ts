@@ -7,7 +7,7 @@ import {
   type MemberOptions,
   TopicMissingError,
 } from "../adapter.ts";
-import { KafkaError } from "../../log.ts";
+import { KafkaError } from "../errors.ts";
 import { within } from "../waiting.ts";
 import { clientOptions, ownSockets } from "./client.ts";
 import { isProtocolError, unknownTopic } from "./errors.ts";

@@ -1,8 +1,8 @@
 import { Admin, type createTopicsV7, type metadataV12, ResponseError } from "@platformatic/kafka";
 
 import { MEMBERSHIP } from "../adapter.ts";
+import { type NewTopic } from "../admin/kafka-admin.ts";
 import { type ConnectionOptions } from "../connection.ts";
-import { type NewTopic } from "../../log.ts";
 import { clientOptions, ownSockets, shuffled } from "./client.ts";
 import { isProtocolError } from "./errors.ts";
 import { getApi } from "./library.ts";

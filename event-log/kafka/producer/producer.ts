@@ -1,30 +1,23 @@
 import { BATCH_OVERHEAD, recordSize, SHARED_OVERHEAD } from "#core/record-size.ts";
 import { type Logger } from "#runtime/log.ts";
-import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { type Adapter, type Compression } from "../adapter.ts";
+import { type Adapter } from "../adapter.ts";
 import { createCancellationRegistry } from "./cancellation.ts";
 import { type ConnectionOptions } from "../connection.ts";
 import { createTopicQueue, type TopicQueue } from "./topic-queue.ts";
-import { type OutgoingRecord, type Producer, type PublishRejection, type PublishResult } from "../../log.ts";
+import {
+  type OutgoingRecord,
+  type Producer,
+  type ProducerOptions,
+  type PublishRejection,
+  type PublishResult,
+} from "../../log.ts";
 import { renewed, finishAsFailed, type PendingRecord } from "./pending-record.ts";
-import { type Topic } from "../admin/topics.ts";
 
-/** Options for a producer. Durations are in milliseconds and sizes in bytes. */
-export interface ProducerOptions {
+/** Options for a producer, and its brokers. */
+export interface KafkaProducerOptions extends ProducerOptions {
   readonly connection: ConnectionOptions;
-  /** The topics to publish to. Each has its own connection and queue, so one cannot block another. */
-  readonly topics: readonly Pick<Topic, "name" | "maxMessageBytes">[];
   readonly log: Logger;
-  readonly telemetry: Pick<Telemetry, "count" | "record" | "observe">;
-  /** The maximum number of records queued or in flight. Default 8,192. */
-  readonly queueRecords?: number;
-  /** Their maximum total size. Default 64 MiB. */
-  readonly queueBytes?: number;
-  /** The time limit from queueing a record to its result. Default 10 s. */
-  readonly publishTimeoutMs?: number;
-  /** The batch compression codec. Default "none". */
-  readonly compression?: Compression;
 }
 
 /** The close deadline when a producer is disposed without calling `close`. */
@@ -35,7 +28,7 @@ const RENEW_EVERY = 512;
 /** Creates a producer that connects immediately and stays connected until it is closed. */
 export function createProducer(
   adapter: Pick<Adapter, "openProduceSession">,
-  options: ProducerOptions,
+  options: KafkaProducerOptions,
 ): Producer {
   const {
     queueRecords = 8_192,

@@ -9,8 +9,7 @@ import {
   type ProduceSessionOptions,
   TopicMissingError,
 } from "../adapter.ts";
-import { errorText } from "../errors.ts";
-import { KafkaError } from "../../log.ts";
+import { errorText, KafkaError } from "../errors.ts";
 import { produceError } from "./produce-errors.ts";
 import { type Batch, renewed, finishAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
 import { createRejectionTracker } from "./rejection-tracker.ts";

@@ -66,7 +66,12 @@ test("weir migrate waits for the cluster, chooses it, and then insists on it", a
   };
   await using _topics = broker.owning(topics.events, topics.deadLetters);
   const log = createRecordingLogger();
-  const options = { databaseUrl: database.url, admin: broker.admin, topics, waitMs: 50_000, log };
+  const options = {
+    databaseUrl: database.url,
+    eventLog: await broker.openLog({ topics }),
+    waitMs: 50_000,
+    log,
+  };
 
   await proxy.cut();
   const preparing = prepare({ ...options, opensearch: { ...cluster.config, urls: [proxy.url] } });

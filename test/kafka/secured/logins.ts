@@ -5,10 +5,11 @@ import { type ConnectionOptions } from "#event-log/kafka/connection.ts";
 import { type Producer } from "#event-log/log.ts";
 import { loadConfig } from "#runtime/config.ts";
 
+import { consume } from "../../event-log/consuming.ts";
+import { textRecord } from "../../event-log/harness.ts";
 import { createCertificate, type TestCertificate } from "../../support/certificate.ts";
 import { useFakeAwsCredentials } from "../aws-credentials.ts";
-import { type Broker, textRecord } from "../broker.ts";
-import { consume } from "../consuming.ts";
+import { type Broker } from "../broker.ts";
 import { startTokenEndpoint } from "../token-endpoint.ts";
 import { type Env, type SecuredBroker } from "./broker.ts";
 
@@ -44,7 +45,7 @@ export function describeLogins(suite: Suite): void {
     const [connection, topic] = [connectionOf(env), await suite.broker.topic(1)];
     await using producer = openProducer(connection, topic);
     expect(await producer.publish(textRecord(topic, 0, "safe"))).toMatchObject({ outcome: "acknowledged" });
-    await using consuming = consume(suite.broker, topic, {}, { connection });
+    await using consuming = consume({ eventLog: await suite.broker.openLog({ connection }) }, topic);
     await expect.poll(() => consuming.values(), SOON).toEqual(["safe"]);
   }
 
@@ -102,7 +103,7 @@ export function describeLogins(suite: Suite): void {
       const connection = connectionOf({ ...suite.secured.saslListener, ...endpoint.env, ...extensions });
       const topic = await suite.broker.topic(1);
       await using producer = openProducer(connection, topic);
-      await using consuming = consume(suite.broker, topic, {}, { connection });
+      await using consuming = consume({ eventLog: await suite.broker.openLog({ connection }) }, topic);
       const sent: string[] = [];
       // Tokens are replaced after half their lifetime, so the first has expired when the third is issued.
       for (let isLast = false; !isLast;) {

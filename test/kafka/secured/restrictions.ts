@@ -1,7 +1,8 @@
 import { describe, expect, test, vi } from "vitest";
 
-import { createMissingTopics, ensureTopics, topicTable } from "#event-log/kafka/admin/topics.ts";
+import { createMissingTopics, ensureTopics } from "#event-log/kafka/admin/topics.ts";
 import { diagnoseKafka, type KafkaDiagnosisSettings } from "#event-log/kafka/diagnose.ts";
+import { topicTable } from "#event-log/topics.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 

@@ -10,7 +10,7 @@ import {
 } from "#gen/weir/admin/v1/consumer_pb.ts";
 
 import { type RestartTarget } from "../../../sdk/admin.ts";
-import { consume } from "../../kafka/consuming.ts";
+import { consume } from "../../event-log/consuming.ts";
 import { startWorkerProcess, type WorkerProcess } from "../../workers/process.ts";
 import { type Clients, createClients, rejectionOf } from "../clients.ts";
 import { auditClean, type Cluster, newestEntry, openCluster } from "./cluster.ts";

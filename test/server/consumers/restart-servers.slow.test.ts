@@ -5,9 +5,9 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { ConsumerState, DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 
 import { createRecordingLogger } from "../../kafka/broker.ts";
-import { consume } from "../../kafka/consuming.ts";
 import { holdBack } from "../../postgres/hold-back.ts";
 import { createRestartRunner } from "../../../server/consumers/restart-runner.ts";
+import { consume } from "../../event-log/consuming.ts";
 import { openCluster, auditClean, type Cluster } from "./cluster.ts";
 import { type Clients, rejectionOf } from "../clients.ts";
 import { beginRestart, lastRestart } from "#postgres/consumers/restarts.ts";

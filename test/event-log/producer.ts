@@ -1,23 +1,21 @@
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { describe, test } from "vitest";
 
-import { type ProducerOptions } from "#event-log/kafka/producer/producer.ts";
-import { type Producer, type PublishResult } from "#event-log/log.ts";
+import { type EventLog, type Producer, type ProducerOptions, type PublishResult } from "#event-log/log.ts";
 
-import { type Broker, brokerConnection, CLIENTS, openBroker, readAll, textRecord } from "./broker.ts";
+import { type LogHarness, textRecord, uniqueName } from "./harness.ts";
 
-describe.each(CLIENTS)("%s", (name) => {
-  let broker: Broker;
-  beforeAll(async () => {
-    broker = await openBroker(brokerConnection(), name);
-  });
-  afterAll(() => broker[Symbol.asyncDispose]());
+/** States how records are published. */
+export function describeProducer(harness: LogHarness): void {
+  const { admin } = harness.eventLog;
 
-  function open(topic: string, options: Partial<ProducerOptions> = {}): Producer {
-    return broker.client.createProducer({
-      connection: broker.connection,
+  function open(
+    topic: string,
+    options: Partial<ProducerOptions> = {},
+    eventLog: EventLog = harness.eventLog,
+  ): Producer {
+    return eventLog.createProducer({
       topics: [{ name: topic, maxMessageBytes: 1_048_576 }],
-      log: broker.log,
-      telemetry: broker.telemetry,
+      telemetry: harness.telemetry,
       publishTimeoutMs: 30_000,
       ...options,
     });
@@ -26,12 +24,26 @@ describe.each(CLIENTS)("%s", (name) => {
   /** Wraps the telemetry to observe each batch just before it is sent. */
   function watchBatches(look: (records: number) => void): ProducerOptions["telemetry"] {
     return {
-      ...broker.telemetry,
+      ...harness.telemetry,
       record(name, labels, value) {
         if (name === "weir.publish.batch.size") look(value);
-        broker.telemetry.record(name, labels, value);
+        harness.telemetry.record(name, labels, value);
       },
     };
+  }
+
+  /** Reads all values of a topic, by partition. */
+  async function readAll(topic: string): Promise<ReadonlyMap<number, readonly string[]>> {
+    const values = new Map<number, string[]>();
+    for (const [partition, { start, end }] of await admin.logRanges(topic)) {
+      values.set(partition, []);
+      for (let offset = start; offset < end;) {
+        const { records, next } = (await admin.readFrom({ topic, partition }, offset, 1_048_576))!;
+        values.get(partition)!.push(...records.map(({ value }) => String(value)));
+        offset = next;
+      }
+    }
+    return values;
   }
 
   function offsetOf(result: PublishResult): bigint {
@@ -39,9 +51,9 @@ describe.each(CLIENTS)("%s", (name) => {
     return result.position.offset;
   }
 
-  describe("a producer", () => {
-    test("acknowledges every record once, at its own offset, in order per partition", async () => {
-      const topic = await broker.topic(4);
+  describe("a producer", { concurrent: harness.isConcurrent }, () => {
+    test("acknowledges every record once, at its own offset, in order per partition", async ({ expect }) => {
+      const topic = await harness.topic(4);
       await using producer = open(topic, { queueRecords: 20_000 });
       const wanted = Array.from({ length: 5_000 }, (_, index) => ({
         partition: index % 4,
@@ -51,7 +63,7 @@ describe.each(CLIENTS)("%s", (name) => {
         wanted.map(({ partition, value }) => producer.publish(textRecord(topic, partition, value))),
       );
 
-      const log = await readAll(broker, topic);
+      const log = await readAll(topic);
       expect(
         wanted.map(({ partition }, index) => log.get(partition)?.[Number(offsetOf(results[index]!))]),
       ).toEqual(wanted.map(({ value }) => value));
@@ -64,13 +76,13 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(producer.queued).toEqual({ records: 0, bytes: 0 });
     });
 
-    test("batches concurrent records into few requests", async () => {
-      const topic = await broker.topic(3);
+    test("batches concurrent records into few requests", async ({ expect }) => {
+      const topic = await harness.topic(3);
       const sizes: number[] = [];
       await using producer = open(topic, {
         telemetry: watchBatches((size) => sizes.push(size)),
       });
-      // A broker may reject the first batch for a new topic, and a resent batch would be counted twice.
+      // A log may reject the first batch for a new topic, and a resent batch would be counted twice.
       for (const partition of [0, 1, 2]) await producer.publish(textRecord(topic, partition, "first"));
       sizes.length = 0;
       await Promise.all(
@@ -80,11 +92,9 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(sizes.length).toBeLessThanOrEqual(3);
     });
 
-    test("rejects records while no broker is reachable, and names the broker", async () => {
-      await using producer = open("anything", {
-        connection: brokerConnection("127.0.0.1:1"),
-        publishTimeoutMs: 3_000,
-      });
+    test("rejects records while the log is unreachable, and names its address", async ({ expect }) => {
+      await using unreachable = await harness.openUnreachable();
+      await using producer = open("anything", { publishTimeoutMs: 3_000 }, unreachable);
       expect(producer.unhealthyReason).toMatch("127.0.0.1:1");
       const waited = await producer.publish(textRecord("anything", 0, "first"));
       expect(waited).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
@@ -95,23 +105,25 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(result).toHaveProperty("detail", expect.stringMatching(/ECONNREFUSED/));
     });
 
-    test("rejects a record for a missing topic before the publish timeout, and recovers once the topic exists", async () => {
-      const topic = broker.name("missing");
+    test("rejects a record for a missing topic before the publish timeout, and recovers once the topic exists", async ({
+      expect,
+    }) => {
+      const topic = uniqueName("missing");
       // Longer than the test may run, so the rejection cannot come from this timeout.
       await using producer = open(topic, { publishTimeoutMs: 600_000 });
       await producer.ready;
       const result = await producer.publish(textRecord(topic, 0, "early"));
       expect(result).toMatchObject({ outcome: "refused", cause: "TOPIC_MISSING" });
 
-      await broker.topic(1, {}, topic);
+      await harness.topic(1, { name: topic });
       // It retries after a backoff of up to one second.
       await expect.poll(() => producer.unhealthyReason).toBeUndefined();
       expect(offsetOf(await producer.publish(textRecord(topic, 0, "late")))).toBe(0n);
-      expect(await readAll(broker, topic)).toEqual(new Map([[0, ["late"]]]));
+      expect(await readAll(topic)).toEqual(new Map([[0, ["late"]]]));
     });
 
-    test("rejects a record for a missing partition and publishes to the others", async () => {
-      const topic = await broker.topic(1);
+    test("rejects a record for a missing partition and publishes to the others", async ({ expect }) => {
+      const topic = await harness.topic(1);
       await using producer = open(topic);
       const [wrong, right] = await Promise.all([
         producer.publish(textRecord(topic, 1, "wrong")),
@@ -121,8 +133,8 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(offsetOf(right)).toBe(0n);
     });
 
-    test("limits its queue by record count and by size", async () => {
-      const topic = await broker.topic(1);
+    test("limits its queue by record count and by size", async ({ expect }) => {
+      const topic = await harness.topic(1);
       await using few = open(topic, { queueRecords: 10 });
       await using small = open(topic, { queueBytes: 5_000 });
       for (const producer of [few, small]) {
@@ -138,8 +150,8 @@ describe.each(CLIENTS)("%s", (name) => {
       }
     });
 
-    test("rejects only the oversized records, by its own limit and by the broker's", async () => {
-      const topic = await broker.topic(2, { "max.message.bytes": "10000" });
+    test("rejects only the oversized records, by its own limit and by the topic's", async ({ expect }) => {
+      const topic = await harness.topic(2, { maxMessageBytes: 10_000 });
       await using producer = open(topic, { topics: [{ name: topic, maxMessageBytes: 20_000 }] });
       const [huge, ...results] = await Promise.all(
         [30_000, 4_000, 4_000, 15_000, 4_000, 10].map((size, index) =>
@@ -154,65 +166,14 @@ describe.each(CLIENTS)("%s", (name) => {
       const broken = results[2];
       expect(broken).toMatchObject({ outcome: "refused", cause: "TOO_LARGE" });
       expect(results.filter((result) => result !== broken).map(offsetOf)).toEqual([0n, 1n, 2n, 3n]);
-      const log = await readAll(broker, topic);
+      const log = await readAll(topic);
       expect(log.get(0)?.map((value) => value[0])).toEqual(["1", "2", "4", "5"]);
     });
 
-    test("fails only the record that the broker rejects and publishes the rest of its batch", async () => {
-      const topic = await broker.topic(1);
-      await using producer = open(topic);
-      const later = { ...textRecord(topic, 0, "later"), timestamp: Date.now() + 2 * 3_600_000 };
-      const [before, rejected, after] = await Promise.all([
-        producer.publish(textRecord(topic, 0, "before")),
-        producer.publish(later),
-        producer.publish(textRecord(topic, 0, "after")),
-      ]);
-      expect(rejected).toMatchObject({ outcome: "refused", cause: "REJECTED" });
-      expect(rejected).toHaveProperty("detail", expect.stringMatching("INVALID_TIMESTAMP"));
-      expect([before, after].map((result) => offsetOf(result))).toEqual([0n, 1n]);
-      expect((await readAll(broker, topic)).get(0)).toEqual(["before", "after"]);
-    });
-
-    test("reports when and why the broker rejects every record, and when it recovers", async () => {
-      const topic = await broker.topic(1, { "message.timestamp.before.max.ms": "100" });
-      await using producer = open(topic);
-      const publish = (): Promise<PublishResult> =>
-        producer.publish({ ...textRecord(topic, 0, "a"), timestamp: Date.now() - 5_000 });
-      const linesOf = (level: string): unknown[] =>
-        broker.log.lines.filter(
-          ([each, , fields]) => each === level && (fields as { topic?: string })?.topic === topic,
-        );
-      expect(producer.unhealthyReason).toMatch("is not connected yet");
-      for (const _ of [1, 2]) {
-        const rejected = await publish();
-        expect(rejected).toMatchObject({ outcome: "refused", cause: "REJECTED" });
-        expect(rejected).toHaveProperty(
-          "detail",
-          expect.stringMatching(/INVALID_TIMESTAMP: the broker's clock/),
-        );
-        expect(producer.unhealthyReason).toMatch(
-          /INVALID_TIMESTAMP: the broker's clock and this server's clock \(.+Z\)/,
-        );
-      }
-      expect(linesOf("warn")).toEqual([
-        [
-          "warn",
-          "Kafka is rejecting every record",
-          { topic, reason: expect.stringMatching("clock") as string },
-        ],
-      ]);
-      // A record with a bad timestamp of its own says nothing about the broker's health.
-      await broker.admin.changeTopic(topic, { "message.timestamp.before.max.ms": "3600000" });
-      await expect.poll(publish).toMatchObject({ outcome: "acknowledged" });
-      const old = { ...textRecord(topic, 0, "old"), timestamp: Date.now() - 2 * 3_600_000 };
-      expect(await producer.publish(old)).toMatchObject({ outcome: "refused", cause: "REJECTED" });
-      expect(producer.unhealthyReason).toBeUndefined();
-      expect(linesOf("info")).toContainEqual(["info", "Kafka is accepting records again", { topic }]);
-      expect(linesOf("warn")).toHaveLength(1);
-    });
-
-    test("cancels a record when its signal is aborted, and reports whether it may be in the log", async () => {
-      const topic = await broker.topic(1);
+    test("cancels a record when its signal is aborted, and reports whether it may be in the log", async ({
+      expect,
+    }) => {
+      const topic = await harness.topic(1);
       await using producer = open(topic);
       await producer.ready;
       const done = new AbortController();
@@ -233,11 +194,11 @@ describe.each(CLIENTS)("%s", (name) => {
         outcome: "unknown",
       });
       expect(offsetOf(await watched.publish(textRecord(topic, 0, "next")))).toBe(1n);
-      expect((await readAll(broker, topic)).get(0)).toEqual(["sent", "next"]);
+      expect((await readAll(topic)).get(0)).toEqual(["sent", "next"]);
     });
 
-    test("finishes records in flight on close and rejects new ones", async () => {
-      const topic = await broker.topic(1);
+    test("finishes records in flight on close and rejects new ones", async ({ expect }) => {
+      const topic = await harness.topic(1);
       const producer = open(topic);
       await producer.ready;
       const results = Array.from({ length: 500 }, (_, index) =>
@@ -253,8 +214,9 @@ describe.each(CLIENTS)("%s", (name) => {
       });
     });
 
-    test("closes at its deadline and fails the remaining records", async () => {
-      const producer = open("anything", { connection: brokerConnection("127.0.0.1:1") });
+    test("closes at its deadline and fails the remaining records", async ({ expect }) => {
+      await using unreachable = await harness.openUnreachable();
+      const producer = open("anything", {}, unreachable);
       const results = Array.from({ length: 3 }, (_, index) =>
         producer.publish(textRecord("anything", 0, `${index}`)),
       );
@@ -268,4 +230,4 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(producer.queued).toEqual({ records: 0, bytes: 0 });
     });
   });
-});
+}

@@ -1,6 +1,6 @@
-import { type Admin, type TopicPartition } from "../../log.ts";
+import { type Admin, type TopicPartition } from "./log.ts";
 
-/** Give up after this many fetches that contain only control records and aborted transactions. */
+/** Give up after this many fetches that contain no records. */
 const MAX_EMPTY_FETCHES = 5;
 
 /**
@@ -14,7 +14,7 @@ export async function firstTimestamp(
 ): Promise<number | undefined> {
   let offset = from;
   for (let fetches = 0; offset < end && fetches < MAX_EMPTY_FETCHES; fetches += 1) {
-    // Even with a 1-byte limit, the broker returns the whole batch that contains the record.
+    // Even with a 1-byte limit, a fetch returns at least one batch.
     const fetched = await admin.readFrom(partition, offset, 1);
     if (fetched === undefined) return undefined;
     const record = fetched.records.find((each) => each.offset >= from);

@@ -1,25 +1,16 @@
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { describe, test } from "vitest";
 
-import {
-  describeConfigs,
-  ensureTopics,
-  longestRetention,
-  type TopicSettings,
-} from "#event-log/kafka/admin/topics.ts";
+import { describeConfigs, ensureTopics } from "#event-log/kafka/admin/topics.ts";
 import { diagnoseKafka } from "#event-log/kafka/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
+import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 
-import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
+import { type Broker } from "./broker.ts";
 
-describe.each(CLIENTS)("%s", (name) => {
-  let broker: Broker;
-  beforeAll(async () => {
-    broker = await openBroker(brokerConnection(), name);
-  });
-  afterAll(() => broker[Symbol.asyncDispose]());
-
-  function settings(changes: Partial<TopicSettings> = {}): TopicSettings {
+/** States how Kafka's topics are configured and diagnosed. */
+export function describeKafkaTopics(broker: Broker): void {
+  function settings(changes: Partial<TopicsConfig> = {}): TopicsConfig {
     const events = broker.name("topics");
     const defaults = loadConfig(["topics"], {}).topics;
     return {
@@ -36,8 +27,8 @@ describe.each(CLIENTS)("%s", (name) => {
     return Object.fromEntries((await broker.admin.describeTopics([topic])).get(topic)!.config);
   }
 
-  describe("the topics", () => {
-    test("are created as defined, and a second run changes nothing", async () => {
+  describe("Kafka's topics", { concurrent: broker.isConcurrent }, () => {
+    test("are created as defined, and a second run changes nothing", async ({ expect }) => {
       const configured = settings();
       await using _topics = broker.owning(configured.events, configured.deadLetters);
       const created = await ensureTopics(broker.admin, configured);
@@ -66,14 +57,7 @@ describe.each(CLIENTS)("%s", (name) => {
       );
     });
 
-    test("can be created by several processes at once", async () => {
-      const configured = settings();
-      await using _topics = broker.owning(configured.events, configured.deadLetters);
-      const results = await Promise.all([1, 2, 3].map(() => ensureTopics(broker.admin, configured)));
-      for (const result of results) expect(result.map(({ partitions }) => partitions)).toEqual([4, 2]);
-    });
-
-    test("have their configs corrected and keep the operator's other configs", async () => {
+    test("have their configs corrected and keep the operator's other configs", async ({ expect }) => {
       const configured = settings();
       await broker.topic(4, { "retention.ms": "1000", "segment.ms": "3600000" }, configured.events);
       await using _topics = broker.owning(configured.deadLetters);
@@ -95,7 +79,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect((await ensureTopics(broker.admin, configured))[0]?.corrected).toEqual([]);
     });
 
-    test("keep every config whose change could delete records", async () => {
+    test("keep every config whose change could delete records", async ({ expect }) => {
       const configured = settings();
       const events = {
         "retention.ms": "-1",
@@ -114,10 +98,10 @@ describe.each(CLIENTS)("%s", (name) => {
       const applied = { "compression.type": "uncompressed" };
       await expect.poll(() => configOf(configured.deadLetters)).toMatchObject({ ...deadLetters, ...applied });
       expect(await configOf(configured.events)).toMatchObject({ ...events, ...applied });
-      expect(await longestRetention(broker.admin, ensured[0]!)).toBe(Infinity);
+      expect(await broker.admin.longestRetention(ensured[0]!)).toBe(Infinity);
     });
 
-    test("get a shorter retention only if the operator sets it", async () => {
+    test("get a shorter retention only if the operator sets it", async ({ expect }) => {
       const configured = settings({ eventsRetentionMs: 86_400_000 });
       await broker.topic(4, { "retention.ms": "-1" }, configured.events);
       await using _topics = broker.owning(configured.deadLetters);
@@ -125,7 +109,7 @@ describe.each(CLIENTS)("%s", (name) => {
       await expect.poll(() => configOf(configured.events)).toMatchObject({ "retention.ms": "86400000" });
     });
 
-    test("are neither created nor changed in verify mode", async () => {
+    test("are neither created nor changed in verify mode", async ({ expect }) => {
       const configured = settings({ management: "verify", eventsRetentionMs: 86_400_000 });
       await broker.topic(4, {}, configured.events);
       await expect(ensureTopics(broker.admin, configured)).rejects.toThrow(
@@ -141,13 +125,13 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(await configOf(configured.events)).toEqual(before);
     });
 
-    test("are diagnosed before and after they exist", async () => {
+    test("are diagnosed before and after they exist", async ({ expect }) => {
       const topics = settings();
       const config = loadConfig(["kafka", "deliveryTopics", "delivery", "workers"], {
         WEIR_KAFKA_BROKERS: broker.connection.brokers.join(),
-        WEIR_KAFKA_CLIENT: name,
+        WEIR_KAFKA_CLIENT: broker.clientName,
       });
-      const problems = async (changes: Partial<TopicSettings>): Promise<readonly Finding[]> =>
+      const problems = async (changes: Partial<TopicsConfig>): Promise<readonly Finding[]> =>
         (await diagnoseKafka({ ...config, topics: { ...topics, ...changes } })).filter(
           ({ status }) => status === "problem",
         );
@@ -166,7 +150,7 @@ describe.each(CLIENTS)("%s", (name) => {
       );
     });
 
-    test("report all unrepairable mismatches together and stay unchanged", async () => {
+    test("report all unrepairable mismatches together and stay unchanged", async ({ expect }) => {
       const configured = settings();
       await broker.topic(3, { "retention.ms": "1000", "cleanup.policy": "compact" }, configured.events);
       await broker.topic(5, {}, configured.deadLetters);
@@ -178,30 +162,10 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(found.get(configured.events)?.config.get("retention.ms")).toBe("1000");
     });
 
-    test("cannot have more replicas than there are brokers, and the error says so", async () => {
+    test("cannot have more replicas than there are brokers, and the error says so", async ({ expect }) => {
       await expect(ensureTopics(broker.admin, { ...settings(), replication: 3 })).rejects.toThrow(
         /only 1 broker/,
       );
     });
   });
-
-  describe("the probe", () => {
-    test("returns undefined when healthy, and otherwise the reason", async () => {
-      const topic = await broker.topic(1);
-      expect(await broker.admin.probe([topic])).toBeUndefined();
-      expect(await broker.admin.probe([topic, broker.name("missing")])).toMatch(/not host/);
-      expect(await broker.admin.probe([topic])).toBeUndefined();
-      await using unreachable = broker.client.createAdmin({
-        connection: brokerConnection("127.0.0.1:1"),
-        log: broker.log,
-      });
-      expect(await unreachable.probe([topic])).toMatch(/127\.0\.0\.1:1/);
-    });
-  });
-});
-
-test("a dead-letter topic that is too small for the events topic is rejected, with the size that fits", () => {
-  const env = { WEIR_TOPIC_DEAD_LETTERS_MAX_SIZE: "8MiB" };
-  expect(() => loadConfig(["topics"], env)).toThrow("WEIR_TOPIC_EVENTS_MAX_SIZE must be at most 1354KiB");
-  expect(() => loadConfig(["topics"], { ...env, WEIR_TOPIC_EVENTS_MAX_SIZE: "1354KiB" })).not.toThrow();
-});
+}

@@ -14,8 +14,9 @@ import { type KafkaClientName } from "#event-log/kafka/client.ts";
 import { openProduceSession } from "#event-log/kafka/platformatic/produce-session.ts";
 import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
 
-import { type Broker, brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
-import { consume } from "./consuming.ts";
+import { consume } from "../event-log/consuming.ts";
+import { textRecord } from "../event-log/harness.ts";
+import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 
 const resources = new AsyncDisposableStack();
 const brokers = {} as Record<KafkaClientName, Broker>;
@@ -104,6 +105,12 @@ test.each(CLIENTS)(
     expect(await codecs(topic)).toEqual([0]);
   },
 );
+
+test("both clients report the same topic id", async () => {
+  const topic = await brokers.kafkajs.topic(1);
+  const [one, other] = await Promise.all(CLIENTS.map((name) => brokers[name].admin.logRanges(topic)));
+  expect(one!.get(0)!.topicId).toBe(other!.get(0)!.topicId);
+});
 
 /** The distinct compression codecs of a topic's batches. */
 async function codecs(topic: string): Promise<readonly number[]> {

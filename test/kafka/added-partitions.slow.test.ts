@@ -1,7 +1,7 @@
 import { test } from "vitest";
 
+import { consume } from "../event-log/consuming.ts";
 import { brokerConnection, CLIENTS, openBroker } from "./broker.ts";
-import { consume } from "./consuming.ts";
 
 const soon = { timeout: 50_000, interval: 50 };
 

@@ -1,14 +1,14 @@
-import { type KafkaClient } from "#event-log/kafka/client.ts";
-import { type ConsumerOptions } from "#event-log/kafka/consumer/consumer.ts";
 import {
   type Consumer,
   type ConsumerHandler,
+  type ConsumerOptions,
+  type EventLog,
   type LogRange,
   type ReceivedRecord,
   type TopicPartition,
 } from "#event-log/log.ts";
 
-import { type Broker } from "./broker.ts";
+import { uniqueName } from "./harness.ts";
 
 /** A running consumer under test, with a record of its handler calls. */
 export interface Consuming extends AsyncDisposable {
@@ -27,12 +27,12 @@ export interface Consuming extends AsyncDisposable {
 
 /** Consumes a topic from the committed offset, or else from the start. `handler` overrides individual callbacks. */
 export function consume(
-  broker: Broker,
+  { eventLog }: { readonly eventLog: Pick<EventLog, "createConsumer"> },
   topic: string,
   handler: Partial<ConsumerHandler> = {},
-  options: Partial<ConsumerOptions> & { readonly client?: KafkaClient } = {},
+  options: Partial<ConsumerOptions> = {},
 ): Consuming {
-  const group = options.group ?? broker.name("group");
+  const group = options.group ?? uniqueName("group");
   const assigned: [number, LogRange][] = [];
   const revoked: number[] = [];
   const batches: (readonly ReceivedRecord[])[] = [];
@@ -50,10 +50,8 @@ export function consume(
     }
   }
 
-  const consumer = (options.client ?? broker.client).createConsumer({
-    connection: broker.connection,
+  const consumer = eventLog.createConsumer({
     topic: { name: topic, maxMessageBytes: 1_048_576 },
-    log: broker.log,
     batchWaitMs: 50,
     ...options,
     group,

@@ -1,17 +1,14 @@
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { describe, test } from "vitest";
 
 import { asReceived } from "#core/testing/kafka-message.ts";
 import { type ConsumerHandler, type OutgoingHeader, type OutgoingRecord } from "#event-log/log.ts";
 
-import { type Broker, brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";
+import { type LogHarness, publishAll, textRecord, uniqueName } from "./harness.ts";
 
-describe.each(CLIENTS)("%s", (name) => {
-  let broker: Broker;
-  beforeAll(async () => {
-    broker = await openBroker(brokerConnection(), name);
-  });
-  afterAll(() => broker[Symbol.asyncDispose]());
+/** States how records are consumed in a group. */
+export function describeConsumer(harness: LogHarness): void {
+  const { admin } = harness.eventLog;
 
   /** An in-memory store with fencing, like the persist role's. It tracks each partition's values and next offset. */
   function createStore(partitions: number): {
@@ -46,45 +43,32 @@ describe.each(CLIENTS)("%s", (name) => {
   /** Publishes `count` numbered records round-robin and returns their values. */
   async function publish(topic: string, partitions: number, from: number, count: number): Promise<string[]> {
     const values = Array.from({ length: count }, (_, index) => `${from + index}`);
-    await publishAll(values.map((value, index) => textRecord(topic, index % partitions, value)));
+    await publishAll(
+      harness,
+      values.map((value, index) => textRecord(topic, index % partitions, value)),
+    );
     return values;
   }
 
-  async function publishAll(records: readonly OutgoingRecord[]): Promise<void> {
-    const topic = { name: records[0]!.topic, maxMessageBytes: 1_048_576 };
-    const { connection, log, telemetry } = broker;
-    await using producer = broker.client.createProducer({
-      connection,
-      topics: [topic],
-      log,
-      telemetry,
-      queueRecords: 100_000,
-    });
-    const results = await Promise.all(records.map((record) => producer.publish(record)));
-    expect(results.filter(({ outcome }) => outcome !== "acknowledged")).toEqual([]);
-  }
-
-  const seconds = { timeout: 30_000 };
-
-  describe("a consumer", () => {
-    test("delivers a large record while another partition has a backlog", async () => {
-      const topic = await broker.topic(2);
+  describe("a consumer", { concurrent: harness.isConcurrent }, () => {
+    test("delivers a large record while another partition has a backlog", async ({ expect }) => {
+      const topic = await harness.topic(2);
       const backlog = Array.from({ length: 40 }, () => textRecord(topic, 0, "a".repeat(200_000)));
       for (const record of [...backlog, textRecord(topic, 1, "b".repeat(900_000))])
-        await publishAll([record]);
+        await publishAll(harness, [record]);
 
-      await using consuming = consume(broker, topic);
+      await using consuming = consume(harness, topic);
 
       await expect.poll(() => consuming.values().length).toBe(41);
       const partitions = consuming.batches.flat().map(({ partition }) => partition);
       expect(partitions.indexOf(1)).toBeLessThan(backlog.length);
     });
 
-    test("delivers every record in order, in batches that never overlap", async () => {
-      const topic = await broker.topic(3);
+    test("delivers every record in order, in batches that never overlap", async ({ expect }) => {
+      const topic = await harness.topic(3);
       const values = await publish(topic, 3, 0, 3_000);
-      await using consuming = consume(broker, topic, {}, { batchRecords: 200 });
-      await expect.poll(() => consuming.values().length, seconds).toBe(3_000);
+      await using consuming = consume(harness, topic, {}, { batchRecords: 200 });
+      await expect.poll(() => consuming.values().length).toBe(3_000);
       for (const partition of [0, 1, 2]) {
         expect(consuming.values(partition)).toEqual(values.filter((_, index) => index % 3 === partition));
       }
@@ -97,11 +81,11 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(consuming.consumer.assignment).toHaveLength(3);
 
       await publish(topic, 3, 3_000, 3);
-      await expect.poll(() => consuming.values().length, seconds).toBe(3_003);
+      await expect.poll(() => consuming.values().length).toBe(3_003);
     });
 
-    test("preserves bytes, repeated and null headers, empty values and tombstones", async () => {
-      const topic = await broker.topic(1);
+    test("preserves bytes, repeated and null headers, empty values and tombstones", async ({ expect }) => {
+      const topic = await harness.topic(1);
       const bytes = Uint8Array.from({ length: 256 }, (_, index) => index);
       const headers: OutgoingHeader[] = [
         ["a", bytes],
@@ -131,9 +115,9 @@ describe.each(CLIENTS)("%s", (name) => {
           timestamp: 1_700_000_000_000,
         },
       ];
-      await publishAll(records);
-      await using consuming = consume(broker, topic);
-      await expect.poll(() => consuming.batches.flat().length, seconds).toBe(3);
+      await publishAll(harness, records);
+      await using consuming = consume(harness, topic);
+      await expect.poll(() => consuming.batches.flat().length).toBe(3);
       const plain = (value: Uint8Array | null): number[] | null => value && [...value];
       const flat = ({ key, value, headers: list, ...rest }: OutgoingRecord): unknown => ({
         ...rest,
@@ -146,48 +130,50 @@ describe.each(CLIENTS)("%s", (name) => {
       );
     });
 
-    test("passes the offset range to the handler and starts at the offset it returns", async () => {
-      const topic = await broker.topic(1);
+    test("passes the offset range to the handler and starts at the offset it returns", async ({ expect }) => {
+      const topic = await harness.topic(1);
       await publish(topic, 1, 0, 100);
-      await broker.deleteRecords(topic, 0, 10n);
-      const group = broker.name("group");
-      const topicId = (await broker.admin.logRanges(topic)).get(0)?.topicId;
+      await harness.deleteRecords(topic, 0, 10n);
+      const group = uniqueName("group");
+      const topicId = (await admin.logRanges(topic)).get(0)?.topicId;
       {
-        await using first = consume(broker, topic, { assigned: async () => 40n }, { group });
-        await expect.poll(() => first.values().length, seconds).toBe(60);
+        await using first = consume(harness, topic, { assigned: async () => 40n }, { group });
+        await expect.poll(() => first.values().length).toBe(60);
         expect(first.values()[0]).toBe("40");
         expect(first.assigned).toEqual([
           [0, { start: 10n, end: 100n, committed: undefined, stable: 100n, topicId }],
         ]);
       }
-      await using second = consume(broker, topic, { assigned: async () => 95n }, { group });
-      await expect.poll(() => second.values(), seconds).toEqual(["95", "96", "97", "98", "99"]);
+      await using second = consume(harness, topic, { assigned: async () => 95n }, { group });
+      await expect.poll(() => second.values()).toEqual(["95", "96", "97", "98", "99"]);
       expect(second.assigned).toEqual([
         [0, { start: 10n, end: 100n, committed: 100n, stable: 100n, topicId }],
       ]);
     });
 
-    test("redelivers records after the handler throws, while other partitions continue", async () => {
-      const topic = await broker.topic(2);
+    test("redelivers records after the handler throws, while other partitions continue", async ({
+      expect,
+    }) => {
+      const topic = await harness.topic(2);
       await publish(topic, 2, 0, 20);
       const offered: string[] = [];
       let isBroken = true;
-      await using consuming = consume(broker, topic, {
+      await using consuming = consume(harness, topic, {
         async records({ partition }, records) {
           if (partition === 0) offered.push(records.map(({ value }) => String(value)).join());
           if (partition === 0 && isBroken) throw new Error("the database is unavailable");
         },
       });
-      await expect.poll(() => consuming.values(1).length, seconds).toBe(10);
+      await expect.poll(() => consuming.values(1).length).toBe(10);
       await expect
-        .poll(() => consuming.consumer.unhealthyReason, seconds)
+        .poll(() => consuming.consumer.unhealthyReason)
         .toMatch(/partition 0: the database is unavailable/);
       await publish(topic, 2, 20, 20);
-      await expect.poll(() => consuming.values(1).length, seconds).toBe(20);
-      await expect.poll(() => offered.length, seconds).toBeGreaterThanOrEqual(2);
+      await expect.poll(() => consuming.values(1).length).toBe(20);
+      await expect.poll(() => offered.length).toBeGreaterThanOrEqual(2);
       isBroken = false;
 
-      await expect.poll(() => consuming.values(0).length, seconds).toBe(20);
+      await expect.poll(() => consuming.values(0).length).toBe(20);
       expect(consuming.values(0)).toEqual(Array.from({ length: 20 }, (_, index) => `${index * 2}`));
       for (const again of offered.slice(1, 3)) expect(again.startsWith(offered[0]!)).toBe(true);
       expect(consuming.assigned.filter(([partition]) => partition === 0).length).toBeGreaterThanOrEqual(3);
@@ -195,8 +181,10 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });
 
-    test("leaves a partition unread while claiming it fails or the start offset is out of range", async () => {
-      const topic = await broker.topic(2);
+    test("leaves a partition unread while claiming it fails or the start offset is out of range", async ({
+      expect,
+    }) => {
+      const topic = await harness.topic(2);
       await publish(topic, 2, 0, 10);
       // A failure is reported until the next attempt ends, so each attempt waits for the test.
       const [second, third] = [Promise.withResolvers<bigint>(), Promise.withResolvers<bigint>()];
@@ -205,28 +193,28 @@ describe.each(CLIENTS)("%s", (name) => {
         () => second.promise,
         () => third.promise,
       ];
-      await using consuming = consume(broker, topic, {
+      await using consuming = consume(harness, topic, {
         assigned: async ({ partition }, log) => (partition === 0 ? attempts.shift()!() : log.start),
       });
-      await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toMatch(/partition 0: no claim/);
-      await expect.poll(() => consuming.values(1).length, seconds).toBe(5);
+      await expect.poll(() => consuming.consumer.unhealthyReason).toMatch(/partition 0: no claim/);
+      await expect.poll(() => consuming.values(1).length).toBe(5);
       second.resolve(99n);
       await expect
-        .poll(() => consuming.consumer.unhealthyReason, seconds)
+        .poll(() => consuming.consumer.unhealthyReason)
         .toMatch(/offset 99 .* the log's range of 0 to 5/);
       expect(consuming.values(0)).toEqual([]);
       third.resolve(2n);
-      await expect.poll(() => consuming.values(0), seconds).toEqual(["4", "6", "8"]);
+      await expect.poll(() => consuming.values(0)).toEqual(["4", "6", "8"]);
       expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });
 
-    test("on stop, finishes and commits the batch in flight and starts no other", async () => {
-      const topic = await broker.topic(1);
+    test("on stop, finishes and commits the batch in flight and starts no other", async ({ expect }) => {
+      const topic = await harness.topic(1);
       await publish(topic, 1, 0, 100);
       const started = Promise.withResolvers<void>();
       const finish = Promise.withResolvers<void>();
       const consuming = consume(
-        broker,
+        harness,
         topic,
         {
           async records() {
@@ -243,25 +231,23 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(consuming.values()).toHaveLength(30);
       expect(consuming.revoked).toEqual([0]);
       expect(consuming.consumer.assignment).toEqual([]);
-      expect(await broker.admin.committedOffsets(consuming.group, topic)).toEqual(new Map([[0, 30n]]));
-      expect(await broker.members(consuming.group)).toBe(0);
+      expect(await admin.committedOffsets(consuming.group, topic)).toEqual(new Map([[0, 30n]]));
+      expect(await admin.groupMembers(consuming.group)).toEqual([]);
     });
 
-    test("commits the offset that it resumes from, if the previous owner did not", async () => {
-      const topic = await broker.topic(1);
+    test("commits the offset that it resumes from, if the previous owner did not", async ({ expect }) => {
+      const topic = await harness.topic(1);
       await publish(topic, 1, 0, 5);
-      await using consuming = consume(broker, topic, { assigned: async () => 5n });
-      await expect
-        .poll(() => broker.admin.committedOffsets(consuming.group, topic), seconds)
-        .toEqual(new Map([[0, 5n]]));
+      await using consuming = consume(harness, topic, { assigned: async () => 5n });
+      await expect.poll(() => admin.committedOffsets(consuming.group, topic)).toEqual(new Map([[0, 5n]]));
     });
 
-    test("aborts a handler when draining takes too long", async () => {
-      const topic = await broker.topic(1);
+    test("aborts a handler when draining takes too long", async ({ expect }) => {
+      const topic = await harness.topic(1);
       await publish(topic, 1, 0, 1);
       const started = Promise.withResolvers<void>();
       const consuming = consume(
-        broker,
+        harness,
         topic,
         {
           async records(_partition, _records, signal) {
@@ -276,15 +262,17 @@ describe.each(CLIENTS)("%s", (name) => {
       await started.promise;
       await consuming.stop();
       expect(consuming.values()).toEqual([]);
-      expect(await broker.admin.committedOffsets(consuming.group, topic)).toEqual(new Map());
+      expect(await admin.committedOffsets(consuming.group, topic)).toEqual(new Map());
     });
 
-    test("gets a new start offset from the handler when the next records have been deleted", async () => {
-      const topic = await broker.topic(1);
+    test("gets a new start offset from the handler when the next records have been deleted", async ({
+      expect,
+    }) => {
+      const topic = await harness.topic(1);
       await publish(topic, 1, 0, 10);
       const blocked = Promise.withResolvers<void>();
       await using consuming = consume(
-        broker,
+        harness,
         topic,
         {
           assigned: async (_partition, log) => (log.start > 0n ? log.start : 0n),
@@ -292,90 +280,58 @@ describe.each(CLIENTS)("%s", (name) => {
         },
         { batchRecords: 5, topic: { name: topic, maxMessageBytes: 1_000 } },
       );
-      await expect.poll(() => consuming.assigned.length, seconds).toBe(1);
+      await expect.poll(() => consuming.assigned.length).toBe(1);
       await publish(topic, 1, 10, 500);
-      await broker.deleteRecords(topic, 0, 400n);
+      await harness.deleteRecords(topic, 0, 400n);
       blocked.resolve();
-      await expect.poll(() => consuming.values().at(-1), seconds).toBe("509");
+      await expect.poll(() => consuming.values().at(-1)).toBe("509");
       expect(consuming.assigned.at(-1)).toEqual([0, expect.objectContaining({ start: 400n, end: 510n })]);
       const offsets = consuming.values().map(Number);
       const first = offsets.indexOf(400);
       expect(offsets.slice(first)).toEqual(Array.from({ length: 110 }, (_, index) => 400 + index));
       expect(offsets.slice(0, first)).toEqual(Array.from({ length: first }, (_, index) => index));
-      await expect
-        .poll(() => broker.admin.committedOffsets(consuming.group, topic), seconds)
-        .toEqual(new Map([[0, 510n]]));
+      await expect.poll(() => admin.committedOffsets(consuming.group, topic)).toEqual(new Map([[0, 510n]]));
     });
 
-    test("skips control records and aborted transactions", async () => {
-      const topic = await broker.topic(1);
-      const aborted = ["b", "c", "d", "e"].map((letter) => ["abort", letter.repeat(900)] as const);
-      await broker.transactions(topic, [["commit", "a"], ...aborted, ["commit", "f"]]);
-      // Fetches this small sometimes contain only aborted records.
-      await using consuming = consume(broker, topic, {}, { topic: { name: topic, maxMessageBytes: 1_000 } });
-      await expect.poll(() => consuming.values(), seconds).toEqual(["a", "f"]);
-      await publish(topic, 1, 1, 1);
-      await expect.poll(() => consuming.values(), seconds).toEqual(["a", "f", "1"]);
-      expect(consuming.assigned).toHaveLength(1);
-    });
-
-    test("skips overlapping aborted transactions, whichever ended first", async () => {
-      const topic = await broker.topic(1);
-      const first = await broker.openTransaction(topic, "first");
-      const second = await broker.openTransaction(topic, "second");
-      await second.abort();
-      await first.abort();
-      await publish(topic, 1, 1, 1);
-      await using consuming = consume(broker, topic);
-      await expect.poll(() => consuming.values().at(-1), seconds).toBe("1");
-      expect(consuming.values()).toEqual(["1"]);
-      expect(await broker.admin.readAt({ topic, partition: 0 }, 1n)).toBeUndefined();
-    });
-
-    test("reads records that another producer compressed with gzip", async () => {
-      const topic = await broker.topic(1);
-      await broker.gzip(topic, ["x", "y"]);
-      await using consuming = consume(broker, topic);
-      await expect.poll(() => consuming.values(), seconds).toEqual(["x", "y"]);
-    });
-
-    test("waits for a missing topic and reports it", async () => {
-      const topic = broker.name("late");
-      await using consuming = consume(broker, topic);
-      await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toMatch(/not host/);
-      await broker.topic(1, {}, topic);
+    test("waits for a missing topic and reports it", async ({ expect }) => {
+      const topic = uniqueName("late");
+      await using consuming = consume(harness, topic);
+      await expect.poll(() => consuming.consumer.unhealthyReason).toMatch(harness.missingTopic);
+      await harness.topic(1, { name: topic });
       await publish(topic, 1, 0, 1);
-      await expect.poll(() => consuming.values(), seconds).toEqual(["0"]);
+      await expect.poll(() => consuming.values()).toEqual(["0"]);
       expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });
 
-    test("rebalances as members join and leave without losing, duplicating or reordering records", async () => {
-      const topic = await broker.topic(4);
-      const group = broker.name("group");
+    test("rebalances as members join and leave without losing, duplicating or reordering records", async ({
+      expect,
+    }) => {
+      const topic = await harness.topic(4);
+      const group = uniqueName("group");
       const store = createStore(4);
       const stored = (): number => store.values.flat().length;
       const expected: string[] = [];
       const load = async (): Promise<void> => {
         expected.push(...(await publish(topic, 4, expected.length, 400)));
       };
-      await using first = consume(broker, topic, store.member(), { group, batchRecords: 20 });
-      await expect.poll(() => first.consumer.assignment.length, seconds).toBe(4);
+      await using first = consume(harness, topic, store.member(), { group, batchRecords: 20 });
+      await expect.poll(() => first.consumer.assignment.length).toBe(4);
       await load();
       {
-        await using second = consume(broker, topic, store.member(), { group, batchRecords: 20 });
+        await using second = consume(harness, topic, store.member(), { group, batchRecords: 20 });
         const loading = load();
-        await expect.poll(() => second.consumer.assignment.length, seconds).toBe(2);
+        await expect.poll(() => second.consumer.assignment.length).toBe(2);
         await loading;
         await load();
-        await expect.poll(stored, seconds).toBe(expected.length);
+        await expect.poll(stored).toBe(expected.length);
         expect(first.consumer.assignment).toHaveLength(2);
         await load();
       }
-      await expect.poll(() => first.consumer.assignment.length, seconds).toBe(4);
-      await expect.poll(stored, seconds).toBe(expected.length);
+      await expect.poll(() => first.consumer.assignment.length).toBe(4);
+      await expect.poll(stored).toBe(expected.length);
       for (const [partition, values] of store.values.entries()) {
         expect(values).toEqual(expected.filter((_, index) => index % 4 === partition));
       }
     });
   });
-});
+}

@@ -1,0 +1,68 @@
+import { DELIVERY_TOPICS, type DeliveryTopic } from "#core/deliveries/change-events.ts";
+import { type Config } from "#runtime/config.ts";
+import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+
+const DAY_MS = 86_400_000;
+
+/** What is needed to create a topic. */
+export interface TopicLayout {
+  readonly name: string;
+  readonly partitions: number;
+  readonly cleanup: "delete" | "compact,delete";
+  readonly retentionMs: number;
+  /** The largest record batch that the log accepts. A single record also counts as a batch. */
+  readonly maxMessageBytes: number;
+}
+
+/** The definition of the events topic or the dead-letter topic. */
+export interface Topic extends TopicLayout {
+  readonly holds: "events" | "dead letters";
+  /** Whether the operator set the retention. If not, a longer one is kept. */
+  readonly isRetentionExplicit: boolean;
+}
+
+/** Returns the definitions of the events and dead-letter topics. */
+export function topicTable(settings: TopicsConfig): readonly [events: Topic, deadLetters: Topic] {
+  return [
+    {
+      name: settings.events,
+      holds: "events",
+      partitions: settings.eventsPartitions,
+      cleanup: "delete",
+      retentionMs: settings.eventsRetentionMs ?? 7 * DAY_MS,
+      isRetentionExplicit: settings.eventsRetentionMs !== undefined,
+      maxMessageBytes: settings.eventsMaxBytes,
+    },
+    {
+      name: settings.deadLetters,
+      holds: "dead letters",
+      partitions: settings.deadLettersPartitions,
+      cleanup: "compact,delete",
+      retentionMs: settings.deadLettersRetentionMs ?? 30 * DAY_MS,
+      isRetentionExplicit: settings.deadLettersRetentionMs !== undefined,
+      maxMessageBytes: settings.deadLettersMaxBytes,
+    },
+  ];
+}
+
+/** The delivery topics that are turned on. */
+export function deliveryTopicLayouts({
+  topics,
+  deliveryTopics,
+  delivery,
+}: Pick<Config, "topics" | "deliveryTopics" | "delivery">): ReadonlyMap<DeliveryTopic, TopicLayout> {
+  const policies = {
+    results: { cleanup: "delete", retentionMs: 7 * DAY_MS },
+    deadLetters: { cleanup: "delete", retentionMs: 30 * DAY_MS },
+    // No delivery is retrying for longer than the expiry, so an older snapshot is one whose tombstone was dropped.
+    state: { cleanup: "compact,delete", retentionMs: delivery.expiryMs + DAY_MS },
+  } as const;
+  const { partitions } = deliveryTopics;
+  const maxMessageBytes = Math.min(1024 * 1024, topics.eventsMaxBytes);
+  return new Map(
+    DELIVERY_TOPICS.flatMap((kind) => {
+      const name = deliveryTopics[kind];
+      return name === null ? [] : [[kind, { ...policies[kind], name, partitions, maxMessageBytes }]];
+    }),
+  );
+}
