@@ -76,7 +76,7 @@ describe("startup", () => {
     );
     // Logged once, without a stack trace.
     expect(failure.split(`Cannot listen on 127.0.0.1:${port}: the port is in use`)).toHaveLength(2);
-    expect(failure).not.toContain(".ts:");
+    expect(failure).not.toMatch(/\.(ts|mjs):/);
   });
 
   it("fails if a topic does not match the settings", async () => {
