@@ -1,4 +1,5 @@
 import { spawn } from "node:child_process";
+import { getCompileCacheDir } from "node:module";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -40,7 +41,7 @@ interface Run {
 
 function run(source: string, env: Readonly<Record<string, string>> = {}): Run {
   const child = spawn(process.execPath, ["--input-type=module", "--eval", PRELUDE + source], {
-    env,
+    env: { NODE_COMPILE_CACHE: getCompileCacheDir(), ...env },
     stdio: ["ignore", "pipe", "pipe"],
   });
   onTestFinished(() => void child.kill("SIGKILL"));

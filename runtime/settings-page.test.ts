@@ -1,4 +1,5 @@
 import { spawnSync } from "node:child_process";
+import { getCompileCacheDir } from "node:module";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { SETTINGS } from "./settings.ts";
@@ -16,7 +17,10 @@ function list(env: Readonly<Record<string, string>>): {
   readonly stderr: string;
 } {
   const program = join(import.meta.dirname, "list-settings.ts");
-  return spawnSync(process.execPath, [program], { env, encoding: "utf8" });
+  return spawnSync(process.execPath, [program], {
+    env: { NODE_COMPILE_CACHE: getCompileCacheDir(), ...env },
+    encoding: "utf8",
+  });
 }
 
 describe("the settings page", () => {

@@ -76,13 +76,13 @@ export function startCommand(
   },
 ): Running {
   const { isOnTerminal = false, staysOpen = isOnTerminal, shell } = options;
-  const script = join(process.env["WEIR_TEST_BUNDLE"] ?? join(ROOT, "cli"), "weir.mjs");
-  const command = [process.execPath, script, ...args];
+  const bundle = process.env["WEIR_TEST_BUNDLE"];
+  const command = [process.execPath, join(bundle ?? join(ROOT, "cli"), "weir.mjs"), ...args];
   const line = shell === undefined ? command : ["sh", "-c", shell, "sh", ...command];
   const [program, ...rest] = isOnTerminal ? onTerminal(line) : line;
   const child = spawn(program!, rest, {
     cwd: options.cwd,
-    env: { PATH: process.env["PATH"], ...options.env },
+    env: { PATH: process.env["PATH"], NODE_COMPILE_CACHE: bundle && join(bundle, "cache"), ...options.env },
   });
   onTestFinished(() => void child.kill("SIGKILL"));
   const [stdout, stderr]: [Buffer[], Buffer[]] = [[], []];

@@ -1,5 +1,6 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
+import { getCompileCacheDir } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { decodeJwt } from "jose";
@@ -25,7 +26,10 @@ test("a script receives the command's arguments, and its exit code comes back", 
 
 test("weir server becomes the server, with the same process id and the launcher's Node.js flags", () => {
   const report = "console.log(JSON.stringify([process.pid,process.execArgv]))";
-  const env = { NODE_OPTIONS: `--import=data:text/javascript,${report}` };
+  const env = {
+    NODE_COMPILE_CACHE: getCompileCacheDir(),
+    NODE_OPTIONS: `--import=data:text/javascript,${report}`,
+  };
   const { pid, stdout } = spawnSync(process.execPath, [WEIR, "server"], { env, encoding: "utf8" });
   expect(JSON.parse(stdout.trim().split("\n").at(-1)!)).toEqual([pid, nodeFlags("server")]);
 });

@@ -18,9 +18,7 @@ const INLINED = [
 
 /** What cli/weir.mjs does on the pinned Node.js. */
 const WEIR = `
-import { enableCompileCache } from "node:module";
-enableCompileCache(import.meta.dirname + "/cache");
-const { main } = await import("./cli.mjs");
+import { main } from "./cli.mjs";
 process.exitCode = await main(process.argv.slice(2));
 `;
 

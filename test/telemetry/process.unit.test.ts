@@ -1,6 +1,7 @@
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http2";
+import { getCompileCacheDir } from "node:module";
 import { type AddressInfo } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
@@ -45,7 +46,7 @@ function start(env: NodeJS.ProcessEnv) {
   const args = ["--input-type=module", "--eval", PROGRAM];
   const running = promisify(execFile)(process.execPath, args, {
     cwd: join(import.meta.dirname, "../.."),
-    env,
+    env: { NODE_COMPILE_CACHE: getCompileCacheDir(), ...env },
   });
   onTestFinished(() => void running.child.kill("SIGKILL"));
   return running;
