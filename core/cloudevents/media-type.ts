@@ -26,6 +26,18 @@ export function isUtf8MediaType(mediaType: string): boolean {
   return isUtf8;
 }
 
+/** The media type's charset in lower case, without quotes; undefined if it names none. */
+export function charsetOf(mediaType: string): string | undefined {
+  const semicolon = mediaType.indexOf(";");
+  let charset: string | undefined;
+  if (semicolon >= 0) {
+    readParameters(mediaType, semicolon, (name, value) => {
+      if (name.toLowerCase() === "charset") charset ??= value.replaceAll('"', "").toLowerCase();
+    });
+  }
+  return charset;
+}
+
 /** Whether the text has the syntax of a media type: type/subtype and parameters, quoted or not (RFC 2045 § 5.1). */
 export function isMediaType(text: string): boolean {
   const typeEnd = tokenEnd(text, 0);

@@ -16,25 +16,29 @@ export function percentEncode(text: string, kept: Uint8Array): string {
   return out;
 }
 
+const INCOMPLETE_ESCAPE = /%(?![\da-f]{2})/i;
+
 /** Percent-decodes once. Returns undefined if a "%" lacks its two hex digits or the result is not UTF-8. */
 export function percentDecode(text: string): string | undefined {
   if (!text.includes("%")) return text;
+  return INCOMPLETE_ESCAPE.test(text) ? undefined : decodeUtf8(percentDecodeBytes(text));
+}
+
+/** Percent-decodes once, to bytes. A "%" that lacks its two hex digits stays. */
+export function percentDecodeBytes(text: string): Uint8Array {
   const input = encodeUtf8(text);
   const out = new Uint8Array(input.length);
   let length = 0;
   for (let at = 0; at < input.length; at += 1) {
     let byte = input[at]!;
-    if (byte === 0x25) {
-      const high = input[at + 1] ?? 0;
-      const low = input[at + 2] ?? 0;
-      if (!isHexDigit(high) || !isHexDigit(low)) return undefined;
-      byte = (hexValue(high) << 4) | hexValue(low);
+    if (byte === 0x25 && isHexDigit(input[at + 1] ?? 0) && isHexDigit(input[at + 2] ?? 0)) {
+      byte = (hexValue(input[at + 1]!) << 4) | hexValue(input[at + 2]!);
       at += 2;
     }
     out[length] = byte;
     length += 1;
   }
-  return decodeUtf8(out.subarray(0, length));
+  return out.subarray(0, length);
 }
 
 function hexValue(code: number): number {

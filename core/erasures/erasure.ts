@@ -105,8 +105,8 @@ export function hashedWords(filter: Filter): readonly FullText[] {
 function withoutCollisions(event: ExaminedEvent, filter: Filter): ExaminedEvent {
   const words = hashedWords(filter);
   if (words.length === 0) return event;
-  // Only its terms tell which words an unsearchable payload has.
-  if (event.stored.event.data !== undefined && !event.isSearchable()) return event;
+  // Only its terms tell which words an unreadable payload has.
+  if (event.payload()?.kind === "unreadable") return event;
   const absent = words.flatMap(({ folded, terms }) => (event.foldedTexts().includes(folded) ? [] : terms));
   return examine(
     event.stored,

@@ -269,8 +269,20 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ["data.x:*", '"full on"'],
   ],
   [
-    "a payload that is not searchable JSON has no paths",
-    payload('{"a":1,"b":"\\u0000"}'),
+    "JSON with a byte order mark, NUL or an unpaired surrogate is read",
+    payload('\ufeff{"amount":120,"preview":"Thanks \\ud83d","note":"x\\u0000y"}'),
+    ["data.amount > 100", 'data.preview = "Thanks *"', String.raw`data.note = "x\ufffdy"`, '"thanks "'],
+    ["data.amount != 120", 'data.preview = "Thanks "', "data.note = xy"],
+  ],
+  [
+    "a form's fields are strings, or an array if repeated",
+    { datacontenttype: "application/x-www-form-urlencoded", data: "to=kim%40example.com&n=5&tag=a&tag=b+c" },
+    ['data.to = "kim@example.com"', 'data.n = "5"', "data.tag:a", 'data.tag[1] = "b c"', '"kim@example"'],
+    ["data.n = 5", "data.tag = a", "data.to[0]:*", "tag"],
+  ],
+  [
+    "an unreadable payload has no paths",
+    payload('{"a":1,"b":1e999}'),
     ["-data.a:*"],
     ["data.a = 1", "data.b:*"],
   ],

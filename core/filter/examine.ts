@@ -1,5 +1,5 @@
 import { type StoredEvent } from "../event.ts";
-import { searchablePayload } from "../search/searchable.ts";
+import { type Payload, readPayload } from "../payload/read.ts";
 import { severityOf } from "../search/severity.ts";
 import { tagsOf } from "../search/tags.ts";
 import { termsOf } from "../search/terms.ts";
@@ -31,10 +31,10 @@ export interface ExaminedEvent {
   severity(): number | undefined;
   tags(): readonly string[];
   terms(): ReadonlySet<number>;
-  /** The payload, if it is searchable JSON. */
+  /** The payload as Weir reads it, or why it cannot; undefined if there is none. */
+  payload(): Payload | undefined;
+  /** The payload's values, if it is readable JSON or a form. */
   json(): JsonNode | undefined;
-  /** Whether the payload is searchable JSON or text. */
-  isSearchable(): boolean;
   /** What full-text search reads: id, source, type, subject, extension values, and the payload's strings or text. */
   texts(): readonly string[];
   /** The case-folded {@link texts}, joined with U+0000, which none of them can contain. */
@@ -45,16 +45,16 @@ export interface ExaminedEvent {
 export function examine(stored: StoredEvent, terms?: readonly number[]): ExaminedEvent {
   const { event } = stored;
   const receiveTime = lazily(() => BigInt(stored.acceptTime) * 1_000n);
-  const payload = lazily(() => searchablePayload(event));
+  const payload = lazily(() => readPayload(event));
   const json = lazily(() => {
     const found = payload();
-    return found?.form === "json" ? exactRoot(found.text, found.root) : undefined;
+    return found !== undefined && "root" in found ? exactRoot(found.json, found.root) : undefined;
   });
   const texts = (): readonly string[] => {
     const all = [event.id, event.source, event.type, event.subject ?? "", ...event.extensions.values()];
     const found = payload();
-    if (found?.form === "text") all.push(found.text);
-    else if (found !== undefined) addStrings(all, found.root);
+    if (found?.kind === "text") all.push(found.text);
+    else if (found !== undefined && "root" in found) addStrings(all, found.root);
     return all;
   };
   return {
@@ -64,8 +64,8 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
     severity: lazily(() => severityOf(event)),
     tags: lazily(() => tagsOf(event)),
     terms: lazily(() => new Set(terms ?? termsOf(event))),
+    payload,
     json,
-    isSearchable: () => payload() !== undefined,
     texts,
     foldedTexts: lazily(() => foldCase(texts().join("\0"))),
   };

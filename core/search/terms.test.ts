@@ -20,6 +20,7 @@ import {
   wordTerms,
 } from "./terms.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
+import { readPayload, type StructuredPayload } from "../payload/read.ts";
 
 interface Sketch extends Partial<Omit<CloudEvent, "data">> {
   readonly data?: string | Uint8Array;
@@ -158,7 +159,7 @@ test("an event has every term required by a condition that it satisfies", () => 
       for (const name of ["type", "source", "subject", "dataschema", "datacontenttype"] as const)
         if (all[name] !== undefined) needed.push(attributeTerms(name, all[name]));
       for (const [name, text] of all.extensions) needed.push(extensionTerms(name, text));
-      for (const [path, leaf] of leavesOf(JSON.parse(JSON.stringify(value)))) {
+      for (const [path, leaf] of leavesOf((readPayload(all) as StructuredPayload).root)) {
         needed.push(dataTerms(path, leaf));
         if (typeof leaf === "string") strings.push(leaf);
       }
@@ -234,7 +235,7 @@ test("numbers are found by value, in any notation and at any length", () => {
   expect(has(sketch({ extensions: new Map([["n", "5.0"]]) }), extensionTerms("n", "5"))).toBe(true);
 });
 
-test("a payload is indexed as JSON with a JSON media type or none, as text with text/*, and otherwise not at all", () => {
+test("a payload is indexed as its media type declares", () => {
   const found = (
     datacontenttype: string | undefined,
     data: string | Uint8Array,
@@ -245,7 +246,10 @@ test("a payload is indexed as JSON with a JSON media type or none, as text with 
   expect(found("application/acme+json", '{"n":1}', value)).toBe(true);
   expect(found("text/csv", "name\nAda", word)).toBe(true);
   expect(found("text/plain", '{"n":1}', value)).toBe(false);
-  expect(found("application/xml", "<a>Ada</a>", word)).toBe(false);
+  expect(found("application/xml", "<a>Ada</a>", word)).toBe(true);
+  expect(found("application/octet-stream", "Ada", word)).toBe(false);
+  expect(found("text/plain", "Ada\0", word)).toBe(true);
+  expect(found("application/json", '["Ada",1e999]', word)).toBe(true);
   expect(found("application/json", '{"n":1', value)).toBe(false);
   expect(found(undefined, new Uint8Array([0x22, 0xff, 0x22]), word)).toBe(false);
   const proto = { bytes: encodeUtf8('"ada"'), protoType: "type.googleapis.com/x" };

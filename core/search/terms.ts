@@ -1,8 +1,7 @@
 import { type CloudEvent } from "../event.ts";
-import { declaredForm, type SearchablePayload } from "./searchable.ts";
+import { declaredKind, type Payload, readPayload } from "../payload/read.ts";
 import { severityOf } from "./severity.ts";
 import { tagsOf } from "./tags.ts";
-import { decodeUtf8 } from "../encoding/utf8.ts";
 import { forEachWord } from "./words.ts";
 
 // Terms are the hashes by which the term index finds an event. A search looks up the events that have all the terms of
@@ -226,12 +225,12 @@ function magnitudeTerm(path: number, magnitude: number): number {
  * throws, and takes linear time. The terms cover:
  * - its id, type, source, subject, schema, media type, severity, tags and extensions;
  * - the words of its id, type, source, subject and extensions;
- * - for a JSON payload, the value at each path, the magnitude of each number, and the words of strings (not of names);
- * - for a text/* payload, its words.
+ * - for JSON or a form, the value at each path, the magnitude of each number, and the words of strings (not of names);
+ * - for text, its words.
  *
- * @param payload The event's `searchablePayload`, if available. It saves parsing and does not change the result.
+ * @param payload The event's `readPayload`, if available. It saves parsing and does not change the result.
  */
-export function termsOf(event: CloudEvent, payload?: SearchablePayload): readonly number[] {
+export function termsOf(event: CloudEvent, payload?: Payload): readonly number[] {
   const { type, source, subject, dataschema, datacontenttype, extensions } = event;
   const terms = new Set<number>([idTerm(event.id), nameTerm("type", type), nameTerm("source", source)]);
   const add: AddTerm = (term) => terms.add(term);
@@ -257,14 +256,15 @@ export function termsOf(event: CloudEvent, payload?: SearchablePayload): readonl
 }
 
 /** Adds the payload's terms. Returns false if the payload is too large to index. */
-function addData(terms: Set<number>, event: CloudEvent, payload: SearchablePayload | undefined): boolean {
-  const form = payload?.form ?? declaredForm(event);
-  if (form === undefined || event.data === undefined) return true;
-  if (event.data.bytes.byteLength > MAX_TERMS_BYTES) return false;
-  const text = payload?.text ?? decodeUtf8(event.data.bytes);
-  if (text === undefined) return true;
-  if (form === "json") addJson(terms, payload?.form === "json" ? payload.root : parseJson(text));
-  else addWords(text, (term) => terms.add(term));
+function addData(terms: Set<number>, event: CloudEvent, known: Payload | undefined): boolean {
+  if (event.data === undefined) return true;
+  if (event.data.bytes.byteLength > MAX_TERMS_BYTES) return declaredKind(event) === undefined;
+  const payload = known ?? readPayload(event)!;
+  if ("root" in payload) addJson(terms, payload.root);
+  // A single word needs only its term, so it finds even a payload that PostgreSQL cannot read.
+  else if (payload.kind === "text" || payload.reason === "nul")
+    addWords(payload.text!, (term) => terms.add(term));
+  else if (payload.reason === "limits") addJson(terms, JSON.parse(payload.text!));
   return true;
 }
 
@@ -273,14 +273,6 @@ interface PendingContainer {
   readonly container: object;
   readonly path: number;
   readonly depth: number;
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text.startsWith("\ufeff") ? text.slice(1) : text);
-  } catch {
-    return {}; // Invalid JSON has no paths.
-  }
 }
 
 function addJson(terms: Set<number>, root: unknown): void {

@@ -1,8 +1,7 @@
-import { isJsonValue, readJsonArray, readJsonObject } from "../encoding/json.ts";
-import { decodeUtf8 } from "../encoding/utf8.ts";
+import { readJsonArray, readJsonObject } from "../encoding/json.ts";
 import { type CloudEvent, type StoredEvent } from "../event.ts";
 import { type Field, type Segment } from "../filter/tree.ts";
-import { declaredForm } from "../search/searchable.ts";
+import { readPayload } from "../payload/read.ts";
 import { SEVERITY_NAMES, severityOf } from "../search/severity.ts";
 import { tagsOf } from "../search/tags.ts";
 
@@ -49,12 +48,21 @@ function toJson(value: unknown): string {
   return JSON.stringify(value ?? null);
 }
 
+/** Unlike a filter, a template passes on what PostgreSQL cannot hold, as it was written. */
 function payloadJson(event: CloudEvent): string {
-  const form = declaredForm(event);
-  const text = form === undefined ? undefined : decodeUtf8(event.data!.bytes);
-  if (text === undefined || form === "text") return toJson(text);
-  const trimmed = text.trim();
-  return isJsonValue(trimmed) ? trimmed : "null";
+  const payload = readPayload(event);
+  if (payload === undefined) return "null";
+  switch (payload.kind) {
+    case "json":
+      return payload.text.trim();
+    case "form":
+      return payload.json;
+    case "text":
+      return toJson(payload.text);
+    case "unreadable":
+      if (payload.reason === "limits") return payload.text!.trim();
+      return toJson(payload.reason === "nul" ? payload.text : undefined);
+  }
 }
 
 function childOf(node: Node | undefined, segment: Segment): Node | undefined {

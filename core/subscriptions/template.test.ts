@@ -62,6 +62,25 @@ describe("a lone placeholder", () => {
     ),
   )("%s, which is missing, is null", (field) => expect(render(`"\${${field}}"`, DATA)).toBe("null"));
 
+  it("passes on an unpaired surrogate, NUL and a huge number as they were written", () => {
+    const template = '["${data.a}", "<${data.a}>", "${data.n}"]';
+    for (const n of ["1", "1e999"])
+      expect(render(template, `\ufeff{"a":"\\ud83d \\u0000","n":${n}}`)).toBe(
+        String.raw`["\ud83d \u0000", "<\ud83d \u0000>", ${n}]`,
+      );
+  });
+
+  it("reads a form's fields, XML, and text in its charset", () => {
+    const datacontenttype = "application/x-www-form-urlencoded";
+    expect(render('["${data.a}", "${data.b}"]', "a=%22&b=1&b=2", { datacontenttype })).toBe(
+      '["\\"", ["1","2"]]',
+    );
+    const data = { bytes: Uint8Array.of(0x3c, 0xfc, 0x2f, 0x3e), protoType: undefined };
+    expect(render('"${data}"', "", { datacontenttype: "application/xml; charset=latin1", data })).toBe(
+      '"<ü/>"',
+    );
+  });
+
   it("reads a text payload as a string, and nothing from binary data or broken JSON", () => {
     const template = '["${data}", "${data.a}"]';
     expect(render(template, '{"a":1}', { datacontenttype: "text/plain" })).toBe('["{\\"a\\":1}", null]');

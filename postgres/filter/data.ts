@@ -8,10 +8,8 @@ import {
 import { ANY_ELEMENT } from "#core/search/terms.ts";
 import { type Parameters } from "../db/parameters.ts";
 
+import { HAS_ESCAPE, IS_JSON, PAYLOAD } from "./payload.ts";
 import { compareText, isStorable, likePattern, NO_ROWS } from "./values.ts";
-
-const TEXT = "convert_from(data, 'UTF8')";
-const HAS_ESCAPE = `position('\\x5c'::bytea in data) > 0`;
 
 type DataComparison = Extract<Comparison, { readonly field: DataField }>;
 
@@ -63,13 +61,13 @@ export function matchData({ path }: DataField, glob: Glob, parameters: Parameter
 /** Uses CASE to force the evaluation order. AND would continue after a null and fail on a payload that is not JSON. */
 function guarded(guard: string | undefined, condition: string): string {
   const inner = guard === undefined ? condition : `case when ${guard} then ${condition} else false end`;
-  return `case when data_form = 'j' then ${inner} else false end`;
+  return `case when ${IS_JSON} then ${inner} else false end`;
 }
 
 function mayHaveString(text: string, { bind }: Parameters): string {
   const token = JSON.stringify(text);
   if (token.length > text.length + 2) return HAS_ESCAPE;
-  return `(strpos(${TEXT}, ${bind(token, "text")}) > 0 or ${HAS_ESCAPE})`;
+  return `(strpos(${PAYLOAD}, ${bind(token, "text")}) > 0 or ${HAS_ESCAPE})`;
 }
 
 /** Searches for the last name in the path. */
@@ -96,7 +94,7 @@ function mayHaveNumber(
   const { bind } = parameters;
   const name = path.at(-1);
   if (typeof name !== "string" || BETWEEN_STRINGS.test(name)) return mayHaveName(path, parameters);
-  const afterName = `unnest((string_to_array(${TEXT}, ${bind(JSON.stringify(name), "text")}))[2:])`;
+  const afterName = `unnest((string_to_array(${PAYLOAD}, ${bind(JSON.stringify(name), "text")}))[2:])`;
   const values = `select split_part(split_part(split_part(${afterName}, ',', 1), '}', 1), ':', 2) as value offset 0`;
   const compares = `case when pg_input_is_valid(value, 'numeric') then value::numeric ${op} ${bind(decimal, "numeric")} end`;
   return `case when ${HAS_ESCAPE} then true else exists (select from (${values}) as member where ${compares}) end`;
@@ -133,7 +131,7 @@ function exists(
   const innermost = comparison === undefined ? `exists(@${last})` : `@${last} ${comparison}`;
   const whole = steps.slice(0, -1).reduceRight((inner, step) => `exists(@${step} ? (${inner}))`, innermost);
   const path = bind(`strict $ ? (${whole})`, "jsonpath");
-  return `jsonb_path_exists(${TEXT}::jsonb, ${path}, ${bind(`{"value":${value}}`, "jsonb")}, true)`;
+  return `jsonb_path_exists(${PAYLOAD}::jsonb, ${path}, ${bind(`{"value":${value}}`, "jsonb")}, true)`;
 }
 
 /** SQL: whether a string at the path satisfies the condition. */
@@ -143,7 +141,7 @@ function anyText(
   { bind }: Parameters,
 ): string {
   const path = steps.map((step) => (step === "" ? "" : ` ? (exists(@${step}))${step}`)).join("");
-  const found = `jsonb_path_query(${TEXT}::jsonb, ${bind(`strict $${path} ? (@.type() == "string")`, "jsonpath")}, '{}', true)`;
+  const found = `jsonb_path_query(${PAYLOAD}::jsonb, ${bind(`strict $${path} ? (@.type() == "string")`, "jsonpath")}, '{}', true)`;
   return `exists (select from ${found} as found where ${condition(`(found #>> '{}') collate "C"`)})`;
 }
 

@@ -3,6 +3,7 @@ import { fullTextOf } from "#core/filter/full-text.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { type Parameters } from "../db/parameters.ts";
 
+import { HAS_ESCAPE, IS_JSON, IS_TEXT, PAYLOAD } from "./payload.ts";
 import { isStorable, NO_ROWS } from "./values.ts";
 
 /** SQL: whether a row's terms are incomplete. */
@@ -46,13 +47,10 @@ function occursAnywhere(parameter: string, isEscapedInJson: boolean): string {
   const occursIn = (text: string): string => `${text} collate "C" ~ ${parameter}`;
   const attributes = ["id", "source", "type", "subject"].map(occursIn);
   const extensions = `exists (select from jsonb_each_text(extensions) as extension where ${occursIn("extension.value")})`;
-  const strings = `jsonb_path_query(convert_from(data, 'UTF8')::jsonb, 'strict $.** ? (@.type() == "string")')`;
+  const strings = `jsonb_path_query(${PAYLOAD}::jsonb, 'strict $.** ? (@.type() == "string")')`;
   const inStrings = `exists (select from ${strings} as string where ${occursIn("(string #>> '{}')")})`;
   // Parse the JSON only if it may contain the text, either literally or escaped.
-  const payload = "convert_from(data, 'UTF8')";
-  const may = isEscapedInJson
-    ? `position('\\x5c'::bytea in data) > 0`
-    : `(${occursIn(payload)} or position('\\x5c'::bytea in data) > 0)`;
-  const data = `case data_form when 'j' then ${may} and ${inStrings} when 't' then ${occursIn(payload)} else false end`;
+  const may = isEscapedInJson ? HAS_ESCAPE : `(${occursIn(PAYLOAD)} or ${HAS_ESCAPE})`;
+  const data = `case when ${IS_JSON} then ${may} and ${inStrings} when ${IS_TEXT} then ${occursIn(PAYLOAD)} else false end`;
   return `(${[...attributes, extensions, data].join(" or ")})`;
 }

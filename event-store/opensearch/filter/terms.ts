@@ -1,11 +1,10 @@
 import { type StoredEvent } from "#core/event.ts";
 import { type Decimal, decimalOf, isDecimal } from "#core/filter/decimal.ts";
 import { textOf } from "#core/filter/evaluate.ts";
-import { examine, type JsonNode } from "#core/filter/examine.ts";
+import { examine, type ExaminedEvent, type JsonNode } from "#core/filter/examine.ts";
 import { numberOf } from "#core/filter/nodes.ts";
 import { MAX_FILTER_BYTES } from "#core/filter/parse.ts";
 import { type Segment } from "#core/filter/tree.ts";
-import { declaredForm } from "#core/search/searchable.ts";
 import { ANY_ELEMENT, INCOMPLETE_TERM, MAX_PATH, MAX_TERMS, termsOf } from "#core/search/terms.ts";
 import { forEachWord } from "#core/search/words.ts";
 
@@ -52,7 +51,7 @@ export function indexedTerms(stored: StoredEvent): IndexedTerms {
   const addWord = (lower: string, start: number, end: number): void => {
     if (end - start > 1) words.add(lower.slice(start, end));
   };
-  if (hasIrregularWords(stored, examined.isSearchable())) words.add(NOT_INDEXED);
+  if (hasIrregularWords(examined)) words.add(NOT_INDEXED);
   else for (const text of examined.texts()) forEachWord(text, addWord);
   return { leaves: root === undefined ? leaves : leaves.concat(payloadLeaves(root)), words: [...words] };
 }
@@ -61,13 +60,14 @@ export function indexedTerms(stored: StoredEvent): IndexedTerms {
  * Whether the evaluator goes by anything but the words of the event's texts: by substrings if the event is very large,
  * or by the words of a payload that cannot be searched otherwise.
  */
-function hasIrregularWords({ event }: StoredEvent, isSearchable: boolean): boolean {
-  if (!isSearchable && declaredForm(event) !== undefined)
-    if (termsOf(event).length > termsOf({ ...event, data: undefined }).length) return true;
+function hasIrregularWords(examined: ExaminedEvent): boolean {
+  const [{ event }, payload] = [examined.stored, examined.payload()];
+  if (payload?.kind === "unreadable" && payload.text !== undefined)
+    if (termsOf(event, payload).length > termsOf({ ...event, data: undefined }).length) return true;
   const texts = [event.id, event.source, event.type, event.subject ?? "", ...event.extensions.values()];
   const size = texts.reduce((sum, { length }) => sum + length + 1, event.data?.bytes.byteLength ?? 0);
   // No character gives two terms, which spares nearly every event from being hashed.
-  return size > MAX_TERMS / 2 && termsOf(event).includes(INCOMPLETE_TERM);
+  return size > MAX_TERMS / 2 && termsOf(event, payload).includes(INCOMPLETE_TERM);
 }
 
 function payloadLeaves(root: JsonNode): readonly string[] {

@@ -32,6 +32,7 @@ export const events = schema.table(
     data: bytea(),
     dataSize: integer("data_size").notNull(),
     dataForm: singleByteChar("data_form"),
+    readableData: bytea("readable_data"),
     dataTypeUrl: text("data_type_url"),
     topic: text().notNull(),
     partition: integer().notNull(),

@@ -1,6 +1,7 @@
+import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type SearchableForm, searchablePayload } from "#core/search/searchable.ts";
+import { type Payload, readPayload } from "#core/payload/read.ts";
 import { severityOf } from "#core/search/severity.ts";
 import { tagsOf } from "#core/search/tags.ts";
 import { termsOf } from "#core/search/terms.ts";
@@ -17,19 +18,37 @@ import { shapeOf } from "../search/planner/shape.ts";
 interface Row extends StoredEvent {
   readonly terms: readonly number[];
   readonly form: string | undefined;
+  readonly readable: Uint8Array | undefined;
   readonly shape: bigint;
   readonly erasedAt: bigint | undefined;
 }
 
-const FORMS: Readonly<Record<SearchableForm, string>> = { json: "j", text: "t" };
-
 function toRow(stored: StoredEvent): Row {
   const { event, acceptTime, principal, traceParent, traceState, position, eraseTime } = stored;
   const erasedAt = eraseTime === undefined ? undefined : millisToMicros(eraseTime);
-  const payload = searchablePayload(event);
-  const form = payload && FORMS[payload.form];
+  const payload = readPayload(event);
+  const [form, readable] = formOf(payload);
   const [terms, shape] = [termsOf(event, payload), shapeOf(event, payload)];
-  return { event, acceptTime, principal, traceParent, traceState, position, terms, form, shape, erasedAt };
+  return {
+    event,
+    acceptTime,
+    principal,
+    traceParent,
+    traceState,
+    position,
+    terms,
+    form,
+    readable,
+    shape,
+    erasedAt,
+  };
+}
+
+/** The columns `data_form` and `readable_data`. Weir 0.3 knows only "j" and "t", and reads `data` for them. */
+function formOf(payload: Payload | undefined): readonly [form?: string, readable?: Uint8Array] {
+  if (payload === undefined || payload.kind === "unreadable") return [];
+  if (payload.kind === "text") return payload.isVerbatim ? ["t"] : ["T", encodeUtf8(payload.text)];
+  return payload.isVerbatim ? ["j"] : ["J", encodeUtf8(payload.json)];
 }
 
 /** How a column of events.event is encoded, for both COPY and INSERT. */
@@ -133,6 +152,12 @@ const COLUMNS: readonly Column[] = [
     (writer, { form }) => writer.char(form),
     ({ form }) => form,
     '"char"',
+  ),
+  column(
+    "readable_data",
+    "bytea",
+    (writer, { readable }) => writer.bytea(readable),
+    ({ readable }) => readable,
   ),
   column(
     "shape",

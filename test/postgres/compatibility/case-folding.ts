@@ -76,7 +76,7 @@ async function search(db: Database, needle: string, texts: readonly string[]): P
   const { rows } = await db.pool.query<{ subject: string }>(
     `select subject from unnest(${parameters.bind(texts, "text[]")}) with ordinality as texts (subject, place),
       (select '' as id, '' as source, '' as type, '{}'::jsonb as extensions, null::bytea as data,
-        null::"char" as data_form, array[${INCOMPLETE_TERM}] as terms) as event
+        null::"char" as data_form, null::bytea as readable_data, array[${INCOMPLETE_TERM}] as terms) as event
     where ${matchText(needle, parameters)} order by place`,
     [...parameters.values],
   );

@@ -3,12 +3,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
-import {
-  MAX_EXPONENT,
-  MAX_JSON_DEPTH,
-  MAX_NUMBER_LENGTH,
-  searchablePayload,
-} from "#core/search/searchable.ts";
+import { type CloudEvent } from "#core/event.ts";
+import { MAX_EXPONENT, MAX_JSON_DEPTH, MAX_NUMBER_LENGTH } from "#core/payload/json.ts";
+import { readPayload } from "#core/payload/read.ts";
 import { INCOMPLETE_TERM, termsOf } from "#core/search/terms.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
@@ -56,6 +53,13 @@ const PAYLOADS: readonly (readonly [
   [new Uint8Array([0xff]), "text/plain"],
 ];
 
+/** The migration knows only JSON and text/* that PostgreSQL can read as they are. */
+function formOf(event: CloudEvent): string | null {
+  const payload = readPayload(event);
+  if (payload === undefined || payload.kind === "unreadable" || !payload.isVerbatim) return null;
+  return event.datacontenttype === "application/xml" ? null : payload.kind[0]!;
+}
+
 test("the search migration backfills the payload form and terms of existing events", async () => {
   const events = PAYLOADS.map(([data, datacontenttype, protoType], index) => {
     const bytes = typeof data === "string" ? encodeUtf8(data) : data;
@@ -94,9 +98,7 @@ test("the search migration backfills the payload form and terms of existing even
     const { rows } = await db.pool.query<{ data_form: string | null; terms: number[] }>(
       `select data_form, terms from events.event order by "offset"`,
     );
-    expect(rows.map(({ data_form }) => data_form)).toEqual(
-      events.map(({ event }) => searchablePayload(event)?.form[0] ?? null),
-    );
+    expect(rows.map(({ data_form }) => data_form)).toEqual(events.map(({ event }) => formOf(event)));
     expect(rows.map(({ terms }) => terms)).toEqual(
       events.map(({ event }, index) => (index % 2 === 0 ? [...termsOf(event)] : [INCOMPLETE_TERM])),
     );

@@ -2,7 +2,7 @@ import { hash } from "node:crypto";
 
 import { type CloudEvent } from "#core/event.ts";
 import { type Condition, type Segment } from "#core/filter/tree.ts";
-import { type SearchablePayload } from "#core/search/searchable.ts";
+import { type Payload } from "#core/payload/read.ts";
 import { severityOf } from "#core/search/severity.ts";
 import { tagsOf } from "#core/search/tags.ts";
 import { ANY_ELEMENT, MAX_PATH, MAX_TERMS_BYTES } from "#core/search/terms.ts";
@@ -22,18 +22,21 @@ const SHAPE_ATTRIBUTES = ["type", "dataschema", "datacontenttype"] as const;
  * another's shape. The hash is therefore 64 bits of SHA-256. Adding information to the shape requires resetting all
  * stored shapes to unknown.
  *
- * @param payload The event's `searchablePayload`.
+ * @param payload The event's `readPayload`.
  */
-export function shapeOf(event: CloudEvent, payload: SearchablePayload | undefined): bigint {
+export function shapeOf(event: CloudEvent, payload: Payload | undefined): bigint {
   const { subject, time, extensions } = event;
+  const hasPaths = payload !== undefined && "root" in payload;
   // Hashing a megabyte of names would take about 250 ms.
-  if (payload?.form === "json" && event.data!.bytes.byteLength > MAX_TERMS_BYTES) return UNKNOWN_SHAPE;
+  if (hasPaths && event.data!.bytes.byteLength > MAX_TERMS_BYTES) return UNKNOWN_SHAPE;
   let text = "";
   for (const name of SHAPE_ATTRIBUTES) text += event[name] === undefined ? "-" : lengthPrefixed(event[name]);
   for (const value of [subject, time, severityOf(event), tagsOf(event)[0]])
     text += value === undefined ? "-" : "+";
   for (const name of [...extensions.keys()].toSorted()) text += lengthPrefixed(name);
-  if (payload?.form === "json") text += `(${pathsOf([payload.root], MAX_PATH)})`;
+  if (hasPaths) text += `(${pathsOf([payload.root], MAX_PATH)})`;
+  // Weir 0.3 sees no paths in such a row, and must not let it stand in for rows in which it does.
+  if (hasPaths && !payload.isVerbatim) text += "~";
   return hashOf(text);
 }
 

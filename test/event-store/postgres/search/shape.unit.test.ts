@@ -6,7 +6,7 @@ import { createEvaluator } from "#core/filter/evaluate.ts";
 import { filterOf, type Sketch, stored } from "#core/testing/event-sketch.ts";
 import { examine } from "#core/filter/examine.ts";
 import { printFilter } from "#core/filter/print.ts";
-import { searchablePayload } from "#core/search/searchable.ts";
+import { readPayload } from "#core/payload/read.ts";
 import { MAX_TERMS_BYTES } from "#core/search/terms.ts";
 import { shapeOf, UNKNOWN_SHAPE } from "#event-store/postgres/search/planner/shape.ts";
 import { prefiltersOf } from "#event-store/postgres/search/planner/prefilter.ts";
@@ -14,7 +14,7 @@ import { prefiltersOf } from "#event-store/postgres/search/planner/prefilter.ts"
 import { filters, storedEvents } from "../../filter-cases.ts";
 import { NOW } from "../../filter-values.ts";
 
-const shape = ({ event }: StoredEvent): bigint => shapeOf(event, searchablePayload(event));
+const shape = ({ event }: StoredEvent): bigint => shapeOf(event, readPayload(event));
 
 test("a prefilter passes every match, and treats all events with one shape or source alike", () => {
   const [sample = []] = fc.sample(storedEvents(300), 1);
