@@ -29,3 +29,8 @@ test.each<readonly [string, boolean | undefined]>([
 ])("the filter %s gives %s for a record that is cut off", (filter, expected) => {
   expect(judgeInvalidRecord(filterOf(filter)!, RECORD, 0)).toBe(expected);
 });
+
+test("a byte order mark or an unpaired surrogate does not hide a record's fields", () => {
+  const value = encodeUtf8('\ufeff{"specversion":"1.0","data":{"email":"ann@example.com","cut":"\\ud83d"}}');
+  expect(judgeInvalidRecord(filterOf('data.email = "ann@example.com"')!, { ...RECORD, value }, 0)).toBe(true);
+});

@@ -17,7 +17,9 @@ const MAX_MEMBERS = 1_000;
 
 /** Returns whether such a record matches a filter, or undefined if that depends on what cannot be read. */
 export function judgeInvalidRecord(filter: Filter, record: InvalidRecord, now: number): boolean | undefined {
-  const text = decodeUtf8Lossy(record.value).replaceAll("\0", " ");
+  const text = decodeUtf8Lossy(record.value)
+    .replace(/^\ufeff/, "")
+    .replaceAll("\0", " ");
   const members = readLeadingMembers(text, MAX_MEMBERS);
   const data = members.find(({ name }) => name === "data");
   const isEnvelope = data !== undefined && members.some(({ name }) => name === "specversion");
