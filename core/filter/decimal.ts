@@ -51,6 +51,19 @@ function compareSizes(a: Decimal, b: Decimal): number {
   return a.digits === b.digits ? 0 : a.digits < b.digits ? -1 : 1;
 }
 
+/** The limit on the digits of a number in a filter, in plain notation. */
+export const MAX_DIGITS = 38;
+
+/** The number in plain notation, if it is an integer of at most {@link MAX_DIGITS}. */
+export function toInteger(number: number | Decimal): string | undefined {
+  if (typeof number === "number") {
+    if (Number.isSafeInteger(number)) return String(number);
+    return Number.isInteger(number) ? toInteger(decimalOf(String(number))!) : undefined;
+  }
+  const { digits, exponent } = number;
+  return digits.length <= exponent && exponent <= MAX_DIGITS ? toPlain(number) : undefined;
+}
+
 /** The number of digits in plain notation, not counting a leading "0.". */
 export function plainLength({ digits, exponent }: Decimal): number {
   return Math.max(1, digits.length, exponent, digits.length - exponent);

@@ -281,6 +281,20 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ["data.n = 5", "data.tag = a", "data.to[0]:*", "tag"],
   ],
   [
+    "an integer also finds a JSON number of that value",
+    payload(
+      '{"a":[{"id":90210}],"b":7,"c":2.50e2,"d":-44,"e":12345678901234567891,"f":1e23,"g":66.5,"h":-0.0}',
+    ),
+    ["90210", '"90210"', "7", "250", '"-44"', "12345678901234567891", `1${"0".repeat(23)}`, "0"],
+    ["9021", "090210", "44", "12345678901234567892", "66", "66.5", "9", "-90210", '"90210 "'],
+  ],
+  [
+    "a number is not a word of a phrase",
+    payload('{"title":"order 175","count":17}'),
+    ["17", '"order 175"'],
+    ['"order 17"'],
+  ],
+  [
     "an unreadable payload has no paths",
     payload('{"a":1,"b":1e999}'),
     ["-data.a:*"],

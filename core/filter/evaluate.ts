@@ -63,9 +63,9 @@ function conditionEvaluator(condition: Condition): Evaluator {
 }
 
 function textEvaluator(text: string): Evaluator {
-  const { terms, folded, isPlainWord } = fullTextOf(text);
+  const { terms, folded, isPlainWord, integer } = fullTextOf(text);
   const find = createFinder(folded);
-  return (event) => {
+  const hasText: Evaluator = (event) => {
     const actual = event.terms();
     if (!actual.has(INCOMPLETE_TERM)) {
       if (!terms.every((term) => actual.has(term))) return false;
@@ -73,6 +73,8 @@ function textEvaluator(text: string): Evaluator {
     }
     return find(event.foldedTexts(), 0) >= 0;
   };
+  if (integer === undefined) return hasText;
+  return (event, now) => hasText(event, now) || event.integers().has(integer.decimal);
 }
 
 function presenceEvaluator(field: Field): Evaluator {

@@ -2,9 +2,9 @@ import { type StoredEvent } from "../event.ts";
 import { type Payload, readPayload } from "../payload/read.ts";
 import { severityOf } from "../search/severity.ts";
 import { tagsOf } from "../search/tags.ts";
-import { termsOf } from "../search/terms.ts";
+import { type JsonScalar, termsOf } from "../search/terms.ts";
 import { toMicros } from "../encoding/timestamp.ts";
-import { type Decimal, decimalOf } from "./decimal.ts";
+import { type Decimal, decimalOf, isDecimal, toInteger } from "./decimal.ts";
 import { foldCase } from "./fold-case.ts";
 
 /**
@@ -39,6 +39,8 @@ export interface ExaminedEvent {
   texts(): readonly string[];
   /** The case-folded {@link texts}, joined with U+0000, which none of them can contain. */
   foldedTexts(): string;
+  /** The payload's numbers that full-text search finds, in plain notation. */
+  integers(): ReadonlySet<string>;
 }
 
 /** @param terms the terms stored in the event's row, if it was read from one. Otherwise they are computed on demand. */
@@ -54,7 +56,8 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
     const all = [event.id, event.source, event.type, event.subject ?? "", ...event.extensions.values()];
     const found = payload();
     if (found?.kind === "text") all.push(found.text);
-    else if (found !== undefined && "root" in found) addStrings(all, found.root);
+    else if (found !== undefined && "root" in found)
+      forEachScalar(found.root as JsonNode, (value) => typeof value === "string" && all.push(value));
     return all;
   };
   return {
@@ -68,6 +71,7 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
     json,
     texts,
     foldedTexts: lazily(() => foldCase(texts().join("\0"))),
+    integers: lazily(() => integersOf(json() ?? null)),
   };
 }
 
@@ -94,13 +98,18 @@ function exactRoot(text: string, root: unknown): JsonNode {
   );
 }
 
-function addStrings(texts: string[], root: unknown): void {
-  const containers: object[] = [];
-  const visit = (value: unknown): void => {
-    if (typeof value === "string") texts.push(value);
-    else if (typeof value === "object" && value !== null) containers.push(value);
-  };
-  visit(root);
-  for (let next = containers.pop(); next !== undefined; next = containers.pop())
-    Object.values(next).forEach(visit);
+function integersOf(root: JsonNode): ReadonlySet<string> {
+  const integers = new Set<string>();
+  forEachScalar(root, (value) => {
+    if (typeof value === "string" || typeof value === "boolean" || value === null) return;
+    const integer = toInteger(value);
+    if (integer !== undefined) integers.add(integer);
+  });
+  return integers;
+}
+
+/** Recursion is safe, because readable JSON has a limited depth. */
+function forEachScalar(node: JsonNode, visit: (value: JsonScalar | Decimal) => void): void {
+  if (typeof node !== "object" || node === null || isDecimal(node)) visit(node);
+  else for (const child of Object.values(node)) forEachScalar(child, visit);
 }

@@ -10,6 +10,7 @@ import {
   idTerm,
   INCOMPLETE_TERM,
   type JsonScalar,
+  integerTerms,
   MAX_TERMS,
   MAX_TERMS_BYTES,
   numberTerms,
@@ -94,6 +95,7 @@ test("term hashes never change, because stored rows depend on them", () => {
       -1661581508,
       428026,
       1181067563,
+      737767,
       1296348260,
       -1662704583,
       -1257762973,
@@ -162,6 +164,7 @@ test("an event has every term required by a condition that it satisfies", () => 
       for (const [path, leaf] of leavesOf((readPayload(all) as StructuredPayload).root)) {
         needed.push(dataTerms(path, leaf));
         if (typeof leaf === "string") strings.push(leaf);
+        if (typeof leaf === "number") needed.push(integerTerms(leaf));
       }
       const terms = new Set(termsOf(all));
       expect([...needed, ...strings.map(wordTerms)].flat().filter((term) => !terms.has(term))).toEqual([]);

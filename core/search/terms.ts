@@ -76,6 +76,7 @@ function finishWith(state: number, value: string, from = 0, to: number = value.l
 const start = (kind: string): number => extend(FNV_BASIS, `${kind}\0`);
 
 const WORD = start("word");
+const INTEGER = start("integer");
 const TAG = start("tag");
 const SEVERITY = start("severity");
 const EXTENSION = start("ext");
@@ -104,6 +105,15 @@ export function wordTerms(text: string): readonly number[] {
   const terms: number[] = [];
   addWords(text, (term) => terms.push(term));
   return terms;
+}
+
+/** The terms required for the payload to have an integer anywhere. Like a word, one of a single digit has no term. */
+export function integerTerms(value: number): readonly number[] {
+  return hasIntegerTerm(value) ? [finishWith(INTEGER, String(value))] : [];
+}
+
+function hasIntegerTerm(value: number): boolean {
+  return Number.isInteger(value) && Math.abs(value) >= 10;
 }
 
 /** The term of an id. The whole id in lower case counts as one word, whatever its characters. */
@@ -225,7 +235,8 @@ function magnitudeTerm(path: number, magnitude: number): number {
  * throws, and takes linear time. The terms cover:
  * - its id, type, source, subject, schema, media type, severity, tags and extensions;
  * - the words of its id, type, source, subject and extensions;
- * - for JSON or a form, the value at each path, the magnitude of each number, and the words of strings (not of names);
+ * - for JSON or a form, the value at each path, the magnitude of each number, each integer, and the words of strings
+ *   (not of names);
  * - for text, its words.
  *
  * @param payload The event's `readPayload`, if available. It saves parsing and does not change the result.
@@ -285,10 +296,10 @@ function addJson(terms: Set<number>, root: unknown): void {
         terms.add(valueTerm(path, value));
     } else if (typeof value === "object" && value !== null)
       pending.push({ container: value, path, depth: depth + 1 });
-    else if (depth <= MAX_PATH) {
-      terms.add(valueTerm(path, value as JsonScalar));
-      if (typeof value === "number") terms.add(magnitudeTerm(path, magnitudeOf(value)));
-    }
+    else if (typeof value === "number") {
+      if (depth <= MAX_PATH) terms.add(valueTerm(path, value)).add(magnitudeTerm(path, magnitudeOf(value)));
+      if (hasIntegerTerm(value)) terms.add(finishWith(INTEGER, String(value)));
+    } else if (depth <= MAX_PATH) terms.add(valueTerm(path, value as JsonScalar));
   }
   visit(root, DATA, 0);
   for (let next = pending.pop(); next !== undefined && terms.size <= MAX_TERMS; next = pending.pop()) {

@@ -1,5 +1,5 @@
-import { charactersFoldingTo, foldCase } from "#core/filter/fold-case.ts";
-import { fullTextOf } from "#core/filter/full-text.ts";
+import { charactersFoldingTo } from "#core/filter/fold-case.ts";
+import { type FullText, fullTextOf } from "#core/filter/full-text.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { type Parameters } from "../db/parameters.ts";
 
@@ -9,10 +9,22 @@ import { isStorable, NO_ROWS } from "./values.ts";
 /** SQL: whether a row's terms are incomplete. */
 export const INCOMPLETE: string = `terms @> '{${INCOMPLETE_TERM}}'::int4[]`;
 
-/** SQL: matches a word or phrase. See {@link fullTextOf}. */
+/** SQL: matches a word, a phrase or an integer. See {@link fullTextOf}. */
 export function matchText(text: string, parameters: Parameters): string {
-  const { terms, isPlainWord } = fullTextOf(text);
-  const needle = foldCase(text);
+  const fullText = fullTextOf(text);
+  const asText = matchWords(fullText, parameters);
+  return fullText.integer === undefined
+    ? asText
+    : `(${asText} or ${hasInteger(fullText.integer, parameters)})`;
+}
+
+function hasInteger({ decimal, terms }: NonNullable<FullText["integer"]>, { bind }: Parameters): string {
+  const mayHave = terms.length === 0 ? "" : ` and (terms @> ${bind(terms, "int4[]")} or ${INCOMPLETE})`;
+  const has = `jsonb_path_exists(${PAYLOAD}::jsonb, 'strict $.** ? (@ == $value)', ${bind(`{"value":${decimal}}`, "jsonb")})`;
+  return `case when ${IS_JSON}${mayHave} then ${has} else false end`;
+}
+
+function matchWords({ terms, folded: needle, isPlainWord }: FullText, parameters: Parameters): string {
   if (!isStorable(needle)) return NO_ROWS;
   const parameter = parameters.bind(patternOf(needle), "text");
   const occurs = occursAnywhere(parameter, JSON.stringify(needle).length > needle.length + 2);

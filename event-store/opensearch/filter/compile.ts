@@ -13,7 +13,7 @@ import { wordsOf } from "#core/search/words.ts";
 import { type Visibility } from "#core/tenants/visibility.ts";
 
 import { ALL, and, anyOf, compareLong, MAX_PATTERN, NONE, not, or, patternOf, type Query } from "./query.ts";
-import { leafOf, NOT_INDEXED, pathOf, sortable } from "./terms.ts";
+import { integerWord, leafOf, NOT_INDEXED, pathOf, sortable } from "./terms.ts";
 
 /** What the index can tell about a filter. Core's evaluator must decide the events that are possible but not certain. */
 export interface Matches {
@@ -75,13 +75,16 @@ const hasPrefix = (leaves: string): Query => ({ prefix: { leaves } });
 const hasWord = (words: string): Query => ({ term: { words } });
 
 function compileText(text: string): Matches {
-  const { folded, isPlainWord } = fullTextOf(text);
+  const { folded, isPlainWord, integer } = fullTextOf(text);
   const words = [...new Set(wordsOf(text))].filter(({ length }) => length > 1);
   // Any of the words rule out events. More would only come closer to OpenSearch's limit on clauses.
   const hasWords = and(...words.slice(0, MAX_WORDS).map(hasWord));
   // An event that has an ASCII word also contains it as text.
   const isOneWord = isPlainWord || (words[0] === folded && /^[a-z0-9-]+$/.test(folded));
-  return orPerhaps(isOneWord ? exactly(hasWords) : atMost(hasWords), hasWord(NOT_INDEXED));
+  const { certain, possible, doubtful } = isOneWord ? exactly(hasWords) : atMost(hasWords);
+  const hasInteger = integer === undefined ? NONE : hasWord(integerWord(integer.decimal));
+  const matches = { certain: or(certain, hasInteger), possible: or(possible, hasInteger), doubtful };
+  return orPerhaps(matches, hasWord(NOT_INDEXED));
 }
 
 const MAX_WORDS = 5;

@@ -52,8 +52,16 @@ export function indexedTerms(stored: StoredEvent): IndexedTerms {
     if (end - start > 1) words.add(lower.slice(start, end));
   };
   if (hasIrregularWords(examined)) words.add(NOT_INDEXED);
-  else for (const text of examined.texts()) forEachWord(text, addWord);
+  else {
+    for (const text of examined.texts()) forEachWord(text, addWord);
+    for (const integer of examined.integers()) words.add(integerWord(integer));
+  }
   return { leaves: root === undefined ? leaves : leaves.concat(payloadLeaves(root)), words: [...words] };
+}
+
+/** The entry in `words` for an integer in the payload. No word of a text begins like it. */
+export function integerWord(decimal: string): string {
+  return `#${decimal}`;
 }
 
 /**

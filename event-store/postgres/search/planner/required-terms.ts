@@ -1,3 +1,4 @@
+import { fullTextOf } from "#core/filter/full-text.ts";
 import {
   type Comparison,
   type Condition,
@@ -73,7 +74,7 @@ function requireAny(terms: readonly number[]): RequiredTerms | undefined {
 function termsOfCondition(condition: Condition): RequiredTerms | undefined {
   switch (condition.kind) {
     case "text":
-      return requireAll(wordTerms(condition.text));
+      return termsOfText(condition.text);
     case "glob":
       return requireAll(termsOfGlob(condition));
     case "present":
@@ -81,6 +82,12 @@ function termsOfCondition(condition: Condition): RequiredTerms | undefined {
     case "compare":
       return termsOfComparison(condition);
   }
+}
+
+function termsOfText(text: string): RequiredTerms | undefined {
+  const { terms, integer } = fullTextOf(text);
+  // An integer is one word, and has a term as a number exactly if it has one as a word.
+  return integer === undefined ? requireAll(terms) : requireAny([...terms, ...integer.terms]);
 }
 
 function termsOfComparison({ field, op, value }: Comparison): RequiredTerms | undefined {
