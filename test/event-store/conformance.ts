@@ -5,6 +5,7 @@ import { type StoreUnderTest } from "./fixture.ts";
 import { testLog } from "./log.ts";
 import { testLookups } from "./lookups.ts";
 import { testPages } from "./pages.ts";
+import { testPayloads } from "./payloads.ts";
 import { testRetention } from "./retention.ts";
 import { testSearches } from "./searches.ts";
 import { testTenants } from "./tenants.ts";
@@ -18,6 +19,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     lookups: testLookups,
     pages: testPages,
     searches: testSearches,
+    payloads: testPayloads,
     log: testLog,
     types: testTypes,
     erasing: testErasing,

@@ -27,8 +27,9 @@ const line = fc.oneof(
   { weight: 1, arbitrary: fc.stringMatching(/^[a-c .*-]{1,6}$/) },
 );
 
-/** A JSON string, sometimes with unnecessary escapes. */
+/** A JSON string, sometimes with unnecessary escapes, or with one that PostgreSQL cannot hold. */
 const stringToken = fc.tuple(pick(STRINGS), fc.nat(9)).map(([text, how]) => {
+  if (how === 9) return JSON.stringify(`${text} ${["\0", "\ud83d", "\ude00"][text.length % 3]}`);
   if (how > 0) return JSON.stringify(text);
   return `"${Array.from(text, (_, at) => text.slice(at, at + 1))
     .join("")
@@ -75,8 +76,14 @@ const strange = pick<string | Uint8Array>([
 /** Too large to be indexed completely. */
 const HUGE = `{"a":"Card declined","b":[${"17,".repeat(88_000)}0.1]}`;
 const MANY = `{"a":[${Array.from({ length: 17_500 }, (_, index) => 1_000 + index).join(",")},"paid"],"amount":17}`;
+const form = fc
+  .array(fc.tuple(pick(["a", "a", "b", ...NAMES]), pick([...STRINGS, "paid \0"])), { maxLength: 4 })
+  .map((fields) => new URLSearchParams(fields).toString());
 const payload = fc.oneof(
   { weight: 60, arbitrary: json },
+  { weight: 5, arbitrary: json.map((text) => `\ufeff${text}`) },
+  { weight: 5, arbitrary: json.map((text) => new Uint8Array(Buffer.from(`\ufeff${text}`, "utf16le"))) },
+  { weight: 5, arbitrary: pick(STRINGS).map((text) => new Uint8Array(Buffer.from(`${text} é`, "latin1"))) },
   { weight: 12, arbitrary: strange },
   { weight: 6, arbitrary: pick(STRINGS) },
   { weight: 2, arbitrary: fc.constant(MANY) },
@@ -126,7 +133,7 @@ const extensions: fc.Arbitrary<ReadonlyMap<string, string>> = fc
     { requiredKeys: [] },
   )
   .map((found) => new Map(Object.entries(found).toSorted(([a], [b]) => (a < b ? -1 : 1))));
-const event: fc.Arbitrary<CloudEvent> = fc.record({
+const anyEvent: fc.Arbitrary<CloudEvent> = fc.record({
   id: fc.oneof(line, fc.uuid()),
   source: line,
   type: line,
@@ -139,6 +146,13 @@ const event: fc.Arbitrary<CloudEvent> = fc.record({
   extensions,
   data,
 });
+
+const formEvent: fc.Arbitrary<CloudEvent> = fc.tuple(anyEvent, form).map(([attributes, text]) => ({
+  ...attributes,
+  datacontenttype: "application/x-www-form-urlencoded",
+  data: { bytes: encodeUtf8(text), protoType: undefined },
+}));
+const event = fc.oneof({ weight: 12, arbitrary: anyEvent }, { weight: 1, arbitrary: formEvent });
 
 /** Events at distinct log positions. Some share a primary key. */
 export const storedEvents = (count: number): fc.Arbitrary<readonly StoredEvent[]> =>
@@ -294,6 +308,7 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
     ),
   }),
   { weight: 3, arbitrary: fullText.map((each) => ({ kind: "text" as const, text: each })) },
+  pick(DECIMALS).map((each) => ({ kind: "text" as const, text: each })),
 );
 
 /** A filter tree of up to about twenty conditions, nested as the parser would produce it. */

@@ -64,6 +64,7 @@ export const STRINGS: readonly string[] = [
   "back\\slash\\u0041",
   "\u0001\u001f",
   "\uffff",
+  "paid \ufffd",
   "a longer text that has more words than one term, and paid",
 ];
 /** JSON number literals. */
@@ -156,10 +157,15 @@ export const MEDIA_TYPES: readonly (string | undefined)[] = [
   undefined,
   "application/json",
   "application/json",
+  "application/json",
+  "application/json; charset=utf-16",
   "Application/Problem+JSON; charset=utf-8",
   "text/plain",
   "TEXT/html; charset=utf-8",
   "application/xml",
+  "application/x-ndjson",
+  "application/x-www-form-urlencoded",
+  "text/plain; charset=iso-8859-1",
   "application/octet-stream",
 ];
 /** The value of `now` in filters. */

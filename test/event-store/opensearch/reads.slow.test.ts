@@ -52,7 +52,7 @@ describe("values at the limits of the index", () => {
   let matching: Oracle;
   beforeAll(async () => {
     const json = payloads.map((payload) => JSON.stringify(payload));
-    const sketches = [...json, '\ufeff{"text":"unsearchable v2"}'].map((text, at) => ({
+    const sketches = [...json, '{"text":"unsearchable v2","n":1e999}'].map((text, at) => ({
       topic: "limits",
       source: "/limits",
       offset: BigInt(at),
