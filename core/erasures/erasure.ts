@@ -2,6 +2,7 @@ import { type DeadLetterIdentity, formatDeadLetterName, parseDeadLetterName } fr
 import { formatEventName, parseEventName } from "../event-name.ts";
 import { occurredAt } from "../event-time.ts";
 import { type EventSummary, type StoredEvent } from "../event.ts";
+import { costOf } from "../filter/cost.ts";
 import { createEvaluator } from "../filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "../filter/examine.ts";
 import { type FullText, fullTextOf } from "../filter/full-text.ts";
@@ -95,8 +96,17 @@ export function isMatch(query: ErasureQuery, stored: StoredEvent): boolean {
   return createEvaluator(query.filter)(withoutCollisions(examine(stored), query.filter), query.now);
 }
 
+/**
+ * Whether a search can find an event that {@link isMatch} rejects: by a hashed word, or by negating a condition on a payload
+ * that an earlier version could not read when it stored the event.
+ */
+export function mayFindTooMuch(filter: Filter): boolean {
+  if (filter.kind === "and" || filter.kind === "or") return filter.of.some(mayFindTooMuch);
+  return filter.kind === "not" ? costOf(filter.of) > 0 : hashedWords(filter).length > 0;
+}
+
 /** The words of a filter that a search compares only by their hash, so that it can find an event that lacks them. */
-export function hashedWords(filter: Filter): readonly FullText[] {
+function hashedWords(filter: Filter): readonly FullText[] {
   if (filter.kind === "and" || filter.kind === "or") return filter.of.flatMap(hashedWords);
   if (filter.kind === "not") return hashedWords(filter.of);
   return filter.kind === "text" ? [fullTextOf(filter.text)].filter(({ isPlainWord }) => isPlainWord) : [];

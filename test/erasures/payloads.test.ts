@@ -4,7 +4,7 @@ import { formatEventName } from "#core/event-name.ts";
 
 import { startDeliveryFixture } from "../deliveries/fixture.ts";
 import { PAYLOADS } from "../event-store/payload-cases.ts";
-import { publish } from "../server/dead-letters/poison.ts";
+import { publish, sql } from "../server/dead-letters/poison.ts";
 import { erase, until } from "./fixture.ts";
 
 test("subscriptions and erasures read payloads as people send them", async () => {
@@ -29,9 +29,15 @@ test("subscriptions and erasures read payloads as people send them", async () =>
     ["cut-emoji", "form", "id-number", "id-string"].map((id) => formatEventName("/crm", id)),
   );
 
+  // As Weir 0.3 stored it: a search sees no paths in it, so the negation finds it.
+  await sql(fixture.weir, "update events.event set data_form = null, readable_data = null where id = 'nul'");
+  expect((await erase(clients, "id = nul NOT data.note:*")).counts).toMatchObject({ events: 0n });
+
   await erase(clients, 'data.customer.email = "kim@example.com" OR data.email = "kim@example.com" OR 90210');
   const { events: left } = await clients.search.searchEvents({ filter: 'source = "/crm" datacontenttype:*' });
   expect(left.map(({ name }) => name).toSorted()).toEqual(
-    ["binary", "latin1", "lines", "nan", "other-numbers", "xml"].map((id) => formatEventName("/crm", id)),
+    ["binary", "latin1", "lines", "nan", "nul", "other-numbers", "xml"].map((id) =>
+      formatEventName("/crm", id),
+    ),
   );
 }, 60_000);

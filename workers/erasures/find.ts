@@ -2,10 +2,10 @@ import {
   type ErasureCounts,
   type ErasureQuery,
   eventItem,
-  hashedWords,
   isCovered,
   isMatch,
   type Item,
+  mayFindTooMuch,
 } from "#core/erasures/erasure.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type EventSummary } from "#core/event.ts";
@@ -52,8 +52,7 @@ export const findEvents: Find = async (options, query, cursor) => {
     size: STEP_ITEMS,
   });
   const found = events.filter((each) => each.eraseTime === undefined && isCovered(query, each));
-  const items =
-    hashedWords(query.filter).length === 0 ? found.map(eventItem) : await confirm(options, query, found);
+  const items = mayFindTooMuch(query.filter) ? await confirm(options, query, found) : found.map(eventItem);
   return {
     items,
     counts: { events: items.length },

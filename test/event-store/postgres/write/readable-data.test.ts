@@ -86,8 +86,12 @@ test("the column is added while a move to OpenSearch hides the table", async () 
   await using database = await createEmptyDatabase();
   const folder = mkdtempSync(join(tmpdir(), "weir-migrations-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  for (const name of readdirSync(MIGRATIONS))
-    if (name < "0061") cpSync(join(MIGRATIONS, name), join(folder, name));
+  const names = readdirSync(MIGRATIONS).toSorted();
+  const earlier = names.slice(
+    0,
+    names.findIndex((name) => name.endsWith("_readable_data.sql")),
+  );
+  for (const name of earlier) cpSync(join(MIGRATIONS, name), join(folder, name));
   await migrate({ url: database.url, folder, logger: silentLogger });
   await using db = openDatabase(database.url);
   await transaction(db, hideEvents);
