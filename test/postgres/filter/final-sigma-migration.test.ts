@@ -27,9 +27,13 @@ test("the migration marks exactly the rows indexed with a final sigma as incompl
     { data: data("λόγος"), datacontenttype: "image/png" },
   ].map((sketch, offset) => sketchEvent({ ...sketch, offset: BigInt(offset) }));
   // insertEvents writes columns that later migrations add.
-  await db.pool.query("alter table events.event add column shape bigint, add column erased_at timestamptz");
+  await db.pool.query(
+    "alter table events.event add column shape bigint, add column erased_at timestamptz, add column readable_data bytea",
+  );
   await transaction(db, (tx) => insertEvents(tx, events));
-  await db.pool.query("alter table events.event drop column shape, drop column erased_at");
+  await db.pool.query(
+    "alter table events.event drop column shape, drop column erased_at, drop column readable_data",
+  );
   await migrate({ url: database.url, logger: silentLogger });
   const { rows } = await db.pool.query<{ offset: string }>(
     `select "offset" from events.event where terms @> $1::int4[] order by 1`,
