@@ -1,9 +1,10 @@
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 
 import { ErasureState } from "../../sdk/admin.ts";
 import { type Context, handle } from "../command/admin.ts";
 import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
+import { decodeText } from "../command/text.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { ERASE_SCOPE, follow } from "./follow.ts";
 import { describeErasure } from "./format.ts";
@@ -41,7 +42,7 @@ export function define(command: WeirCommand): void {
 
 async function erase({ client, options, print }: Context<Options>, argument: string): Promise<number> {
   const { yes = false, reason = "", expectedCount } = options;
-  const filter = argument === "-" ? await text(process.stdin) : argument;
+  const filter = argument === "-" ? await readStandardInput() : argument;
   if (filter.trim() === "") throw new UsageError("Give a filter. An empty one would match every event.");
   const response = await client.erasures.startErasure(
     {
@@ -69,4 +70,12 @@ async function erase({ client, options, print }: Context<Options>, argument: str
   if (options.wait) erasure = await follow(client, erasure);
   await print([{ ...response, erasure } as typeof response], describeErasure(erasure));
   return erasure.state === ErasureState.CANCELLED ? 1 : 0;
+}
+
+function readStandardInput(): Promise<string> {
+  return buffer(process.stdin)
+    .then(decodeText)
+    .catch((error: Error) => {
+      throw new UsageError(`Cannot read standard input: ${error.message}`);
+    });
 }

@@ -1,11 +1,12 @@
 import { readFile } from "node:fs/promises";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 
 import { type ErasedItem, type Erasure, ErasureState, parseErasedItem, toApiJson } from "../../sdk/admin.ts";
 import { type Context, handle } from "../command/admin.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { jsonLine } from "../command/json.ts";
 import { EXIT_CODES, limitOption, readPages } from "../command/subcommand.ts";
+import { decodeText } from "../command/text.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { openOutput } from "../output/output.ts";
@@ -123,11 +124,11 @@ async function apply(
 }
 
 async function readList(file: string): Promise<readonly ErasedItem[]> {
-  const content = await (file === "-" ? text(process.stdin) : readFile(file, "utf8")).catch(
-    (error: Error) => {
+  const content = await (file === "-" ? buffer(process.stdin) : readFile(file))
+    .then(decodeText)
+    .catch((error: Error) => {
       throw new UsageError(`Cannot read the list: ${withoutControls(error.message)}`);
-    },
-  );
+    });
   return content.split("\n").flatMap((line, index) => {
     if (line.trim() === "") return [];
     const item = parseErasedItem(line.trim());

@@ -1,15 +1,11 @@
 import { InvalidArgumentError } from "commander";
 
+import { detectEncoding } from "../command/text.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { ByteReader } from "./byte-reader.ts";
 
-const UTF_32 = "The input is UTF-32. Save it as UTF-8.";
-/** Inputs that are recognised by their first bytes, in hexadecimal. */
-const SIGNATURES: readonly { pattern: RegExp; encoding?: string; error?: string }[] = [
-  { pattern: /^(fffe0000|0000feff)/, error: UTF_32 },
-  { pattern: /^fffe/, encoding: "utf-16le" },
-  { pattern: /^feff/, encoding: "utf-16be" },
-  { pattern: /^efbbbf/, encoding: "utf-8" },
+/** Inputs that are not text, by their first bytes in hexadecimal. */
+const ARCHIVES = [
   { pattern: /^(504b0304|d0cf11e0)/, error: "The input is a workbook or a ZIP archive. Save it as CSV." },
   { pattern: /^1f8b/, error: "The input is compressed. Use: gunzip -c FILE | weir send -" },
 ];
@@ -30,7 +26,7 @@ export function encodingName(label: string): string {
 export async function* toUtf8(input: AsyncIterable<Buffer>, encoding?: string): AsyncGenerator<Buffer> {
   const reader = new ByteReader(input);
   await reader.peek(3);
-  const name = detect(reader.bytes.subarray(0, 4).toString("hex"), encoding);
+  const name = detect(reader.bytes.subarray(0, 4), encoding);
   const decoder = new TextDecoder(name, { fatal: true });
   const decode = (chunk: Buffer, stream: boolean): Buffer => {
     try {
@@ -43,12 +39,12 @@ export async function* toUtf8(input: AsyncIterable<Buffer>, encoding?: string): 
   yield decode(Buffer.alloc(0), false);
 }
 
-function detect(start: string, given: string | undefined): string {
-  const signature = SIGNATURES.find(({ pattern }) => pattern.test(start));
-  if (signature?.error !== undefined) throw new UsageError(signature.error);
-  const known = signature?.encoding ?? given;
-  if (known !== undefined) return known;
-  if (!/^(..00..00|00..00..)$/.test(start)) return "utf-8";
-  const likely = start.startsWith("00") ? "utf-16be" : "utf-16le";
-  throw new UsageError(`The input looks like UTF-16 without a byte order mark. Add --encoding ${likely}.`);
+function detect(start: Buffer, given: string | undefined): string {
+  const archive = ARCHIVES.find(({ pattern }) => pattern.test(start.toString("hex")));
+  if (archive !== undefined) throw new UsageError(archive.error);
+  const { encoding, isMarked } = detectEncoding(start);
+  if (encoding === "utf-32") throw new UsageError("The input is UTF-32. Save it as UTF-8.");
+  if (isMarked) return encoding;
+  if (given !== undefined || encoding === "utf-8") return given ?? encoding;
+  throw new UsageError(`The input looks like UTF-16 without a byte order mark. Add --encoding ${encoding}.`);
 }

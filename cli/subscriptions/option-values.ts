@@ -1,12 +1,13 @@
 import { createReadStream } from "node:fs";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 
+import { decodeText } from "../command/text.ts";
 import { UsageError } from "../command/usage-error.ts";
 
 // Messages never quote a value, a variable or a path, because a secret may have been given in its place.
 
-/** More than the longest value that Weir accepts, so that a cut-off file is always rejected. */
-const MAX_FILE_BYTES = 131_072;
+/** More than the longest value that Weir accepts, even in UTF-16, so that a cut-off file is always rejected. */
+const MAX_FILE_BYTES = 262_144;
 
 /** Returns the value of an environment variable, without surrounding space. @param owner what it is for. */
 export function readVariable(variable: string, owner: string): string {
@@ -16,11 +17,13 @@ export function readVariable(variable: string, owner: string): string {
 
 /** Returns the content of a file, without surrounding space. @param owner what it is for. */
 export async function readSmallFile(path: string, owner: string): Promise<string> {
-  const content = await text(createReadStream(path, { end: MAX_FILE_BYTES })).catch(
-    ({ code }: NodeJS.ErrnoException) => {
-      throw new UsageError(`Cannot read the file of ${owner} (${code}).`);
-    },
-  );
+  const content = await buffer(createReadStream(path, { end: MAX_FILE_BYTES }))
+    .then(decodeText)
+    .catch(({ code, message }: NodeJS.ErrnoException) => {
+      throw new UsageError(
+        `Cannot read the file of ${owner}${code === undefined ? `. ${message}` : ` (${code}).`}`,
+      );
+    });
   return notEmpty(content, `The file of ${owner}`);
 }
 
