@@ -1,7 +1,7 @@
 import { defineConfig } from "vitest/config";
 
 const folders =
-  "{core,runtime,postgres,event-log,event-store,destinations,server,workers,sdk,cli,console,dev}";
+  "{core,runtime,postgres,event-log,event-store,destinations,json-schema,server,workers,sdk,cli,console,dev}";
 const UNIT = "test/**/*.unit.test.ts";
 const SLOW = "**/*.slow.test.ts";
 

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { compileSchema } from "./compile.ts";
+import { compileSchema } from "#json-schema/compile.ts";
 import { inferSchema, thinOut } from "./infer.ts";
 
 function infer(...values: readonly unknown[]): unknown {

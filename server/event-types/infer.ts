@@ -1,4 +1,5 @@
 import { fullFormats } from "ajv-formats/dist/formats.js";
+import { typeOf } from "#json-schema/type-of.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
 type Members = ReadonlyMap<string, readonly unknown[]>;
@@ -36,13 +37,6 @@ export function thinOut(texts: readonly string[], maxValues: number): readonly s
     allowance += counts[index]! * (share - Number(isKept));
     return isKept;
   });
-}
-
-/** The JSON Schema type of a parsed JSON value. */
-export function typeOf(value: unknown): string {
-  if (value === null) return "null";
-  if (Array.isArray(value)) return "array";
-  return Number.isInteger(value) ? "integer" : typeof value;
 }
 
 function describe(values: readonly unknown[], depth: number): Schema {

@@ -8,7 +8,7 @@ import { declaredKind } from "#core/payload/read.ts";
 import { reject } from "#core/violations.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createSemaphore, type SemaphoreOptions } from "../semaphore.ts";
-import type { Mismatch } from "./compile.ts";
+import type { Mismatch } from "#json-schema/compile.ts";
 import type { Jobs, Payload } from "./schema-thread.ts";
 
 /** The size limit of a schema, in bytes. */

@@ -1,5 +1,5 @@
 import { parentPort } from "node:worker_threads";
-import { compileSchema, InvalidSchemaError, type Mismatch, type Validate } from "./compile.ts";
+import { compileSchema, InvalidSchemaError, type Mismatch, type Validate } from "#json-schema/compile.ts";
 import { inferSchema, thinOut } from "./infer.ts";
 
 // The script of the worker threads that schema-runner.ts starts. It says that it is ready, then answers each job.

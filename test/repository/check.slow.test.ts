@@ -153,6 +153,7 @@ describe("npm run check, for code and packages,", () => {
       "event-log",
       "event-store",
       "destinations",
+      "json-schema",
       "postgres",
       "server",
       "workers",

@@ -26,6 +26,7 @@ const FOLDERS = [
   "postgres",
   "event-store",
   "destinations",
+  "json-schema",
   "sdk",
   "cli",
   "server",
@@ -42,9 +43,10 @@ const MAY_IMPORT: Readonly<Record<Folder, readonly Folder[]>> = {
   postgres: ["core", "runtime"],
   "event-store": ["core", "runtime", "postgres"],
   destinations: ["core", "runtime", "sdk"],
+  "json-schema": ["core"],
   sdk: ["core"],
-  cli: ["sdk"],
-  server: ["core", "runtime", "event-log", "postgres", "event-store", "destinations", "sdk"],
+  cli: ["sdk", "json-schema"],
+  server: ["core", "runtime", "event-log", "postgres", "event-store", "destinations", "json-schema", "sdk"],
   workers: ["core", "runtime", "event-log", "postgres", "event-store", "destinations"],
   dev: ["core", "runtime"],
   test: [
@@ -54,6 +56,7 @@ const MAY_IMPORT: Readonly<Record<Folder, readonly Folder[]>> = {
     "postgres",
     "event-store",
     "destinations",
+    "json-schema",
     "sdk",
     "cli",
     "server",
@@ -110,6 +113,8 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
   "@bufbuild/protobuf/wkt": ["sdk", "server", "destinations"],
   jose: ["server", "dev"],
   cors: ["server"],
+  ajv: ["json-schema"],
+  yaml: ["cli"],
 };
 
 /** The ways to import from a folder: our convention, and what someone might try instead. */

@@ -1,5 +1,5 @@
 import { type FuncKeywordDefinition } from "ajv";
-import { typeOf } from "./infer.ts";
+import { typeOf } from "./type-of.ts";
 
 /** Replacements for some of Ajv's keywords. */
 export const KEYWORDS: readonly (FuncKeywordDefinition & { readonly keyword: string })[] = [

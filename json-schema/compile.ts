@@ -4,8 +4,8 @@ import formats from "ajv-formats";
 import { RE2JS } from "re2js";
 import { printedField } from "#core/filter/print.ts";
 import { quote } from "#core/violations.ts";
-import { typeOf } from "./infer.ts";
 import { KEYWORDS } from "./keywords.ts";
+import { typeOf } from "./type-of.ts";
 
 /** One way in which a payload differs from a schema. It names members, but has no value from the payload. */
 export interface Mismatch {
