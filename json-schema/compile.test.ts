@@ -56,6 +56,15 @@ test.each<[object, unknown, unknown]>([
   [{ allOf: [{ pattern: "a" }, { pattern: "\\u00e9\\p{L}$" }] }, "caéß", "ca"],
   // With backtracking, the second would never finish.
   [{ pattern: "^(a+)+$" }, "aaa", `${"a".repeat(100)}!`],
+  // As zod writes an e-mail address, and pydantic a decimal.
+  [{ pattern: "^(?!\\.)(?!.*\\.\\.)[\\w'+\\-\\.]+@[a-z.]+$" }, "a.b@example.com", "a..b@example.com"],
+  [{ pattern: "^(?!^[-+.]*$)[+-]?0*\\d*\\.?\\d*$" }, "-1.5", "-."],
+  [{ pattern: "(?<=\\_)\\p{Script=Greek}\\-$" }, "_α-", "α-"],
+  [{ pattern: "^(.)\\1$" }, "😀😀", "ab"],
+  [{ pattern: "^(?<a>.)\\k<a>$" }, "aa", "ak<a>"],
+  [{ pattern: "^\\ud83d\\ude00$" }, "😀", "a"],
+  [{ pattern: "^a{0,1001}$" }, "a", "a".repeat(1_002)],
+  [{ patternProperties: { "^(?!a)": false, "^(?!b)": true } }, { a: 1 }, { b: 1 }],
   [{ $async: true, type: "string" }, "a", 1],
   [{ "x-owner": "billing", format: "unknown", type: "string" }, "a", 1],
 ])("%j accepts %j and not %j", (schema, valid, invalid) => {
@@ -70,7 +79,8 @@ test.each([
   ['{"$schema": "http://json-schema.org/draft-04/schema#"}', "Set $schema"],
   ['{"$ref": "https://schemas.invalid/order.json"}', "Weir fetches nothing"],
   ['{"maximum": {"$data": "1/limit"}}', "must be number"],
-  ['{"pattern": "(?=a)"}', "lookaround"],
+  ['{"pattern": "(?=a"}', "not a valid JavaScript regular expression"],
+  ['{"pattern": "(?=a)a\\\\Z"}', "not a valid JavaScript regular expression"],
   ['{"$ref": "#"}', "refers to itself"],
 ])("rejects %s", (schema, message) => {
   expect(() => compileSchema(schema)).toThrow(message);

@@ -32,6 +32,9 @@ const SPACES: Readonly<Record<string, string>> = {
     "\0-\b\u000e-\u001f!-\u009f\u00a1-\u167f\u1681-\u1fff\u200b-\u2027\u202a-\u202e\u2030-\u205e\u2060-\u2fff\u3001-\ufefe\uff00-\u{10ffff}",
 };
 
+/** A named backreference, and a character that is written as two surrogates. RE2 accepts them, with another meaning. */
+const MISREAD_BY_RE2 = /\\k<|\\u[dD][89abAB]\w\w\\u[dD][c-fC-F]/;
+
 // JSON Schema says to ignore unknown keywords and formats, which Ajv's strict mode does not.
 const OPTIONS: Options = { strict: false, logger: false, ownProperties: true };
 
@@ -42,7 +45,7 @@ const DRAFTS = [
 ].map((draft) => ({ ...draft, meta: new draft.Compiler(OPTIONS) }));
 
 /**
- * Compiles the text of a JSON Schema. Nothing is fetched, and patterns run in linear time.
+ * Compiles the text of a JSON Schema. Nothing is fetched.
  *
  * @throws InvalidSchemaError
  */
@@ -84,19 +87,32 @@ function readSchema(text: string): { readonly draft: (typeof DRAFTS)[number]; re
   );
   if (draft !== undefined) return { draft, schema };
   throw new InvalidSchemaError(
-    "Set $schema to https://json-schema.org/draft/2020-12/schema or http://json-schema.org/draft-07/schema#, or leave it out.",
+    "Set $schema to https://json-schema.org/draft/2020-12/schema or http://json-schema.org/draft-07/schema#, or leave it out. `weir types push` converts other drafts.",
   );
 }
 
+/** Prefers RE2, which runs in linear time. For what it lacks, such as lookaround, only the caller's deadline limits the time. */
 function compilePattern(pattern: string): { test(text: string): boolean; toString(): string } {
+  const linear = MISREAD_BY_RE2.test(pattern)
+    ? undefined
+    : attempt(() => RE2JS.compile(RE2JS.translateRegExp(withUnicodeSpaces(pattern))));
+  // Ajv tells patterns apart by toString.
+  if (linear !== undefined) return { test: (text) => linear.matcher(text).find(), toString: () => pattern };
+  // The flag u forbids needless escapes, such as \_. Without it, those of other languages, such as \Z, would match letters.
+  const strict = pattern.replace(
+    /\\([^A-Za-z\d])/gu,
+    (_, character: string) => `\\u{${character.codePointAt(0)!.toString(16)}}`,
+  );
+  const native = attempt(() => new RegExp(strict, "u"));
+  if (native !== undefined) return native;
+  throw new InvalidSchemaError(`The pattern ${quote(pattern)} is not a valid JavaScript regular expression.`);
+}
+
+function attempt<T>(compile: () => T): T | undefined {
   try {
-    const compiled = RE2JS.compile(RE2JS.translateRegExp(withUnicodeSpaces(pattern)));
-    // Ajv tells patterns apart by toString.
-    return { test: (text) => compiled.matcher(text).find(), toString: () => pattern };
+    return compile();
   } catch {
-    throw new InvalidSchemaError(
-      `The pattern ${quote(pattern)} is not valid, or has lookaround, a backreference or a count above 1,000, which are not supported.`,
-    );
+    return undefined;
   }
 }
 
@@ -113,7 +129,7 @@ function explain(error: Error): string {
   if (error instanceof SyntaxError) return `The schema is not valid JSON: ${error.message}`;
   if (error instanceof RangeError) return "The schema is nested too deeply, or refers to itself without end.";
   if (error instanceof MissingRefError)
-    return `The $ref ${quote(error.missingRef)} is not in the schema. Weir fetches nothing, so copy it into $defs.`;
+    return `The $ref ${quote(error.missingRef)} is not in the schema. Weir fetches nothing, so copy it into $defs, or for \`weir types\` into a local file.`;
   return `The schema cannot be used: ${error.message}`;
 }
 

@@ -23,3 +23,9 @@ test("rejects a job when the queue is full, and finishes the others", async () =
   await expect(check()).rejects.toThrow("Too many schema checks");
   expect(await accepted).toEqual([VALID, VALID]);
 });
+
+test("a pattern that backtracks without end is stopped at the deadline", async () => {
+  await using runner = createSchemaRunner({ ...LIMITS, deadlineMs: 1_000 });
+  const schema = JSON.stringify({ pattern: "^(?=a)(a+)+$" });
+  await expect(runner.check(schema, [`"${"a".repeat(100)}!"`], signal)).rejects.toThrow("1 seconds");
+});
