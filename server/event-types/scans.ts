@@ -84,7 +84,7 @@ export async function checkEvents(
   signal: AbortSignal,
 ): Promise<MessageInitShape<typeof CheckEventsResponseSchema>> {
   const filter = allOf([isType(type), ...(query.filter === undefined ? [] : conjunctsOf(query.filter))]);
-  const result = { checked: 0, invalid: 0, examples: [] as { event: string; errors: string[] }[] };
+  const result = { checked: 0, invalid: 0, erased: 0, examples: [] as { event: string; errors: string[] }[] };
   const end = performance.now() + CHECK_MS;
   const isSpent = (): boolean => result.checked >= MAX_CHECKED || performance.now() > end;
   const stopAt = (next: Continuation) => ({
@@ -100,13 +100,17 @@ export async function checkEvents(
     for (let done = 0; done < events.length;) {
       const batch = payloads.slice(done, done + MAX_CHECKED - result.checked);
       for (const mismatches of valueOf(await runner.check(schema, batch, signal))) {
-        const { source, id } = events[done++]!.event;
+        const { event, eraseTime } = events[done++]!;
+        if (eraseTime !== undefined) {
+          result.erased += 1;
+          continue;
+        }
         result.checked += 1;
         if (mismatches.length === 0) continue;
         result.invalid += 1;
         const errors = mismatches.map(({ field, description }) => `${field}: ${description}`);
         if (result.examples.length < MAX_EXAMPLES)
-          result.examples.push({ event: formatEventName(source, id), errors });
+          result.examples.push({ event: formatEventName(event.source, event.id), errors });
       }
       if (done < events.length && isSpent())
         return stopAt({ after: cursorOf(events[done - 1]!), isPartial: false });

@@ -4,6 +4,7 @@ import { formatEventTypeName, parseEventTypeName } from "#core/event-types/name.
 import { type Violation } from "#core/reason.ts";
 import { quote } from "#core/violations.ts";
 import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
+import { whyNotASchema } from "#json-schema/not-a-schema.ts";
 import { deleteDescription, findDescription, saveDescription } from "#postgres/event-types/descriptions.ts";
 import { type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
@@ -125,6 +126,9 @@ export function createEventTypeService(
         throw toConnectError({ code: Code.FailedPrecondition, reason: "SCHEMA_MISSING", message });
       }
       valueOf(await runner.check(schema, [], signal));
+      const description = request.schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
+      if (description !== undefined)
+        throwIfInvalid([{ field: "schema", reason: "INVALID_SCHEMA", description }]);
       return withScanPermit(signal, () => checkEvents(store, runner, { type, query, schema }, signal));
     },
   };

@@ -152,17 +152,23 @@ function SchemaEditor({ name, schema, onChange }: SchemaEditorProps) {
 }
 
 function CheckResult({
-  result: { checked, invalid, examples, truncated },
+  result: { checked, invalid, erased, examples, truncated },
 }: {
   readonly result: CheckEventsResponse;
 }) {
-  if (checked === 0) return <Notice>There are no stored events to check.</Notice>;
+  const skipped = erased === 0 ? "" : ` Skipped ${plural(erased, "erased event")}.`;
+  if (checked === 0) return <Notice>There are no stored events to check.{skipped}</Notice>;
   const events = `Checked ${truncated ? "the newest " : ""}${plural(checked, "event")}`;
-  if (invalid === 0) return <Notice tone="success">{events}: all valid.</Notice>;
+  if (invalid === 0)
+    return (
+      <Notice tone="success">
+        {events}: all valid.{skipped}
+      </Notice>
+    );
   return (
     <Notice tone="warning">
       <strong>
-        {events}: {formatCount(invalid)} invalid.
+        {events}: {formatCount(invalid)} invalid.{skipped}
       </strong>
       <ul className="type-mismatches" tabIndex={0} aria-label="Invalid events">
         {examples.map(({ event, errors }, index) => (
