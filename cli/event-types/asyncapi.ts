@@ -1,5 +1,6 @@
 import { type Definition, isObject, parseExact } from "./definition.ts";
-import { createNamer, hasRef, type Schema, toDraft07 } from "./draft-07.ts";
+import { createNamer, hasRef, toDraft07 } from "./draft-07.ts";
+import { type Schema } from "./references.ts";
 
 /** Generates an AsyncAPI 3.0 document in JSON, with one channel and a message for each event type. */
 export function generateAsyncApi(

@@ -7,7 +7,8 @@ import { UsageError } from "../command/usage-error.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { plural } from "../output/progress.ts";
 import { type Definition, listChanges } from "./definition.ts";
-import { type DefinitionFile, readDefinitions, writeDefinitions } from "./folder.ts";
+import { type DefinitionFile, readAndReport, writeDefinitions } from "./folder.ts";
+import { invalidFile, warnOfNonSchemas } from "./validate.ts";
 
 /** What a subcommand of `weir types` runs with. */
 export type Context<Options = object> = SubcommandContext<WeirEventTypeClient, Options>;
@@ -31,7 +32,7 @@ export async function listDescribed({ eventTypes }: WeirEventTypeClient): Promis
 /** Writes the described types to a folder. */
 export async function pull({ client, options, print }: Context<PruneOptions>, folder: string): Promise<void> {
   const described = await listDescribed(client);
-  const { written, others } = writeDefinitions(folder, described, options.prune === true);
+  const { written, others } = await writeDefinitions(folder, described, options.prune === true);
   const lines = [
     ...written.map((path) => `Wrote ${path}`),
     ...others.map((path) =>
@@ -47,7 +48,7 @@ export async function pull({ client, options, print }: Context<PruneOptions>, fo
 /** Makes the catalogue agree with a folder, after Weir has validated every file and the user has seen the changes. */
 export async function push(context: Context<PlanOptions & PruneOptions>, folder: string): Promise<number> {
   const { client, options, print } = context;
-  const files = readDefinitions([folder]);
+  const { files, skipped } = await readAndReport([folder]);
   const current = new Map((await listDescribed(client)).map((each) => [each.type, each]));
   const changed = files.filter((file) => {
     const before = current.get(file.type);
@@ -56,6 +57,11 @@ export async function push(context: Context<PlanOptions & PruneOptions>, folder:
   const types = new Set(files.map(({ type }) => type));
   const others = [...current.values()].filter(({ type }) => !types.has(type));
   const removed = options.prune ? others : [];
+  if (removed.length > 0 && skipped.length > 0)
+    throw new UsageError(
+      `Cannot prune, because ${plural(skipped.length, "skipped file")} may describe a type. Move what is skipped out of the folder, or leave out --prune. Nothing was changed.`,
+    );
+  warnOfNonSchemas(changed);
 
   const update = async (
     { path, ...definition }: DefinitionFile,
@@ -100,9 +106,9 @@ export async function inFile<T>(path: string, call: Promise<T>): Promise<T> {
     const violations = error?.violations.filter(({ field }) => field !== "filter") ?? [];
     if (!hasCode(error, Code.InvalidArgument) || violations.length === 0) throw cause;
     const lines = violations.map(
-      ({ field, description }) => `  ${field.replace("event_type.", "")}: ${description}`,
+      ({ field, description }) => `${field.replace("event_type.", "")}: ${description}`,
     );
-    throw new UsageError(toText([`${path} is not valid:`, ...lines]).trimEnd());
+    throw invalidFile(path, lines);
   }
 }
 

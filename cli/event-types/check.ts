@@ -1,9 +1,13 @@
+import { whyNotASchema } from "../../json-schema/not-a-schema.ts";
 import { type CheckEventsResponse, formatEventTypeName } from "../../sdk/event-types.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { formatCount, plural } from "../output/progress.ts";
+import { bundleSchema } from "./bundle.ts";
 import { type Context, inFile, toText } from "./catalogue.ts";
-import { isObject } from "./definition.ts";
-import { type DefinitionFile, readDefinitions, readText } from "./folder.ts";
+import { isObject, textOf } from "./definition.ts";
+import { readDocument } from "./documents.ts";
+import { type DefinitionFile, readAndReport } from "./folder.ts";
+import { invalidFile } from "./validate.ts";
 
 /** The options of `weir types check`. */
 export interface CheckOptions {
@@ -19,9 +23,16 @@ const MAX_EXAMPLES = 5;
 /** Checks stored events against the schemas in files. Resolves with 1 if any event does not match, and otherwise 0. */
 export async function check(context: Context<CheckOptions>, paths: readonly string[]): Promise<number> {
   const { type } = context.options;
-  const subjects = type === undefined ? readDefinitions(paths) : paths.map((path) => readSchema(path, type));
+  const subjects =
+    type === undefined
+      ? (await readAndReport(paths)).files
+      : await Promise.all(paths.map((path) => readSchema(path, type)));
   if (subjects.every(({ schema }) => schema === ""))
     throw new UsageError(`There is no schema to check in ${paths.join(", ")}.`);
+  for (const { path, schema } of subjects) {
+    const problem = schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
+    if (problem !== undefined) throw invalidFile(path, [`schema: ${problem}`]);
+  }
   let exitCode = 0;
   for (const subject of subjects) {
     if (subject.schema === "") {
@@ -35,20 +46,12 @@ export async function check(context: Context<CheckOptions>, paths: readonly stri
   return exitCode;
 }
 
-function readSchema(path: string, type: string): Subject {
-  const schema = readText(path);
+async function readSchema(path: string, type: string): Promise<Subject> {
+  const document = readDocument(path);
   // As a schema, a type's file would be read as unknown keywords, which every event matches.
-  if (isDefinition(schema)) throw new UsageError(`${path} names its own type, so leave out --type.`);
-  return { path, type, schema };
-}
-
-function isDefinition(text: string): boolean {
-  try {
-    const file: unknown = JSON.parse(text);
-    return isObject(file) && "schema" in file;
-  } catch {
-    return false;
-  }
+  if (isObject(document) && "schema" in document)
+    throw new UsageError(`${path} names its own type, so leave out --type.`);
+  return { path, type, schema: textOf((await bundleSchema(document, path)).schema) };
 }
 
 /** Adds up calls until the limit is reached or no event is left. */
@@ -64,6 +67,7 @@ async function checkEvents(
       ...next,
       checked: total.checked + next.checked,
       invalid: total.invalid + next.invalid,
+      erased: total.erased + next.erased,
       examples: total.examples.length < MAX_EXAMPLES ? [...total.examples, ...next.examples] : total.examples,
     };
   }
@@ -72,12 +76,13 @@ async function checkEvents(
 
 function describeResult(
   type: string,
-  { checked, invalid, examples, truncated }: CheckEventsResponse,
+  { checked, invalid, erased, examples, truncated }: CheckEventsResponse,
 ): string {
-  if (checked === 0) return toText([`${type}: no stored events to check.`]);
+  const skipped = erased === 0 ? "" : ` Skipped ${plural(erased, "erased event")}.`;
+  if (checked === 0) return toText([`${type}: no stored events to check.${skipped}`]);
   const events = `${truncated ? "the newest " : ""}${plural(checked, "event")}`;
   return toText([
-    `${type}: checked ${events}, ${invalid === 0 ? "all valid" : `${formatCount(invalid)} invalid`}.`,
+    `${type}: checked ${events}, ${invalid === 0 ? "all valid" : `${formatCount(invalid)} invalid`}.${skipped}`,
     ...examples
       .slice(0, MAX_EXAMPLES)
       .flatMap(({ event, errors }) => [`  ${event}`, ...errors.map((error) => `    ${error}`)]),

@@ -24,14 +24,31 @@ export function parseExact(text: string): unknown {
   );
 }
 
-/** Whether a parsed JSON value is an object. */
-export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value) && !EXACT_JSON.isRawJSON(value);
+/** Whether a value is a number that `parseExact` keeps as it was written. */
+export function isExactNumber(value: unknown): boolean {
+  return EXACT_JSON.isRawJSON(value);
 }
 
-/** The text of a definition's file. */
-export function formatDefinition({ type, description, schema, example, ...flags }: Definition): string {
-  const file = {
+/** Whether a parsed JSON value is an object. */
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value) && !isExactNumber(value);
+}
+
+/** Whether a parsed file is clearly that of a type, and not a schema, which has a `type` too. */
+export function isTypeFile(file: unknown): boolean {
+  if (!isObject(file) || typeof file["type"] !== "string") return false;
+  return "schema" in file || !/^(object|array|string|number|integer|boolean|null)$/.test(file["type"]);
+}
+
+/** The members of a definition's file. */
+export function toMembers({
+  type,
+  description,
+  schema,
+  example,
+  ...flags
+}: Definition): Record<string, unknown> {
+  return {
     type,
     description,
     public: flags.public,
@@ -39,13 +56,16 @@ export function formatDefinition({ type, description, schema, example, ...flags 
     ...(schema !== "" && { schema: parseExact(schema) }),
     ...(example !== "" && { example: parseExact(example) }),
   };
-  return `${JSON.stringify(file, null, 2)}\n`;
 }
 
-/** Reads the text of a definition's file. Throws an Error that says what is wrong with it. */
-export function parseDefinition(text: string): Definition {
-  const file = parseExact(text);
-  if (!isObject(file)) throw new Error("The file must hold a JSON object.");
+/** The text of a definition's file, in JSON. */
+export function formatDefinition(definition: Definition): string {
+  return `${JSON.stringify(toMembers(definition), null, 2)}\n`;
+}
+
+/** Reads the members of a definition's file. Throws an Error that says what is wrong with them. */
+export function toDefinition(file: unknown): Definition {
+  if (!isObject(file)) throw new Error('The file must hold an object, with at least "type".');
   const {
     type,
     description = "",
@@ -78,8 +98,8 @@ export function parseDefinition(text: string): Definition {
   };
 }
 
-/** Indented for the console, unless the indentation could make it too large for Weir. */
-function textOf(value: unknown): string {
+/** The JSON text of a schema or an example. It is indented for the console, unless that could make it too large for Weir. */
+export function textOf(value: unknown): string {
   if (value === undefined) return "";
   const indented = JSON.stringify(value, null, 2);
   return Buffer.byteLength(indented) <= MAX_INDENTED_BYTES ? indented : JSON.stringify(value);
@@ -87,7 +107,13 @@ function textOf(value: unknown): string {
 
 /** Lists what differs between two definitions, one line for each value. Layout and the order of members do not count. */
 export function listChanges(before: Definition, after: Definition): readonly string[] {
-  return [...compare("", parseExact(formatDefinition(before)), parseExact(formatDefinition(after)))];
+  return [...compare("", toMembers(before), toMembers(after))];
+}
+
+/** The members in which two definitions differ, as in `listChanges`. */
+export function changedFields(before: Definition, after: Definition): readonly string[] {
+  const [was, is] = [toMembers(before), toMembers(after)];
+  return FIELDS.filter((field) => !compare(field, was[field], is[field]).next().done);
 }
 
 function* compare(path: string, before: unknown, after: unknown): Generator<string> {

@@ -1,12 +1,8 @@
-import { unescape } from "node:querystring";
-
 import { isObject } from "./definition.ts";
+import { indexSchema, resolveUri, type Schema } from "./references.ts";
 
 // The generators of TypeScript and the tools for AsyncAPI understand draft-07, follow any $ref, and act on keywords of
 // their own, such as tsType. So they get a copy of a schema that has only known keywords and local references.
-
-/** A schema that is an object. */
-export type Schema = Record<string, unknown>;
 
 /** How to convert a schema. */
 export interface Conversion {
@@ -28,7 +24,7 @@ const SUBSCHEMAS_BY_NAME = words("properties patternProperties dependencies");
 
 /**
  * Converts a schema of draft 2020-12 or draft-07 to draft-07. Everything that a $ref points to becomes one of the
- * `definitions`. What draft-07 cannot express is left out, as is a $ref to an $id.
+ * `definitions`. What draft-07 cannot express is left out.
  */
 export function toDraft07(
   root: unknown,
@@ -36,9 +32,11 @@ export function toDraft07(
 ): { readonly schema: Schema; readonly definitions: ReadonlyMap<string, Schema> } {
   const names = new Map<unknown, string>();
   const claim = createNamer();
+  const index = indexSchema(root);
+  const bases = new Map<unknown, string>(index.subschemas.map(({ schema, base }) => [schema, base]));
 
-  function follow(ref: string): Schema {
-    const target = resolve(root, ref);
+  function follow(ref: string, from: unknown): Schema {
+    const target = index.find(resolveUri(ref, bases.get(from) ?? bases.get(root)!))?.value;
     if (!isObject(target)) return convert(target);
     if (target !== root && !names.has(target)) names.set(target, claim(ref.split("/").at(-1)!));
     return { $ref: refTo(names.get(target)) };
@@ -63,7 +61,7 @@ export function toDraft07(
       }
     }
     if (typeof source["$ref"] !== "string") return adjust(schema);
-    const target = follow(source["$ref"]);
+    const target = follow(source["$ref"], source);
     if (Object.keys(schema).length === 0 && source !== root) return target;
     // Draft-07 ignores the siblings of a $ref.
     return adjust({ ...schema, allOf: [target, ...((schema["allOf"] ?? []) as Schema[])] });
@@ -105,23 +103,4 @@ function withOldKeywords(schema: Readonly<Schema>): Readonly<Schema> {
     // OpenAPI's way to allow null, which Weir's checks accept too.
     ...(nullable === true && type !== undefined && { type: [...new Set([type, "null"].flat())] }),
   };
-}
-
-/** What a JSON pointer or an anchor within the schema refers to, if anything. */
-function resolve(root: unknown, ref: string): unknown {
-  if (!ref.startsWith("#")) return undefined;
-  const [anchor, ...tokens] = ref.slice(1).split("/");
-  if (anchor !== "") return findAnchor(root, anchor!);
-  return tokens.reduce((parent: unknown, token) => {
-    const key = unescape(token).replaceAll("~1", "/").replaceAll("~0", "~");
-    return typeof parent === "object" && parent !== null && Object.hasOwn(parent, key)
-      ? (parent as Schema)[key]
-      : undefined;
-  }, root);
-}
-
-function findAnchor(value: unknown, anchor: string): unknown {
-  if (typeof value !== "object" || value === null) return undefined;
-  if (isObject(value) && (value["$anchor"] === anchor || value["$id"] === `#${anchor}`)) return value;
-  return Object.values(value).reduce((found: unknown, each) => found ?? findAnchor(each, anchor), undefined);
 }

@@ -1,87 +1,156 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { existsSync, rmSync } from "node:fs";
+import { basename, join, resolve } from "node:path";
 
+import { isAssertion } from "../../json-schema/not-a-schema.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { withoutControls } from "../output/control-characters.ts";
-import { OutputError } from "../output/output.ts";
-import { type Definition, formatDefinition, listChanges, parseDefinition } from "./definition.ts";
+import { bundleSchema } from "./bundle.ts";
+import {
+  changedFields,
+  type Definition,
+  formatDefinition,
+  isObject,
+  isTypeFile,
+  textOf,
+  toDefinition,
+  toMembers,
+} from "./definition.ts";
+import {
+  filesBelow,
+  isDocument,
+  isFolder,
+  isYaml,
+  readDocument,
+  reading,
+  readText,
+  writeText,
+} from "./documents.ts";
+import { updateYaml } from "./yaml.ts";
 
-/** A definition and the path of its file. */
+/** A definition and the path of its file. Its schema is converted and bundled. */
 export interface DefinitionFile extends Definition {
   readonly path: string;
 }
 
+/** The types in some files and folders. */
+export interface Definitions {
+  /** In the order of their types. */
+  readonly files: readonly DefinitionFile[];
+  /** The files that were not read, any of which might be meant for a type. */
+  readonly skipped: readonly { readonly path: string; readonly reason: string }[];
+}
+
 /** Git on Windows cannot check out a file with such a name, whatever follows the dot. */
 const WINDOWS_DEVICE = /^(con|prn|aux|nul|com\d|lpt\d)(\.|$)/i;
-/** Such as an editor's settings and lock files, and the ._ files of macOS. */
-const HIDDEN = /(^|[/\\])\./;
+/** Documentation, and what Windows puts into folders. */
+const NEVER_A_TYPE = /\.md$|^(readme|licen[cs]e|codeowners)(\.txt)?$|^(thumbs\.db|desktop\.ini)$/i;
+const SCHEMA_MEMBERS = new Set(["$schema", "$id", "$defs", "definitions", "components"]);
 
 /**
- * Reads the given files, and the .json files in and below the given folders that are not hidden. Returns them in the order of their types.
+ * Reads the given files, and the JSON and YAML files in and below the given folders that are not hidden. A file that a
+ * $ref points to is a part of that schema, and not a type.
  *
  * @throws UsageError if one cannot be read, or two have the same type.
  */
-export function readDefinitions(paths: readonly string[]): readonly DefinitionFile[] {
+export async function readDefinitions(paths: readonly string[]): Promise<Definitions> {
+  const given = new Set(paths.filter((path) => !isFolder(path)).map((path) => join(path)));
+  const found = paths.filter(isFolder).flatMap((folder) => [...filesBelow(folder)]);
+  const others = found.filter((path) => !given.has(path) && !isDocument(path));
+  const documents = new Map(
+    [...given, ...found.filter(isDocument)].map((path) => [path, readDocument(path)]),
+  );
+
+  const schemas = new Map<string, unknown>();
+  const referred = new Set<string>();
+  for (const [path, document] of documents) {
+    if (!isObject(document) || !isObject(document["schema"])) continue;
+    const { schema, files } = await bundleSchema(document["schema"], path);
+    schemas.set(path, schema);
+    for (const file of files) referred.add(file);
+  }
+  const rest = [...documents].filter(([path]) => !referred.has(resolve(path)));
+  // In a folder without types, such files were probably meant for them, which deserves an error.
+  const unused = rest.some(([, document]) => isTypeFile(document))
+    ? rest.filter(([path, document]) => !given.has(path) && isPlainSchema(document))
+    : [];
+
   const byType = new Map<string, DefinitionFile>();
-  for (const path of new Set(paths.flatMap(filesAt))) {
-    const definition = reading(path, () => parseDefinition(readText(path)));
+  for (const [path, document] of rest.filter((each) => !unused.includes(each))) {
+    const definition = reading(path, () => toDefinition(document));
     const other = byType.get(definition.type);
     if (other !== undefined)
       throw new UsageError(
         withoutControls(`${other.path} and ${path} have the same type. Remove one of them.`),
       );
-    byType.set(definition.type, { ...definition, path });
+    byType.set(definition.type, {
+      ...definition,
+      ...(schemas.has(path) && { schema: textOf(schemas.get(path)) }),
+      path,
+    });
   }
-  return [...byType.values()].toSorted((a, b) => Buffer.compare(Buffer.from(a.type), Buffer.from(b.type)));
+  return {
+    files: [...byType.values()].toSorted((a, b) => Buffer.compare(Buffer.from(a.type), Buffer.from(b.type))),
+    skipped: [
+      ...others
+        .filter((path) => !NEVER_A_TYPE.test(basename(path)))
+        .map((path) => ({ path, reason: "its name does not end in .json, .yaml or .yml" })),
+      ...unused.map(([path]) => ({ path, reason: "it is a schema that no type refers to" })),
+    ],
+  };
 }
 
-/** Reads a text file without its byte order mark, or throws a UsageError. */
-export function readText(path: string): string {
-  return reading(path, () => {
-    const bytes = readFileSync(path);
-    // Windows PowerShell writes UTF-16 when the output of `weir types infer` is redirected.
-    const encoding = bytes[0] === 0xff && bytes[1] === 0xfe ? "utf-16le" : "utf-8";
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
-  });
-}
-
-/** Writes a file and its folders, or throws an OutputError. */
-export function writeText(path: string, text: string): void {
-  try {
-    mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, text);
-  } catch (error) {
-    throw new OutputError(`Cannot write ${path}: ${(error as Error).message}`);
-  }
+/** Like `readDefinitions`, and names each skipped file on standard error. */
+export async function readAndReport(paths: readonly string[]): Promise<Definitions> {
+  const definitions = await readDefinitions(paths);
+  for (const { path, reason } of definitions.skipped)
+    process.stderr.write(`Skipped ${withoutControls(path)}: ${reason}.\n`);
+  return definitions;
 }
 
 /**
- * Makes a folder agree with the definitions. A type keeps its file, wherever it is, and an unchanged file is not touched.
- * Returns the paths that were written, and those of the other types, which are deleted if `prune` is set.
+ * Makes a folder agree with the definitions. A type keeps its file, wherever it is, and only the members that differ are
+ * changed. Returns the paths that were written, and those of the other types, which are deleted if `prune` is set.
  */
-export function writeDefinitions(
+export async function writeDefinitions(
   folder: string,
   definitions: readonly Definition[],
   prune: boolean,
-): { readonly written: readonly string[]; readonly others: readonly string[] } {
-  const files = new Map(
-    (existsSync(folder) ? readDefinitions([folder]) : []).map((file) => [file.type, file]),
-  );
+): Promise<{ readonly written: readonly string[]; readonly others: readonly string[] }> {
+  const present = existsSync(folder) ? (await readAndReport([folder])).files : [];
+  const files = new Map(present.map((file) => [file.type, file]));
   // In lower case, because some file systems ignore case.
-  const taken = new Set([...files.values()].map(({ path }) => path.toLowerCase()));
+  const taken = new Set((isFolder(folder) ? [...filesBelow(folder)] : []).map((path) => path.toLowerCase()));
   const written: string[] = [];
   for (const definition of definitions) {
     const file = files.get(definition.type);
     files.delete(definition.type);
-    if (file !== undefined && listChanges(file, definition).length === 0) continue;
+    if (file !== undefined && changedFields(file, definition).length === 0) continue;
     const path = file?.path ?? unusedPath(folder, definition.type, taken);
-    writeText(path, formatDefinition(definition));
+    writeText(path, file === undefined ? formatDefinition(definition) : updatedText(file, definition));
     taken.add(path.toLowerCase());
     written.push(path);
   }
   const others = [...files.values()].map(({ path }) => path);
   if (prune) for (const path of others) rmSync(path);
   return { written, others };
+}
+
+/** A schema that has not changed keeps its draft and its references to other files. */
+function updatedText(file: DefinitionFile, definition: Definition): string {
+  const { path } = file;
+  const wanted = toMembers(definition);
+  const members = { ...(readDocument(path) as Record<string, unknown>) };
+  for (const field of changedFields(file, definition)) {
+    if (field in wanted) members[field] = wanted[field];
+    else delete members[field];
+  }
+  if (isYaml(path)) return reading(path, () => updateYaml(readText(path), members));
+  return `${JSON.stringify({ ...wanted, ...members }, null, 2)}\n`;
+}
+
+function isPlainSchema(document: unknown): boolean {
+  if (!isObject(document) || isTypeFile(document) || "schema" in document) return false;
+  return Object.keys(document).some((key) => SCHEMA_MEMBERS.has(key) || (key !== "type" && isAssertion(key)));
 }
 
 function unusedPath(folder: string, type: string, taken: ReadonlySet<string>): string {
@@ -92,26 +161,5 @@ function unusedPath(folder: string, type: string, taken: ReadonlySet<string>): s
   for (let number = 1; ; number += 1) {
     const path = join(folder, number === 1 ? `${stem}.json` : `${stem}-${number}.json`);
     if (!taken.has(path.toLowerCase())) return path;
-  }
-}
-
-function filesAt(path: string): readonly string[] {
-  return reading(path, () => {
-    if (!statSync(path).isDirectory()) return [join(path)];
-    const names = readdirSync(path, { recursive: true, encoding: "utf8" });
-    return names
-      .filter((name) => /\.json$/i.test(name) && !HIDDEN.test(name))
-      .map((name) => join(path, name));
-  });
-}
-
-function reading<T>(path: string, read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof UsageError) throw error;
-    const { code, message } = error as NodeJS.ErrnoException;
-    const problem = code === "ENOENT" ? "There is no such file or folder." : message;
-    throw new UsageError(withoutControls(`${path}: ${problem}`));
   }
 }

@@ -16,7 +16,9 @@ import { generateAsyncApi } from "./asyncapi.ts";
 import { type Context, listDescribed, pull, push } from "./catalogue.ts";
 import { check, type CheckOptions } from "./check.ts";
 import { type Definition, formatDefinition } from "./definition.ts";
-import { readDefinitions, writeText } from "./folder.ts";
+import { writeText } from "./documents.ts";
+import { readAndReport } from "./folder.ts";
+import { requireUsableSchemas, warnOfNonSchemas } from "./validate.ts";
 
 interface DocumentOptions extends ConnectionOptions {
   readonly from?: string;
@@ -25,7 +27,7 @@ interface DocumentOptions extends ConnectionOptions {
 }
 
 const FOLDER = "event-types";
-const FOLDER_HELP = "the folder with a JSON file for each type";
+const FOLDER_HELP = "the folder with a JSON or YAML file for each type";
 const READ_SCOPE = "the scope events.read";
 
 const handle = createHandle(createWeirEventTypeClient, toApiJson);
@@ -68,7 +70,7 @@ export function define(command: WeirCommand): void {
     withPlanOptions(
       add("push", "Save a folder's types in the catalogue, after showing the changes")
         .argument("[folder]", FOLDER_HELP, FOLDER)
-        .option("--prune", "remove the descriptions of types that have no file"),
+        .option("--prune", "remove the descriptions of types that have no file, unless a file is skipped"),
     ),
     "the scopes events.read and types.write",
     push,
@@ -142,15 +144,21 @@ async function writeDocument(
   options: DocumentOptions,
   generate: (definitions: readonly Definition[]) => string | Promise<string>,
 ): Promise<number> {
-  const all: readonly Definition[] =
-    options.from === undefined
-      ? await listDescribed(connect(options, createWeirEventTypeClient).client)
-      : readDefinitions([options.from]);
-  const definitions = all.filter((each) => each.public || !options.public);
+  const definitions = await readTypes(options);
   const text = escapeControls(await generate(definitions));
   if (options.out === undefined) await openOutput().write(text);
   else writeText(options.out, text);
   const target = options.out === undefined ? "" : ` to ${options.out}`;
   process.stderr.write(`Wrote ${plural(definitions.length, "type")}${target}.\n`);
   return 0;
+}
+
+async function readTypes(options: DocumentOptions): Promise<readonly Definition[]> {
+  const isWanted = (each: Definition): boolean => each.public || !options.public;
+  if (options.from === undefined)
+    return (await listDescribed(connect(options, createWeirEventTypeClient).client)).filter(isWanted);
+  const files = (await readAndReport([options.from])).files.filter(isWanted);
+  await requireUsableSchemas(files);
+  warnOfNonSchemas(files);
+  return files;
 }

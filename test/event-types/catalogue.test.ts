@@ -4,6 +4,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 
 import { type EventType, formatEventTypeName as nameOf } from "../../sdk/event-types.ts";
 import { cloudEvent, createWeirClient, weirErrorOf } from "../../sdk/index.ts";
+import { runInProcess } from "../cli/command.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { store, useFixture } from "./fixture.ts";
 import { folderWith } from "./tools.ts";
@@ -173,6 +174,16 @@ describe("schemas", () => {
     expect(await suite.client.eventTypes.inferSchema({ name })).toMatchObject({ sampled: 1 });
   });
 
+  test("an OpenAPI document is not checked as a schema that everything matches", async () => {
+    const call = suite.client.eventTypes.checkEvents({
+      name: nameOf("warn"),
+      schema: '{"openapi": "3.1.0"}',
+    });
+    expect(await failure(call)).toMatchObject({
+      violations: [{ field: "schema", reason: "INVALID_SCHEMA" }],
+    });
+  });
+
   test("validating does not depend on the catalogue", async () => {
     await sql(suite.weir, "alter table admin.event_type rename to lost_type");
     onTestFinished(
@@ -253,6 +264,53 @@ describe("weir types", () => {
     expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining(message) });
     expect(stderr).toContain("z.json");
     expect(await failure(get("first"))).toMatchObject({ reason: "EVENT_TYPE_NOT_FOUND" });
+  });
+
+  test("pushes YAML with a schema of draft-04 in another file, and pulls a change into it", async () => {
+    const file = "# Billing owns this.\ntype: yaml\ndescription: Old # Short.\nschema:\n  $ref: mail.json\n";
+    const mail = {
+      $schema: "http://json-schema.org/draft-04/schema#",
+      properties: { to: { pattern: "^(?!\\.)" } },
+    };
+    const folder = folderWith({ "a.yaml": file, "mail.json": mail });
+    expect(await types("push", folder, "--yes")).toMatchObject({ code: 0, stdout: "Saved yaml\n" });
+    expect(await validate("yaml", { to: ".a" })).toMatchObject({ warnings: [{ field: "data.to" }] });
+    await store(suite.client, "yaml", [{ to: "a" }, { to: ".a" }]);
+    for (const args of [[folder], [join(folder, "mail.json"), "--type", "yaml"]])
+      expect((await types("check", ...args)).stdout).toContain("checked 2 events, 1 invalid");
+
+    await update("yaml", { description: "New" });
+    await types("pull", folder);
+    expect(readFileSync(join(folder, "a.yaml"), "utf8")).toBe(file.replace("Old", "New"));
+    expect((await types("push", folder, "--prune")).stdout).toBe("Nothing to change.\n");
+  });
+
+  test("does not prune if it skipped a file", async () => {
+    await update("skipped", { description: "Kept" });
+    const folder = folderWith({ "skipped.toml": 'type = "skipped"' });
+    expect(await types("push", folder, "--prune", "--yes")).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/^Skipped .*skipped\.toml[^]*Cannot prune/),
+    });
+    expect(await get("skipped")).toMatchObject({ description: "Kept" });
+  });
+
+  test("generate gives the error that push gives", async () => {
+    const folder = folderWith({ "a.json": { type: "a", schema: { items: { $ref: "absent.json" } } } });
+    const pushed = await types("push", folder);
+    expect(pushed).toMatchObject({ code: 2, stderr: expect.stringContaining("absent.json") });
+    expect(await types("generate", "--from", folder)).toEqual(pushed);
+  });
+
+  test("check skips erased events, and says so", async () => {
+    await store(suite.client, "erased", [{ price: 1 }, { price: 2 }, { price: 3 }]);
+    const erase = ["erase", 'type = "erased" AND data.price > 1', "--yes", "--url", suite.weir.baseUrl];
+    const token = await suite.weir.token({ scope: "events.read events.erase" });
+    expect(await runInProcess([...erase, "--token", token])).toMatchObject({ code: 0 });
+    expect(await types("check", folderWith({ "a.json": { type: "erased", schema: PRICED } }))).toMatchObject({
+      code: 0,
+      stdout: "erased: checked 1 event, all valid. Skipped 2 erased events.\n",
+    });
   });
 
   test("checks an inferred file, and fails once it is changed to break real events", async () => {

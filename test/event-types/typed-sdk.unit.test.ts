@@ -58,11 +58,11 @@ const FILES = {
         [CODE]: { description: CODE, title: CODE, tsType: "1; export const injected = 1", const: CODE },
         "[k: string]": { enum: [CODE], tsEnumNames: ["injected"] },
         $ref: { type: "string" },
-        local: { $ref: "other.json", default: { $ref: "other.json" } },
+        local: { $ref: "#/properties/$ref", default: { $ref: "other.json" } },
       },
       { patternProperties: { "a*/": { description: CODE } } },
     ),
-    example: { [CODE]: CODE, "[k: string]": CODE, $ref: "other.json", local: 1 },
+    example: { [CODE]: CODE, "[k: string]": CODE, $ref: "other.json", local: "" },
   },
 };
 

@@ -1,0 +1,32 @@
+import { whyNotASchema } from "../../json-schema/not-a-schema.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { withoutControls } from "../output/control-characters.ts";
+import { type DefinitionFile } from "./folder.ts";
+
+/** The error for a file that Weir does not accept. Each problem starts with the member that it is about. */
+export function invalidFile(path: string, problems: readonly string[]): UsageError {
+  const lines = [`${path} is not valid:`, ...problems.map((problem) => `  ${problem}`)];
+  return new UsageError(lines.map((line) => withoutControls(line)).join("\n"));
+}
+
+/** Throws the UsageError that pushing would, without a server, if a file's schema cannot be used. */
+export async function requireUsableSchemas(files: readonly DefinitionFile[]): Promise<void> {
+  // Loaded here because its libraries would slow down the other subcommands.
+  const { compileSchema } = await import("../../json-schema/compile.ts");
+  for (const { path, schema } of files) {
+    try {
+      if (schema !== "") compileSchema(schema);
+    } catch (error) {
+      throw invalidFile(path, [`schema: ${(error as Error).message}`]);
+    }
+  }
+}
+
+/** Says on standard error which files have something other than a schema. That is no error, because JSON Schema allows it. */
+export function warnOfNonSchemas(files: readonly DefinitionFile[]): void {
+  for (const { path, schema } of files) {
+    const problem = schema === "" ? undefined : whyNotASchema(JSON.parse(schema));
+    if (problem !== undefined)
+      process.stderr.write(`${withoutControls(`Warning: ${path}: schema: ${problem}`)}\n`);
+  }
+}
