@@ -341,7 +341,8 @@ test("the list is honoured when events are stored anew, and can be exported and 
   await send("restored");
   expect((await weir("erasures", "apply", file)).code).toBe(0);
   expect(textOf(await getEvent(pull.source, "restored"))).toContain("carol");
-  writeFileSync(file, exported + exported);
+  // As Windows PowerShell's > saves it.
+  writeFileSync(file, `\ufeff${exported}${exported}`.replaceAll("\n", "\r\n"), "utf16le");
   expect((await weir("erasures", "apply", file, "--yes")).code).toBe(0);
   expect(await getEvent(pull.source, "restored")).toMatchObject({ eraseTime });
   expect((await weir("erasures", "export")).stdout).toBe(exported);
