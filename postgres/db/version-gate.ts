@@ -11,6 +11,7 @@ import { queryRow } from "./connection.ts";
  */
 const FEATURES = [
   "the version gate", // level 1
+  "tenant ids with special characters", // level 2
 ] as const;
 
 /** A feature that needs every process to know it. */
@@ -18,8 +19,12 @@ export type GatedFeature = (typeof FEATURES)[number];
 
 const LOCK_CLASS = "pg_catalog.hashtext('weir.feature_level')";
 
-/** The statement with which a session shows its level. It must precede the session's `application_name`. */
-export const SHOW_FEATURE_LEVEL: string = `select pg_catalog.pg_advisory_lock_shared(${LOCK_CLASS}, ${FEATURES.length})`;
+/**
+ * The statement with which a session shows its level: to other sessions by the lock, and to the triggers that it fires by
+ * the setting `weir.feature_level`. It must precede the session's `application_name`.
+ */
+export const SHOW_FEATURE_LEVEL: string = `select pg_catalog.pg_advisory_lock_shared(${LOCK_CLASS}, ${FEATURES.length}),
+  pg_catalog.set_config('weir.feature_level', '${FEATURES.length}', false)`;
 
 const TIMEOUT_MS = 5_000;
 
