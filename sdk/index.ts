@@ -1,5 +1,6 @@
 export { formatEventName } from "../core/event-name.ts";
 export { type Reason } from "../core/reason.ts";
+export { formatTenantName, tenantIdIn } from "../core/tenants/name.ts";
 export {
   createWeirClient,
   type EventQuery,

@@ -5,6 +5,7 @@ import { messageToJson } from "./rpc/json.ts";
 import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
 export { TenantService };
+export { formatTenantName, tenantIdIn } from "../core/tenants/name.ts";
 export {
   type Tenant,
   type TenantLimits,
@@ -21,7 +22,7 @@ export interface WeirTenantClient {
    *
    * @example
    * ```ts
-   * const { portalUrl } = await weir.tenants.createTenantToken({ parent: `tenants/${customer.id}` });
+   * const { portalUrl } = await weir.tenants.createTenantToken({ parent: formatTenantName(customer.id) });
    * ```
    */
   readonly tenants: Client<typeof TenantService>;

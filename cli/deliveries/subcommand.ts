@@ -2,6 +2,7 @@ import { createWeirDeliveryClient, toApiJson, type WeirDeliveryClient } from "..
 import { type WeirCommand } from "../command/command.ts";
 import { createHandle, type Handle, type SubcommandContext } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
+import { tenantName } from "../tenants/name.ts";
 
 // What the subcommands of `weir subscriptions` and `weir deliveries` have in common.
 
@@ -29,12 +30,12 @@ export function addTenantOption(command: WeirCommand, canList = false): WeirComm
 
 /** Returns the resource name for a subscription's id or name. */
 export function subscriptionName(idOrName: string, { tenant }: TenantOption): string {
-  const [, named = tenant, id] = /^(?:tenants\/([^/]*)\/(?=subscriptions\/))?(?:subscriptions\/)?(.*)$/s.exec(
-    idOrName,
-  )!;
-  if (tenant !== undefined && named !== tenant)
+  const wanted = tenant === undefined ? undefined : tenantName(tenant);
+  const [, parent = wanted, id] =
+    /^(?:(tenants\/[^/]*)\/(?=subscriptions\/))?(?:subscriptions\/)?(.*)$/s.exec(idOrName)!;
+  if (wanted !== undefined && parent !== wanted)
     throw new UsageError(`${idOrName} is not a subscription of the tenant ${tenant}. Leave out --tenant.`);
-  return `${named === undefined ? "" : `tenants/${named}/`}subscriptions/${id}`;
+  return `${parent === undefined ? "" : `${parent}/`}subscriptions/${id}`;
 }
 
 /** The `parent` of a request for a tenant's subscriptions, or "" for the token's own. */
@@ -42,5 +43,5 @@ export async function parentOf(client: WeirDeliveryClient, { tenant }: TenantOpt
   if (tenant === undefined) return "";
   // Weir 0.2 ignores `parent`, and would create a subscription to every tenant's events. It does reject this name.
   await client.deliveries.listRecoveries({ parent: subscriptionName("-", { tenant }), pageSize: 1 });
-  return `tenants/${tenant}`;
+  return tenantName(tenant);
 }

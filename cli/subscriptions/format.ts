@@ -1,4 +1,5 @@
 import { CircuitState, Lane, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
+import { tenantIdIn } from "../../sdk/tenants.ts";
 import { formatDuration } from "../command/duration.ts";
 import { excerpt, fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
@@ -10,7 +11,7 @@ const RECENT_FAILURE_MS = 86_400_000;
 /** Formats subscriptions as a table. It shows only a webhook's origin, because the rest of a URL often holds a token. */
 export function describeSubscriptions(subscriptions: readonly Subscription[], showsTenant = false): string {
   const rows = subscriptions.map((each) => [
-    ...(showsTenant ? [each.name.split("/")[1]!] : []),
+    ...(showsTenant ? [tenantIdIn(each.name)!] : []),
     each.name.split("/").at(-1)!,
     [nameOf(SubscriptionState, each.state), ...problemsOf(each)].join(", "),
     backlogOf(each),

@@ -147,7 +147,7 @@ async function create(
 ): Promise<void> {
   const { dryRun = false } = options;
   const kind = kindOf(options);
-  const [, tenant, subscriptionId] = /^(?:tenants\/(.*?)\/)?subscriptions\/(.*)$/s.exec(
+  const [, tenant, subscriptionId] = /^(?:(tenants\/.*?)\/)?subscriptions\/(.*)$/s.exec(
     subscriptionName(id, options),
   )!;
   const response = await client.subscriptions.createSubscription(

@@ -18,6 +18,7 @@ import {
 import { UsageError } from "../command/usage-error.ts";
 import { plural } from "../output/progress.ts";
 import { describeCurrent, describeTenant, describeTenants, describeTokens, LIMITS } from "./format.ts";
+import { tenantName } from "./name.ts";
 
 type Context<Options = object> = SubcommandContext<WeirTenantClient, Options>;
 
@@ -195,8 +196,4 @@ function limitChanges(text: string, previous: readonly LimitChange[] = []): read
   if (!LIMITS.has(name))
     throw new InvalidArgumentError(`Use NAME=NUMBER or NAME=default. The names are ${LIMIT_NAMES}.`);
   return [...previous, [name, value === "default" ? undefined : integer(0, 10_000)(value)]];
-}
-
-function tenantName(idOrName: string): string {
-  return idOrName.startsWith("tenants/") ? idOrName : `tenants/${idOrName}`;
 }

@@ -1,11 +1,12 @@
 import { type Result } from "../reason.ts";
-import { parseTenantName } from "../tenants/name.ts";
+import { formatTenantName, SPELLING, tenantIdIn } from "../tenants/name.ts";
 import { quote, reject } from "../violations.ts";
 
 // Inside Weir, the id of "subscriptions/ID" is "ID", and that of "tenants/TENANT/subscriptions/ID" is "TENANT/ID".
+// There the tenant's id is not encoded, and may have slashes of its own.
 
 const ID_PATTERN = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
-const NAME_PATTERN = /^(?:tenants\/([^/]+)\/)?subscriptions\/([^/]+)$/;
+const NAME_PATTERN = /^(tenants\/[^/]+\/)?subscriptions\/([^/]+)$/;
 const CHILD_PATTERN = /^(.*)\/([a-z]+)\/([1-9]\d{0,17})$/;
 
 /** The collections under a subscription. Their ids are numbers. */
@@ -29,12 +30,14 @@ export function qualifiedId(tenant: string | undefined, id: string): string {
 
 /** The tenant that has the subscription with this id. Undefined for the operator's own. */
 export function ownerOf(id: string): string | undefined {
-  const slash = id.indexOf("/");
+  const slash = id.lastIndexOf("/");
   return slash === -1 ? undefined : id.slice(0, slash);
 }
 
 export function formatSubscriptionName(id: string): string {
-  return id.includes("/") ? `tenants/${id.replace("/", "/subscriptions/")}` : `subscriptions/${id}`;
+  const tenant = ownerOf(id);
+  if (tenant === undefined) return `subscriptions/${id}`;
+  return `${formatTenantName(tenant)}/subscriptions/${id.slice(tenant.length + 1)}`;
 }
 
 /**
@@ -43,13 +46,15 @@ export function formatSubscriptionName(id: string): string {
  * @param defaultTenant owns the subscription if the name has no tenant.
  */
 export function parseSubscriptionName(name: string, field = "name", defaultTenant?: string): Result<string> {
-  const [, tenant = defaultTenant, id = ""] = NAME_PATTERN.exec(name) ?? [];
-  if (isSubscriptionId(id) && (tenant === undefined || parseTenantName(`tenants/${tenant}`).ok))
+  const [, parent, id = ""] = NAME_PATTERN.exec(name) ?? [];
+  const tenant = parent === undefined ? defaultTenant : tenantIdIn(parent);
+  if (isSubscriptionId(id) && (parent === undefined || tenant !== undefined))
     return { ok: true, value: qualifiedId(tenant, id) };
+  const advice = name.startsWith("tenants/") ? ` ${SPELLING}` : "";
   return reject(
     field,
     "INVALID_NAME",
-    `${quote(name)} is not a subscription name. Use subscriptions/{id} or tenants/{tenant}/subscriptions/{id}.`,
+    `${quote(name)} is not a subscription name. Use subscriptions/{id} or tenants/{tenant}/subscriptions/{id}.${advice}`,
   );
 }
 

@@ -1,6 +1,7 @@
+import { encodeUtf8 } from "../encoding/utf8.ts";
 import { type Result } from "../reason.ts";
 import { quote, reject } from "../violations.ts";
-import { isTenantId } from "./tenant.ts";
+import { isTenantId, TENANT_ID_RULE } from "./tenant.ts";
 
 /** A tenant token, by the parts of its name. */
 export interface TokenName {
@@ -8,16 +9,50 @@ export interface TokenName {
   readonly id: bigint;
 }
 
+/** The `parent` that stands for every tenant. */
+export const ALL_TENANTS = "tenants/-";
+
+/** Special characters, and "-" by itself, so that no text gives {@link ALL_TENANTS}. */
+const ENCODED = /[^A-Za-z0-9._:-]+|^-$/g;
+
+/**
+ * Returns a tenant's resource name, such as "tenants/auth0%7C123" for "auth0|123". Every byte but ASCII letters, digits
+ * and `._:-` is percent-encoded in upper case. For a text that is no tenant id, the server rejects the result.
+ */
 export function formatTenantName(id: string): string {
-  return `tenants/${id}`;
+  const encode = (byte: number): string => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
+  return `tenants/${id.replace(ENCODED, (text) => Array.from(encodeUtf8(text), encode).join(""))}`;
 }
 
-/** Returns the id in `tenants/{tenant}`, or INVALID_NAME on `field`. `tenants/-` stands for all, and names none. */
+/**
+ * Returns the tenant's id in a name that starts with "tenants/{tenant}", such as a token's or a delivery's. Undefined for
+ * any other name, and for any spelling but that of {@link formatTenantName}.
+ */
+export function tenantIdIn(name: string): string | undefined {
+  const [prefix, encoded = ""] = /^tenants\/([^/]+)/.exec(name) ?? [];
+  const id = decode(encoded);
+  return id !== undefined && formatTenantName(id) === prefix ? id : undefined;
+}
+
+/** Returns the id in `tenants/{tenant}`, or INVALID_NAME on `field`. {@link ALL_TENANTS} names none. */
 export function parseTenantName(name: string, field = "name"): Result<string> {
-  const [, id = ""] = /^tenants\/(.*)$/.exec(name) ?? [];
-  if (isTenantId(id) && id !== "-") return { ok: true, value: id };
-  const description = `${quote(name)} is not a tenant name. Use tenants/{id}, with an id of 1 to 128 letters, digits and . _ : -`;
+  const id = tenantIdIn(name);
+  if (id !== undefined && formatTenantName(id) === name) return { ok: true, value: id };
+  const description = `${quote(name)} is not a tenant name. Use tenants/{id}, with an id of ${TENANT_ID_RULE}. ${SPELLING}`;
   return reject(field, "INVALID_NAME", description);
+}
+
+/** Tells a caller how to write a tenant's id in a name. */
+export const SPELLING =
+  "Percent-encode every character of the tenant's id but ASCII letters, digits and . _ : - in upper case, as in tenants/auth0%7C123.";
+
+function decode(encoded: string): string | undefined {
+  try {
+    const id = decodeURIComponent(encoded);
+    return isTenantId(id) ? id : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 export function formatTokenName({ tenant, id }: TokenName): string {

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { type WeirClient } from "@weir/sdk";
+import { formatTenantName, type WeirClient } from "@weir/sdk";
 
 import type { Events } from "./events.ts";
 import { ORDER_PLACED } from "./orders.ts";
@@ -21,7 +21,7 @@ export async function publishEventType({ eventTypes }: WeirClient<Events>): Prom
 
 /** The customer's settings page, with the portal in a frame. Each visit gets a link that works for an hour. */
 export async function settingsPage({ tenants }: WeirClient<Events>, customer: string): Promise<string> {
-  const { portalUrl } = await tenants.createTenantToken({ parent: `tenants/${customer}` });
+  const { portalUrl } = await tenants.createTenantToken({ parent: formatTenantName(customer) });
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">

@@ -1,4 +1,7 @@
 import { create } from "@bufbuild/protobuf";
+import { type CloudEvent } from "#core/event.ts";
+import { type Violation } from "#core/reason.ts";
+import { isTenantId, TENANT_EXTENSION, TENANT_ID_RULE } from "#core/tenants/tenant.ts";
 import { type ValidateEventResponse, ValidateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { type FindWarnings } from "../event-types/warnings.ts";
 import { type Admission } from "./admit.ts";
@@ -11,15 +14,24 @@ export type Validate = (arrival: Arrival, signal: AbortSignal) => Promise<Valida
 export function createValidator(admission: Admission, findWarnings: FindWarnings): Validate {
   return async ({ decoded, path }, signal) => {
     const violations = admission.check(decoded);
-    const warnings = decoded.ok ? await findWarnings(decoded.value, signal) : [];
+    const warnings = decoded.ok
+      ? [...checkTenant(decoded.value), ...(await findWarnings(decoded.value, signal))]
+      : [];
     return create(ValidateEventResponseSchema, {
       valid: violations.length === 0,
       violations: violations.map((each) => ({ ...each, field: path(each.field) })),
       // The others are paths into the data, which are the same in every format.
       warnings: warnings.map((each) => ({
         ...each,
-        field: each.field === "type" ? path("type") : each.field,
+        field: each.field === "type" || each.reason === "INVALID_TENANT_ID" ? path(each.field) : each.field,
       })),
     });
   };
+}
+
+function checkTenant({ extensions }: CloudEvent): readonly Violation[] {
+  const id = extensions.get(TENANT_EXTENSION);
+  if (id === undefined || isTenantId(id)) return [];
+  const description = `This is not a tenant id, so the event would belong to no tenant. Use ${TENANT_ID_RULE}.`;
+  return [{ field: TENANT_EXTENSION, reason: "INVALID_TENANT_ID", description }];
 }

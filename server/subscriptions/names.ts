@@ -1,7 +1,7 @@
 import { Code, type HandlerContext } from "@connectrpc/connect";
 import { type Result } from "#core/reason.ts";
 import { type Collection, ownerOf, parseChildName, parseSubscriptionName } from "#core/subscriptions/name.ts";
-import { formatTenantName, parseTenantName } from "#core/tenants/name.ts";
+import { ALL_TENANTS, formatTenantName, parseTenantName } from "#core/tenants/name.ts";
 import {
   type ChildRef,
   EVERY_TENANT,
@@ -47,7 +47,7 @@ export function readOwner(context: Context, parent: string, mayBeAll = false): R
   const tenant = tenantIdOf(context);
   const restriction = { tenant };
   if (parent === "") return { ok: true, value: { owner: tenant, restriction } };
-  if (mayBeAll && parent === formatTenantName(EVERY_TENANT))
+  if (mayBeAll && parent === ALL_TENANTS)
     return { ok: true, value: { owner: tenant ?? EVERY_TENANT, restriction } };
   const owner = parseTenantName(parent, "parent");
   if (!owner.ok) return owner;

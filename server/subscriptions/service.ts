@@ -34,6 +34,7 @@ import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
+import { type TenantGate } from "../tenants/version-gate.ts";
 import { type DestinationSetup, type Prepared, type PrepareRequest } from "./destination-setup.ts";
 import { found } from "./errors.ts";
 import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
@@ -50,6 +51,7 @@ export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantL
   readonly outboundFor: Destinations["outboundFor"];
   readonly setup: DestinationSetup;
   readonly findSample: FindSample;
+  readonly passTenantGate: TenantGate;
 }
 
 const DAY_MS = 86_400_000;
@@ -60,7 +62,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, outboundFor, setup, findSample, tenantLimits } = options;
+  const { database, withPermit, outboundFor, setup, findSample, tenantLimits, passTenantGate } = options;
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
@@ -117,6 +119,7 @@ export function createSubscriptionService(
       const { spec } = read;
       checkSecret(given, spec, violations);
       valueOf(violations.result(() => spec));
+      if (owner !== undefined) await passTenantGate(owner, context);
       if (await withPermit(context, () => findSubscription(database, ref))) throw alreadyExists(id);
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
       if (validateOnly) return { subscription: toSpecMessage(id, spec) };

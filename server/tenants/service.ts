@@ -24,12 +24,14 @@ import { fromMillis } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { checkLabel, readChanges, toTenantMessage, toTokenMessage } from "./mappers.ts";
 import { generateSecret, type TenantTokens } from "./tokens.ts";
+import { type TenantGate } from "./version-gate.ts";
 
 /** Dependencies of TenantService. */
 export interface TenantServiceOptions {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
   readonly tokens: Pick<TenantTokens, "refresh">;
+  readonly passGate: TenantGate;
   readonly config: TenantsConfig;
 }
 
@@ -38,7 +40,7 @@ const TTL_RANGE = { min: 1_000, max: 366 * 24 * HOUR_MS };
 
 /** Implements weir.v1.TenantService. */
 export function createTenantService(options: TenantServiceOptions): ServiceImpl<typeof TenantService> {
-  const { database, withPermit, tokens, config } = options;
+  const { database, withPermit, tokens, passGate, config } = options;
 
   return {
     async createTenantToken({ parent, ttl, readOnly, description }, context) {
@@ -48,7 +50,8 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       const ttlMs = readDuration(ttl, "ttl", TTL_RANGE, violations) ?? HOUR_MS;
       checkLabel(description, "description", violations);
       const createdAt = valueOf(violations.result(() => BigInt(Date.now()) * 1_000n));
-      const { secret, hash } = generateSecret();
+      await passGate(tenant, context);
+      const { secret, hash } = generateSecret(tenant);
       const values = {
         tenant,
         hash,
@@ -111,9 +114,10 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       };
     },
 
-    updateTenant({ tenant = create(TenantSchema), updateMask }, context) {
+    async updateTenant({ tenant = create(TenantSchema), updateMask }, context) {
       const id = valueOf(parseTenantName(tenant.name, "tenant.name"));
       const changes = readChanges(tenant, updateMask?.paths ?? []);
+      await passGate(id, context);
       return withPermit(context, async () => {
         await updateTenant(database, id, changes);
         tokens.refresh(id);

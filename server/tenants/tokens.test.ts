@@ -6,7 +6,7 @@ import { type Caller } from "../auth/auth.ts";
 import { createTokenLookup, type LookUpToken, MAX_WAITING } from "./token-lookup.ts";
 import { createTenantTokens, generateSecret, rejectOthers } from "./tokens.ts";
 
-const { secret, hash } = generateSecret();
+const { secret, hash } = generateSecret("acme");
 const HEADER = `Bearer ${secret}`;
 const FOUND: FoundToken = {
   tenant: { id: "acme", displayName: "", limits: {} },

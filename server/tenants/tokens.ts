@@ -1,6 +1,7 @@
 import { hash, randomBytes } from "node:crypto";
 import { Code } from "@connectrpc/connect";
 import { type TenantLimits } from "#core/tenants/limits.ts";
+import { hasSpecialCharacters } from "#core/tenants/tenant.ts";
 import { type FoundToken } from "#postgres/tenants/tokens.ts";
 import { type Authenticate, type Caller, type CallerTenant } from "../auth/auth.ts";
 import { createCallerCache } from "../auth/caller-cache.ts";
@@ -22,6 +23,11 @@ export interface TenantTokens {
 
 /** Lets secret scanners recognise a leaked token, and tells it from a JSON Web Token. */
 const PREFIX = "weir_tt_";
+/**
+ * Starts the secrets of tenants whose ids have special characters. They are hashed in a way that Weir 0.3 cannot find, because
+ * it would show the events of the tenant "a" to "a/b".
+ */
+const SPECIAL_PREFIX = `${PREFIX}x`;
 const BEARER = new RegExp(`^Bearer +(${PREFIX}\\S*) *$`, "i");
 
 /** How long a token is trusted, and how often open calls check theirs. A deleted one works for at most twice as long. */
@@ -54,9 +60,14 @@ export const rejectOthers: Authenticate = async (header) => ({
 });
 
 /** Makes the secret of a new token, and the hash to store. With 256 random bits, it needs no salt or slow hash. */
-export function generateSecret(): { readonly secret: string; readonly hash: Uint8Array } {
-  const secret = PREFIX + randomBytes(32).toString("hex");
-  return { secret, hash: hash("sha256", secret, "buffer") };
+export function generateSecret(tenant: string): { readonly secret: string; readonly hash: Uint8Array } {
+  const secret = (hasSpecialCharacters(tenant) ? SPECIAL_PREFIX : PREFIX) + randomBytes(32).toString("hex");
+  return { secret, hash: Buffer.from(digestOf(secret), "hex") };
+}
+
+function digestOf(secret: string): string {
+  // No bearer token has a space, so none has this as its plain hash.
+  return hash("sha256", secret.startsWith(SPECIAL_PREFIX) ? ` ${secret}` : secret);
 }
 
 /** Creates the verifier of a server. `defaults` are the limits of a tenant that has none of its own. */
@@ -83,7 +94,7 @@ export function createTenantTokens(lookUp: LookUpToken, defaults: TenantLimits):
   return {
     authenticateOr: (others) => (header) => {
       const secret = BEARER.exec(header ?? "")?.[1];
-      return secret === undefined ? others(header) : verify(hash("sha256", secret));
+      return secret === undefined ? others(header) : verify(digestOf(secret));
     },
     watch({ id, tokenDigest }, call) {
       const check = (): void =>

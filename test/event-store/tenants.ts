@@ -159,4 +159,18 @@ export function testTenants(subject: StoreUnderTest): void {
       new Map([[0, seen.at(-3)!.position.offset]]),
     );
   });
+
+  test("ids with special characters are compared byte for byte", async () => {
+    const ids = ["a/b", "a%2Fb", "A/B", "a b", "a*b", "a%b", "\u00e9", "e\u0301", `"a'\\`, "1e+2", "1E+2"];
+    const first = EVENTS + namesakes.length;
+    const stored = await commit(
+      subject,
+      ids.map((id, at) => sketch(first + at, id, "paid")),
+    );
+    for (const [at, tenant] of ids.entries()) {
+      const visibility = { ...ACME, tenant };
+      const { events } = await subject.store.page({ ...query, visibility, filter: undefined, size: 50 });
+      expect(offsetsOf(events)).toEqual(offsetsOf([stored[at]!]));
+    }
+  });
 }

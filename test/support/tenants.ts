@@ -1,3 +1,4 @@
+import { formatTenantName } from "../../sdk/tenants.ts";
 import { type Clients, createClients } from "../server/clients.ts";
 import { type Weir } from "./weir.ts";
 
@@ -15,6 +16,6 @@ export async function createTenantClients(
   { readOnly = false }: { readonly readOnly?: boolean } = {},
 ): Promise<TenantClients> {
   const { tenants } = createClients(weir.baseUrl, await weir.token());
-  const { secret, token } = await tenants.createTenantToken({ parent: `tenants/${tenant}`, readOnly });
+  const { secret, token } = await tenants.createTenantToken({ parent: formatTenantName(tenant), readOnly });
   return { ...createClients(weir.baseUrl, secret), token: secret, tokenName: token!.name };
 }

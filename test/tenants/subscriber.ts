@@ -6,6 +6,7 @@ import { type Delivery, type DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type CreateSubscriptionResponse, type SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
 
+import { formatTenantName } from "../../sdk/tenants.ts";
 import { type DeliveryFixture } from "../deliveries/fixture.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { createTenantClients, type TenantClients } from "../support/tenants.ts";
@@ -29,11 +30,13 @@ export interface Subscriber extends TenantClients {
   list(state?: DeliveryState): Promise<Delivery[]>;
 }
 
-/** Makes up a new tenant. */
-export async function createSubscriber({ weir, clients: operator }: DeliveryFixture): Promise<Subscriber> {
-  const id = `T.${randomUUID().slice(0, 8)}`;
+/** Gives a tenant its clients. By default it makes up a new one. */
+export async function createSubscriber(
+  { weir, clients: operator }: DeliveryFixture,
+  id: string = `T.${randomUUID().slice(0, 8)}`,
+): Promise<Subscriber> {
   const clients = await createTenantClients(weir, id);
-  const parent = `tenants/${id}`;
+  const parent = formatTenantName(id);
   return {
     ...clients,
     id,

@@ -294,11 +294,13 @@ export type ValidateEventResponse = Message<"weir.v1.ValidateEventResponse"> & {
   violations: Violation[];
 
   /**
-   * What the catalogue (EventTypeService) says about the event. Warnings never affect `valid`. Their reasons:
+   * What may be wrong although it is accepted, mostly by the catalogue (EventTypeService). Warnings never affect `valid`.
+   * Their reasons:
    * - SCHEMA_MISMATCH: the data does not match the schema of the type. At most 10 are listed. Their field is a
    *   path as in a filter, such as "data.items[0].price".
    * - EVENT_TYPE_DEPRECATED.
    * - SCHEMA_NOT_CHECKED: PostgreSQL is unavailable, the server is busy, or the schema took too long.
+   * - INVALID_TENANT_ID: the `tenant` extension is not a tenant id, so the event would belong to no tenant.
    *
    * @generated from field: repeated weir.v1.Violation warnings = 3;
    */

@@ -553,7 +553,8 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
   secret: string;
 
   /**
-   * "tenants/{tenant}". Default: the token's tenant, or else the operator.
+   * "tenants/{tenant}", spelt as in TenantService. Default: the token's tenant, or else the operator. If the id needs
+   * percent-encoding, the call fails with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.3 is running.
    *
    * @generated from field: string parent = 5;
    */

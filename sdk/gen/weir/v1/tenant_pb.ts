@@ -22,7 +22,7 @@ export const file_weir_v1_tenant: GenFile = /*@__PURE__*/
  */
 export type Tenant = Message<"weir.v1.Tenant"> & {
   /**
-   * "tenants/{tenant}". The id is the value of the events' `tenant` extension: 1 to 128 letters, digits and . _ : -
+   * "tenants/{tenant}". The id is the value of the events' `tenant` extension. See TenantService for its spelling.
    *
    * @generated from field: string name = 1;
    */
@@ -632,6 +632,11 @@ export const DeleteTenantResponseSchema: GenMessage<DeleteTenantResponse> = /*@_
 /**
  * Tenants are your customers. An event belongs to the tenant in its `tenant` extension. With a tenant token, a customer
  * reads their own events of public types and manages their own subscriptions. Tenants need no creating.
+ *
+ * A tenant's id is 1 to 128 bytes of printable text with no space at either end, and not "-". Ids are compared byte for
+ * byte. In every name, {tenant} is the id with each byte but ASCII letters, digits and . _ : - percent-encoded in upper
+ * case, as in "tenants/auth0%7C123". No other spelling is accepted. If an id needs that encoding, CreateTenantToken and
+ * UpdateTenant fail with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.3 is running.
  *
  * Errors of every method: INVALID_ARGUMENT with a violation for each bad field; UNAVAILABLE (DATABASE_UNAVAILABLE,
  * ADMIN_CAPACITY) with RetryInfo. Every write is recorded in the audit log.
