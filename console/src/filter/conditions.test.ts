@@ -1,6 +1,15 @@
 import { expect, test } from "vitest";
 
-import { equals, not, problemsOf, requires, withCondition, withoutCondition } from "./conditions.ts";
+import {
+  equals,
+  not,
+  problemsOf,
+  requiredTenant,
+  requires,
+  withCondition,
+  withoutCondition,
+  withTenant,
+} from "./conditions.ts";
 
 test("a value with quotes and wildcards stays one literal value", () => {
   expect(equals("subject", 'a" OR type = "*')).toBe(String.raw`subject = "a\" OR type = \"\*"`);
@@ -32,3 +41,12 @@ test("a tenant is offered only the fields that it may use", () => {
   expect(problemsOf("offset > 1", "acme")).toHaveLength(1);
   expect(problemsOf('"orders/1" data.total > 100', "acme")).toEqual([]);
 });
+
+test.each(["acme", "auth0|123", "a*b", `O'Brien "\\"`, "é"])(
+  "a filter is limited to the tenant %j, and back",
+  (id) => {
+    const filter = withTenant('type = "a" AND ext.tenant = "other"', id);
+    expect(requiredTenant(filter)).toBe(id);
+    expect(withTenant(filter, "")).toBe('type = "a"');
+  },
+);

@@ -31,8 +31,13 @@ export function requires(filter: string, condition: string): boolean {
 
 /** The tenant to which a filter is limited, or "". */
 export function requiredTenant(filter: string): string {
-  const ids = canonicalConjuncts(filter)?.map((each) => /^ext\.tenant = "([\w.:-]+)"$/.exec(each)?.[1]);
-  return ids?.find((id) => id !== undefined) ?? "";
+  const parsed = parseFilter(filter);
+  if (!parsed.ok || parsed.value === undefined) return "";
+  for (const each of conjunctsOf(parsed.value)) {
+    if (each.kind !== "compare" || each.op !== "=" || each.value.kind !== "string") continue;
+    if (each.field.kind === "extension" && each.field.name === "tenant") return each.value.text;
+  }
+  return "";
 }
 
 /** Limits a filter to a tenant, in place of the one to which it was limited. With "" it has no limit. */

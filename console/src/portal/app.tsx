@@ -4,11 +4,11 @@ import { lazy, type ReactNode, Suspense, useEffect } from "react";
 import { Redirect, Route, Switch, useLocation } from "wouter";
 
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
-import { idOf } from "../admin/values.tsx";
 import { APP_NAME } from "../api/environment.ts";
 import { session } from "../auth/session.ts";
 import { useStore } from "../lib/store.ts";
 import { useParams } from "../lib/url-state.ts";
+import { tenantLabel } from "../tenants/names.ts";
 import { ErrorBoundary } from "../ui/error-boundary.tsx";
 import { EmptyState, ErrorNotice } from "../ui/feedback.tsx";
 import { type Account, AccountContext } from "./account.tsx";
@@ -53,7 +53,7 @@ export function Portal() {
   const { name, displayName, effectiveLimits } = data.tenant;
   const account: Account = {
     name,
-    label: displayName || idOf(name),
+    label: displayName || tenantLabel(name),
     isReadOnly: data.token?.readOnly ?? true,
     maxEndpoints: effectiveLimits?.subscriptions ?? 0,
   };

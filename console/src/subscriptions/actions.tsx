@@ -3,6 +3,7 @@ import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { tenantIdIn } from "#sdk/index.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
@@ -13,7 +14,6 @@ import { Details } from "../ui/details.tsx";
 import { Menu, MenuItem } from "../ui/menu.tsx";
 import { toast } from "../ui/toast.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
-import { tenantOf } from "./names.ts";
 import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
 import { RotateDialog } from "./secret.tsx";
@@ -81,7 +81,7 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
       run={() => api.subscriptions.deleteSubscription({ name })}
       onSuccess={() => {
         toast("Subscription deleted.");
-        navigate(href("/subscriptions", { tenant: tenantOf(name) }), { replace: true });
+        navigate(href("/subscriptions", { tenant: tenantIdIn(name) }), { replace: true });
       }}
       onClose={onClose}
     >

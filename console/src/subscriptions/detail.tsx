@@ -8,6 +8,7 @@ import {
   SubscriptionService,
   SubscriptionState,
 } from "#gen/weir/v1/subscription_pb.ts";
+import { tenantIdIn } from "#sdk/index.ts";
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage, setListParams } from "../admin/navigation.tsx";
 import { labelOf } from "../admin/values.tsx";
@@ -21,7 +22,7 @@ import { SubscriptionActions } from "./actions.tsx";
 import { AttemptCharts } from "./charts.tsx";
 import { Deliveries, DeliveryFilters } from "./deliveries.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
-import { subscriptionLabel, tenantOf } from "./names.ts";
+import { subscriptionLabel } from "./names.ts";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
 import { DeliveryStats } from "./stats.tsx";
@@ -46,7 +47,7 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
   return (
     <DetailPage
       title={subscriptionLabel(name)}
-      parent={{ label: "Subscriptions", href: href("/subscriptions", { tenant: tenantOf(name) }) }}
+      parent={{ label: "Subscriptions", href: href("/subscriptions", { tenant: tenantIdIn(name) }) }}
       status={current && <StatusBadge subscription={current} />}
       description={current && destinationOf(current).address}
       actions={current && <SubscriptionActions subscription={current} />}

@@ -1,20 +1,16 @@
+import { tenantIdIn } from "#sdk/index.ts";
 import { and, equals } from "../filter/conditions.ts";
 
-const NAME = /^(?:tenants\/([^/]+)\/)?subscriptions\/([^/]*)/;
+const NAME = /^(?:tenants\/[^/]+\/)?subscriptions\/([^/]*)/;
 
 /** The subscription's name in that of a subscription, a delivery or a recovery. */
 export function subscriptionOf(name: string): string {
   return NAME.exec(name)?.[0] ?? name;
 }
 
-/** The tenant that has the subscription in such a name. Undefined for the operator's own. */
-export function tenantOf(name: string): string | undefined {
-  return NAME.exec(name)?.[1];
-}
-
 /** The id of the subscription in such a name, after its tenant's if it has one. */
 export function subscriptionLabel(name: string): string {
-  const [, tenant, id = name] = NAME.exec(name) ?? [];
+  const [tenant, id] = [tenantIdIn(name), NAME.exec(name)?.[1] ?? name];
   return tenant === undefined ? id : `${tenant}/${id}`;
 }
 

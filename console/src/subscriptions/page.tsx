@@ -3,6 +3,7 @@ import { Plus, Webhook } from "lucide-react";
 import { lazy } from "react";
 
 import { type Subscription, SubscriptionService, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { formatTenantName } from "#sdk/index.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, usePageToken } from "../admin/navigation.tsx";
 import { Text } from "../admin/values.tsx";
@@ -84,10 +85,11 @@ export default function SubscriptionsPage() {
 
 function SubscriptionList() {
   const [[text], [chosen], [tenant]] = [useUrlState("query"), useUrlState("show"), useUrlState("tenant")];
+  const parent = tenant === "-" ? "tenants/-" : tenant && formatTenantName(tenant);
   const view = VIEWS.find(({ value }) => value === chosen) ?? VIEWS[0];
   const query = useQuery(
     SubscriptionService.method.listSubscriptions,
-    { ...view.request, parent: tenant && `tenants/${tenant}`, query: text, pageToken: usePageToken() },
+    { ...view.request, parent, query: text, pageToken: usePageToken() },
     { refetchInterval: 5000 },
   );
   return (

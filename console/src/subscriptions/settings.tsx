@@ -1,13 +1,14 @@
 import { Link } from "wouter";
 
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { tenantIdIn } from "#sdk/index.ts";
 import { href } from "../lib/url-state.ts";
 import { Details } from "../ui/details.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { retryDetails } from "./form/retry.tsx";
-import { ownEvents, tenantOf } from "./names.ts";
+import { ownEvents } from "./names.ts";
 
 /** A subscription's settings, read-only. */
 export function Settings({ subscription }: { readonly subscription: Subscription }) {
@@ -19,7 +20,7 @@ export function Settings({ subscription }: { readonly subscription: Subscription
       <Panel
         title="Subscription"
         actions={
-          <Link href={href("/events", { filter: ownEvents(filter, tenantOf(subscription.name)) })}>
+          <Link href={href("/events", { filter: ownEvents(filter, tenantIdIn(subscription.name)) })}>
             View matching events
           </Link>
         }

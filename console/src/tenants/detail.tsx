@@ -6,7 +6,6 @@ import { Link, useLocation } from "wouter";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { api } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
-import { idOf } from "../admin/values.tsx";
 import { equals } from "../filter/conditions.ts";
 import { formatCount } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
@@ -16,6 +15,7 @@ import { Details } from "../ui/details.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
 import { toast } from "../ui/toast.tsx";
 import { EditDialog, LIMITS } from "./edit-dialog.tsx";
+import { tenantLabel } from "./names.ts";
 import { OpenPortalButton } from "./open-portal.tsx";
 import { Tokens } from "./tokens.tsx";
 
@@ -24,7 +24,7 @@ export function TenantDetail({ name }: { readonly name: string }) {
   const query = useQuery(TenantService.method.getTenant, { name });
   const [dialog, setDialog] = useState<"edit" | "delete">();
   const current = query.data?.tenant;
-  const id = idOf(name);
+  const id = tenantLabel(name);
   const close = (): void => setDialog(undefined);
   const actions = current && (
     <>
@@ -78,10 +78,10 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
   const [, navigate] = useLocation();
   return (
     <ConfirmDialog
-      title={`Delete ${idOf(name)}`}
+      title={`Delete ${tenantLabel(name)}`}
       description="Its unfinished deliveries are cancelled. Its events stay. This cannot be undone."
       plan={() => api.tenants.deleteTenant({ name, dryRun: true })}
-      phrase={idOf(name)}
+      phrase={tenantLabel(name)}
       action="Delete tenant"
       run={() => api.tenants.deleteTenant({ name, dryRun: false })}
       onSuccess={() => {

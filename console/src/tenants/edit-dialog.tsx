@@ -2,9 +2,9 @@ import { useState } from "react";
 
 import { type Tenant } from "#gen/weir/v1/tenant_pb.ts";
 import { api } from "../admin/clients.ts";
-import { idOf } from "../admin/values.tsx";
 import { TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
+import { tenantLabel } from "./names.ts";
 
 /** Each limit of a tenant, with its label. */
 export const LIMITS = [
@@ -28,7 +28,7 @@ export function EditDialog({ tenant, onClose }: { readonly tenant: Tenant; reado
   );
   return (
     <FormDialog
-      title={`Edit ${idOf(tenant.name)}`}
+      title={`Edit ${tenantLabel(tenant.name)}`}
       description="Changes apply within a minute."
       action="Save changes"
       disabled={!texts.every((text) => LIMIT.test(text))}

@@ -3,19 +3,21 @@ import { Building2 } from "lucide-react";
 import { Link } from "wouter";
 
 import { type Tenant, TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { formatTenantName } from "#sdk/index.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
-import { Count, idOf, Text } from "../admin/values.tsx";
+import { Count, Text } from "../admin/values.tsx";
 import { href, useUrlState } from "../lib/url-state.ts";
 import { EmptyState } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { TenantDetail } from "./detail.tsx";
+import { tenantLabel } from "./names.ts";
 import { OpenPortalButton } from "./open-portal.tsx";
 
 const COLUMNS: readonly Column<Tenant>[] = [
-  { header: "Tenant", cell: ({ name }) => idOf(name) },
+  { header: "Tenant", cell: ({ name }) => tenantLabel(name) },
   { header: "Display name", cell: ({ displayName }) => <Text>{displayName}</Text> },
   {
     header: "Subscriptions",
@@ -47,7 +49,7 @@ function TenantList() {
       icon={Building2}
       title={text === "" ? "No tenants yet" : "No tenant matches"}
       action={
-        text && <Link href={href("/tenants", { name: `tenants/${text}` })}>Go to the tenant {text}</Link>
+        text && <Link href={href("/tenants", { name: formatTenantName(text) })}>Go to the tenant {text}</Link>
       }
     >
       An event belongs to the tenant in its <code>tenant</code> extension. A tenant needs no creating, and is

@@ -4,12 +4,12 @@ import { Building2, ChevronDown } from "lucide-react";
 import { useState } from "react";
 
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
-import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { useDebounced } from "../subscriptions/form/use-debounced.ts";
 import { Button } from "../ui/button.tsx";
 import { TextField } from "../ui/fields.tsx";
 import { Popover } from "../ui/popover.tsx";
+import { tenantLabel } from "./names.ts";
 
 interface TenantPickerProps {
   /** A tenant's id, or a key of `others`. */
@@ -31,7 +31,8 @@ export function TenantPicker({ value, others, onChange }: TenantPickerProps) {
 
   const label = others.get(value) ?? value;
   const tenants = (found.data?.tenants ?? []).map(({ name, displayName }) => {
-    return [idOf(name), displayName ? `${idOf(name)} (${displayName})` : idOf(name)] as const;
+    const id = tenantLabel(name);
+    return [id, displayName ? `${id} (${displayName})` : id] as const;
   });
   const trigger = (
     <Button icon={Building2} aria-label={`Tenant: ${label}`}>

@@ -18,6 +18,7 @@ import { FormDialog } from "../ui/form-dialog.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
+import { tenantLabel } from "./names.ts";
 
 const COLUMNS: readonly Column<TenantToken>[] = [
   { header: "ID", width: 90, cell: ({ name }) => <Text className="mono">{idOf(name)}</Text> },
@@ -115,7 +116,7 @@ function CreateDialog({ parent, onClose }: { readonly parent: string; readonly o
   const ttl = durationFromMs(Number(hours) * 3_600_000);
   return (
     <FormDialog
-      title={`New token for ${idOf(parent)}`}
+      title={`New token for ${tenantLabel(parent)}`}
       description="It opens the tenant's portal, and works in the SDK and the CLI."
       action="Create token"
       run={() => api.tenants.createTenantToken({ parent, ttl, readOnly, description })}

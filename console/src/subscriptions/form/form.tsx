@@ -6,6 +6,7 @@ import { useId, useState } from "react";
 import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { tenantIdIn } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { idOf } from "../../admin/values.tsx";
 import { useMissingScope } from "../../auth/session.ts";
@@ -21,7 +22,6 @@ import { type Kind, KINDS, webhookOf } from "../destinations/kinds.ts";
 import { type Draft, draftOf, type FieldsProps, readDraft, violationAt } from "./draft.ts";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";
-import { tenantOf } from "../names.ts";
 import { SecretDialog } from "../secret.tsx";
 
 const CHOICES = Object.entries(KINDS).map(([value, { label }]) => ({ value: value as Kind, label }));
@@ -140,7 +140,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
           {CredentialFields && <CredentialFields {...fields} />}
           <RetryFields {...fields} />
         </form>
-        <Preview draft={draft} tenant={original && tenantOf(original.name)} />
+        <Preview draft={draft} tenant={original && tenantIdIn(original.name)} />
       </div>
       {save.data && <SecretDialog secret={save.data} onDone={open} />}
     </Page>
