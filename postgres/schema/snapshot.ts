@@ -34,7 +34,7 @@ union all
 select pg_get_functiondef(p.oid) from pg_proc p join pg_namespace n on n.oid = pronamespace where IS_WEIR_SCHEMA
 union all
 select pg_get_triggerdef(t.oid) from pg_trigger t join pg_class c on c.oid = tgrelid
-join pg_namespace n on n.oid = relnamespace where IS_WEIR_SCHEMA and not tgisinternal
+join pg_namespace n on n.oid = relnamespace where IS_WEIR_SCHEMA and not tgisinternal and tgparentid = 0
 union all
 select format('type %I.%I', nspname, typname) from pg_type join pg_namespace n on n.oid = typnamespace
 where IS_WEIR_SCHEMA and typtype in ('e', 'd', 'r')
