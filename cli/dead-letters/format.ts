@@ -84,7 +84,7 @@ export function describeRedrives(redrives: readonly Redrive[]): string {
     formatCount(Number(redrive.counts?.replayed ?? 0)),
     formatCount(skippedOf(redrive).reduce((sum, [, count]) => sum + count, 0)),
     time(redrive.startTime),
-    excerpt(redrive.error),
+    excerpt(redrive.error || redrive.waitingFor),
   ]);
   return table(["REDRIVE ", "STATE ", "REPLAYED", "SKIPPED", "STARTED ", "ERROR "], rows, "No redrives.");
 }
@@ -100,6 +100,7 @@ export function describeRedrive(redrive: Redrive): string {
     ["Rate", `up to ${formatCount(redrive.maxPerSecond)} per second`],
     [dryRun ? "To replay" : "Replayed", formatCount(Number(redrive.counts?.replayed ?? 0))],
     ...skippedOf(redrive).map(([label, count]): Field => [label, count > 0 && formatCount(count)]),
+    ["Waiting", redrive.waitingFor],
     ["Error", redrive.error],
   ]);
 }

@@ -65,7 +65,7 @@ export function describeRecoveries(recoveries: readonly Recovery[]): string {
     nameOf(RecoveryMode, each.mode),
     formatCount(queuedBy(each)),
     time(each.startTime),
-    excerpt(each.error),
+    excerpt(each.error || each.waitingFor),
   ]);
   return table(["RECOVERY ", "STATE ", "MODE ", "QUEUED", "STARTED ", "ERROR "], rows, "No recoveries.");
 }
@@ -92,6 +92,7 @@ export function describeRecovery(recovery: Recovery): string {
     ["Failed since", time(recovery.failedSince)],
     ["Until", time(recovery.until)],
     ...progress,
+    ["Waiting", recovery.waitingFor],
     ["Error", recovery.error],
   ]);
 }

@@ -46,15 +46,20 @@ function notExamined({ counts }: Erasure): string {
 export function describeErasures(erasures: readonly Erasure[]): string {
   return table(
     ["NAME ", "STATE ", "STARTED ", "BY ", "EVENTS", "DEAD LETTERS", "REASON "],
-    erasures.map(({ name, state, waitingFor, startTime, startedBy, counts, reason }) => [
-      name,
-      waitingFor === "" ? nameOf(ErasureState, state) : "waiting",
-      time(startTime),
-      startedBy,
-      count(counts?.events),
-      count(counts?.deadLetters),
-      reason,
+    erasures.map((erasure) => [
+      erasure.name,
+      stateOf(erasure),
+      time(erasure.startTime),
+      erasure.startedBy,
+      count(erasure.counts?.events),
+      count(erasure.counts?.deadLetters),
+      erasure.reason,
     ]),
     "No erasures.",
   );
+}
+
+function stateOf({ state, waitingFor, error }: Erasure): string {
+  if (state === ErasureState.RUNNING && error !== "") return "retrying";
+  return waitingFor === "" ? nameOf(ErasureState, state) : "waiting";
 }

@@ -125,19 +125,12 @@ export async function claimRestart(
  * Extends a lease, or lets it expire at once if `leaseMs` is 0. Returns false if the restart has ended or another server
  * holds it. While a transaction has the restart locked, nobody can claim it, and its lease is left as it is.
  */
-export async function renewRestart(
+export function renewRestart(
   db: Pick<Database, "probes">,
   leased: LeasedRestart,
   leaseMs: number,
 ): Promise<boolean> {
-  const select = () => orm(db.probes).select({ id: restarts.id }).from(restarts).where(leases.fence(leased));
-  // Waiting for the lock would keep health checks off the probe connection.
-  const unlocked = select().for("no key update", { skipLocked: true });
-  await orm(db.probes)
-    .update(restarts)
-    .set({ leaseUntil: fromNow(leaseMs) })
-    .where(sql`${restarts.id} = any(array${unlocked})`);
-  return (await select()).length > 0;
+  return leases.renewWithoutWaiting(db.probes, leased, leaseMs);
 }
 
 /**

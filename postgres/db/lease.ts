@@ -53,6 +53,24 @@ export function fromNow(ms: number): SQL {
   return sql`clock_timestamp() + ${ms} * interval '1 ms'`;
 }
 
+/** Whether a worker holds a row's lease, and it has not expired at `now`, in milliseconds since 1970. */
+export function isLeased(
+  { owner, leaseUntil }: { readonly owner: string | null; readonly leaseUntil: bigint | null },
+  now: number,
+): boolean {
+  return owner !== null && leaseUntil !== null && leaseUntil > BigInt(now) * 1_000n;
+}
+
+/**
+ * Renews a lease until the result is disposed of. Work that can wait for longer than its lease needs this: otherwise two
+ * processes take the row from each other for ever, and neither can save its progress or its error.
+ */
+export function keepLease(leaseMs: number, renew: () => Promise<unknown>): Disposable {
+  // A failed renewal is harmless, because every write checks the lease.
+  const timer = setInterval(() => void renew().catch(() => {}), leaseMs / 4);
+  return { [Symbol.dispose]: () => clearInterval(timer) };
+}
+
 /**
  * Leases on the rows of a table. A row that does not match `active` cannot be claimed, and its lease is not current.
  * `claim`, `renew` and `release` return Drizzle updates: await one, or add `.returning()` for the rows it changed.
@@ -102,6 +120,17 @@ export function createLeases<Table extends LeasableTable>(table: Table, active?:
     /** Extends the leases that are still current to `leaseMs` from now. The others are lost and stay unchanged. */
     renew: (target: Queryable, leases: readonly RowLease[], leaseMs: number) =>
       update(target, { leaseUntil: fromNow(leaseMs) }, fence(...leases)),
+
+    /**
+     * Like `renew` for one lease, but never waits, so it can use the probe connection. While a transaction has the row
+     * locked, nobody can claim it, and its lease is left as it is. Returns whether the lease is still current.
+     */
+    async renewWithoutWaiting(target: Queryable, lease: RowLease, leaseMs: number): Promise<boolean> {
+      const select = () => orm(target).select({ id }).from(source).where(fence(lease));
+      const unlocked = select().for("no key update", { skipLocked: true });
+      await update(target, { leaseUntil: fromNow(leaseMs) }, sql`${id} = any(array${unlocked})`);
+      return (await select()).length > 0;
+    },
 
     /** Gives up the leases that are still current, so that anyone can claim their rows at once. */
     release: (target: Queryable, leases: readonly RowLease[]) =>

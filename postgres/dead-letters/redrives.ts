@@ -2,9 +2,10 @@ import pg from "pg";
 
 import { and, desc, eq, gt, isNotNull, isNull, lt, lte, ne, or, sql } from "../db/drizzle.ts";
 import { announceJob } from "../db/jobs.ts";
-import { createLeases, fromNow, type Lease } from "../db/lease.ts";
+import { createLeases, fromNow, isLeased, keepLease, type Lease } from "../db/lease.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { replaceNul } from "../db/text.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { type RedriveCounts, redrives, type RedriveState } from "../schema/tables/dead-letters.ts";
 import { type DeadLetterCursor, markReplayedStatement, type ReplayedDeadLetter } from "./dead-letters.ts";
@@ -40,6 +41,8 @@ export interface Redrive extends NewRedrive, Lease {
   readonly error: string | undefined;
   /** The worker that runs it. */
   readonly owner: string | undefined;
+  /** Its worker's lease has not expired. */
+  readonly isLeased: boolean;
   /** The number of consecutive failed chunks. */
   readonly failures: number;
 }
@@ -153,6 +156,19 @@ export async function renewRedrive(
   return row?.state ?? "fenced";
 }
 
+/** Keeps a lease however long a chunk takes, until the result is disposed of. */
+export function keepRedrive(db: Database, lease: Lease, leaseMs: number): Disposable {
+  return keepLease(leaseMs, () => leases.renewWithoutWaiting(db.probes, lease, leaseMs));
+}
+
+/** Records why a chunk failed without saving any progress, until the next chunk succeeds. */
+export async function recordFailure(db: Database, lease: Lease, error: string): Promise<void> {
+  await orm(db.pool)
+    .update(redrives)
+    .set({ error: replaceNul(error) })
+    .where(leases.fence(lease));
+}
+
 /** Releases a lease, so that any worker can claim the redrive at once. */
 export async function releaseRedrive(db: Database, lease: Lease): Promise<void> {
   await leases.release(db.pool, [lease]);
@@ -254,6 +270,7 @@ function toRedrive(row: typeof redrives.$inferSelect): Redrive {
     counts: row.counts,
     error: row.error ?? undefined,
     owner: row.owner ?? undefined,
+    isLeased: isLeased(row, Date.now()),
     epoch: row.epoch,
     failures: row.failures,
   };

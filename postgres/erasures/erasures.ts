@@ -2,7 +2,7 @@ import { type ErasedItem, MAX_STALE_MS } from "#core/erasures/erasure.ts";
 
 import { and, desc, eq, getTableColumns, lt, type PgUpdateSetSource, type SQL, sql } from "../db/drizzle.ts";
 import { announceJob } from "../db/jobs.ts";
-import { createLeases } from "../db/lease.ts";
+import { createLeases, keepLease } from "../db/lease.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -23,7 +23,7 @@ export interface ClaimedErasure extends ErasureRow {
 /** What a step changes in its erasure. */
 export type Changes = PgUpdateSetSource<typeof erasures>;
 
-/** A step that takes longer may be repeated by another worker, which is harmless. */
+/** How long an erasure waits after its worker has died. Repeating a step is harmless. */
 const LEASE_MS = 10_000;
 /** Later erasures wait until these have ended. */
 const MAX_OPEN = 100;
@@ -118,6 +118,16 @@ export async function claimErasure(
     .claim(db.pool, { owner, leaseMs: LEASE_MS, limit: 1, where: and(eq(erasures.id, id), IS_OPEN) })
     .returning({ ...getTableColumns(erasures), idleMs });
   return row && { ...row, isNoticed: Math.abs(row.idleMs) > 2 * MAX_STALE_MS };
+}
+
+/** Keeps the claim for as long as a step takes, until the result is disposed of. */
+export function keepClaim(db: Database, claimed: ClaimedErasure): Disposable {
+  return keepLease(LEASE_MS, () => leases.renewWithoutWaiting(db.probes, claimed, LEASE_MS));
+}
+
+/** Notes what the step that is under way is waiting for. The end of the step removes the note. */
+export async function noteWait(db: Database, claimed: ClaimedErasure, waitingFor: string): Promise<void> {
+  await orm(db.pool).update(erasures).set({ waitingFor }).where(leases.fence(claimed));
 }
 
 /**

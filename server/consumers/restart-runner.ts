@@ -8,6 +8,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { OtherGroupError } from "#postgres/consumers/claims.ts";
 import { listMembers, readControl } from "#postgres/consumers/control.ts";
 import { classify } from "#postgres/db/errors.ts";
+import { keepLease } from "#postgres/db/lease.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   beginMoving,
@@ -196,14 +197,13 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
   async function execute(restart: Restart): Promise<void> {
     const lost = new AbortController();
     const signal = AbortSignal.any([stopping.signal, lost.signal]);
-    // A failed renewal is harmless, because every write checks the lease.
     const renew = (): Promise<void> =>
       renewRestart(database, restart, leaseMs).then(
         (isOurs) => void (isOurs || lost.abort()),
         () => {},
       );
-    const timer = setInterval(() => void renew(), leaseMs / 4);
     try {
+      using _renewing = keepLease(leaseMs, renew);
       let now: Restart | undefined = restart;
       while (now !== undefined) {
         log.info("A consumer group is being restarted", { group: now.group, step: now.step });
@@ -215,7 +215,6 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
       if (!signal.aborted)
         log.warn("A restart was interrupted and will be resumed", { group: restart.group, error });
     } finally {
-      clearInterval(timer);
       if (!lost.signal.aborted) await renewRestart(database, restart, 0).catch(() => {});
     }
   }

@@ -6,6 +6,7 @@ import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, type PageTokenQuery } from "#core/search/page-token.ts";
 import { type Violation } from "#core/reason.ts";
 import { planByIndex, type ReplayOwner } from "#core/dead-letters/replay.ts";
+import { describeStall } from "#core/stalled-job.ts";
 import { type Topic } from "#event-log/topics.ts";
 import {
   type DeadLetterAdminService,
@@ -206,6 +207,7 @@ const STATES: Readonly<Record<Redrive["state"], RedriveState>> = {
 
 function toMessage(redrive: Redrive): RedriveMessage {
   const { id, state, filter, reason, maxPerSecond, startedBy, startedAt, updatedAt, endedAt } = redrive;
+  const job = { ...redrive, role: "redrive", hasError: redrive.error !== undefined };
   return {
     name: redriveName(id),
     state: STATES[state],
@@ -219,6 +221,7 @@ function toMessage(redrive: Redrive): RedriveMessage {
     ...(endedAt !== undefined && { endTime: fromMicros(endedAt) }),
     error: redrive.error ?? "",
     worker: redrive.owner ?? "",
+    waitingFor: state === "RUNNING" ? describeStall(job, Date.now()) : "",
   };
 }
 

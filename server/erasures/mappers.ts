@@ -2,6 +2,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { canonicalName, type ErasedItem } from "#core/erasures/erasure.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { type Result } from "#core/reason.ts";
+import { describeStall } from "#core/stalled-job.ts";
 import { reject, type ViolationCollector } from "#core/violations.ts";
 import {
   type ErasedItem as ItemMessage,
@@ -9,6 +10,7 @@ import {
   type ErasureSchema,
   ErasureState,
 } from "#gen/weir/admin/v1/erasure_pb.ts";
+import { isLeased } from "#postgres/db/lease.ts";
 import { type ErasureRow } from "#postgres/erasures/erasures.ts";
 import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
 
@@ -46,17 +48,23 @@ export function toDryRunMessage(planned: Planned): ErasureMessage {
 
 /** Converts an erasure to its message, which never has the filter. */
 export function toErasureMessage(row: ErasureRow): ErasureMessage {
-  const isUnclaimed = row.state === "RUNNING" && row.epoch === 0n;
   return {
     ...toPlannedFields(row),
     name: formatErasureName(row.id),
     state: ErasureState[row.state],
-    waitingFor: isUnclaimed ? "No worker with the maintain role has started it yet." : (row.waitingFor ?? ""),
+    waitingFor: row.state === "RUNNING" ? waitOf(row, Date.now()) : (row.waitingFor ?? ""),
     error: row.error ?? "",
     unreachedOutboxes: row.unreachedOutboxes.map(formatOutboxName),
     updateTime: fromMicros(row.updatedAt),
     endTime: fromOptionalMicros(row.endedAt),
   };
+}
+
+function waitOf(row: ErasureRow, now: number): string {
+  if (row.epoch === 0n) return "No worker with the maintain role has started it yet.";
+  const job = { ...row, role: "maintain", isLeased: isLeased(row, now), hasError: row.error !== null };
+  const hasWorkerDied = row.owner !== null && !job.isLeased;
+  return (hasWorkerDied ? null : row.waitingFor) ?? describeStall(job, now);
 }
 
 function toPlannedFields(planned: Planned) {

@@ -1,6 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
+import { describeStall } from "#core/stalled-job.ts";
 import { formatChildName, formatSubscriptionName, ownerOf } from "#core/subscriptions/name.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { type EventStore } from "#core/store/store.ts";
@@ -203,6 +204,8 @@ function toRangeFields(subscriptionId: string, { mode, since, until, byFailureTi
 
 function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Recovery {
   const { id, subscriptionId, retried, replayed, created, mayRepeat, startedBy, error } = recovery;
+  const job = { ...recovery, role: "deliver", isLeased: undefined, hasError: Boolean(error) };
+  const stall = recovery.state === "RUNNING" ? describeStall(job, Date.now()) : "";
   return create(RecoverySchema, {
     ...toRangeFields(subscriptionId, recovery),
     name: formatChildName("recoveries", subscriptionId, id),
@@ -214,5 +217,6 @@ function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Rec
     endTime: fromOptionalMicros(recovery.endedAt),
     // The text can come from the database or the event store.
     error: (tenant === undefined ? error : error && "A step failed, and will be retried.") ?? "",
+    waitingFor: tenant === undefined ? stall : stall && "The service is busy, and will continue it.",
   });
 }

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 
+import { begin } from "../outbox/application.ts";
 import { type Bench, openBench } from "./bench.ts";
 import {
   createProducer,
@@ -64,4 +65,29 @@ test("a worker that loses its lease while publishing still marks the dead letter
   expect(await replayedIds(bench)).toEqual(upTo(3));
   expect(await unreplayed(bench)).toBe(0);
   expect(await running.metric('weir_redrive_chunks_total{outcome="fenced"}')).toBe(1);
+});
+
+test("a worker keeps its lease while a chunk takes longer, and records why a chunk failed in the database", async () => {
+  await using bench = await openBench();
+  await letters(bench, 3);
+  const redrive = await start(bench);
+  using other = await begin(bench.db.pool);
+  await other.query("select from consumer.dead_letter for update");
+  await using _running = run(bench, { leaseMs: 400 });
+  await expect.poll(() => waiting(bench), soon).toBe(1);
+  const leaseUntil = async () =>
+    (
+      await bench.db.pool.query<{ lease_until: Date }>("select lease_until from admin.redrive")
+    ).rows[0]!.lease_until.getTime();
+  const before = await leaseUntil();
+  await expect.poll(leaseUntil, soon).toBeGreaterThan(before + 400);
+
+  await bench.db.pool.query(`select pg_cancel_backend(pid) from pg_stat_activity
+    where datname = current_database() and wait_event_type = 'Lock'`);
+  const current = () => currentRedrive(bench, redrive);
+  await expect.poll(async () => (await current()).error, soon).toContain("canceling statement");
+  await other.query("commit");
+  await expect
+    .poll(current, soon)
+    .toMatchObject({ state: "COMPLETED", error: undefined, counts: { REPLAYED: 3 } });
 });

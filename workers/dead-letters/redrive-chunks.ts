@@ -52,7 +52,7 @@ export interface Chunk {
 const CHUNK_LETTERS = 1_000;
 const CHUNK_BYTES = 8 * 1024 * 1024;
 /**
- * Limits the time spent reading a chunk, so that the lease does not expire. Finding a dead letter without a known
+ * Limits the time spent reading a chunk, so that progress is saved often. Finding a dead letter without a known
  * position can take seconds.
  */
 const CHUNK_MS = 5_000;

@@ -6,6 +6,8 @@ import { type Producer, type PublishResult } from "#event-log/log.ts";
 import { type ReplayedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import {
   claimRedrive,
+  keepRedrive,
+  recordFailure,
   type Redrive,
   type RedriveCounts,
   type RedriveOutcome,
@@ -34,7 +36,7 @@ export interface RedriveRoleOptions extends ChunkOptions {
   readonly name: string;
   readonly telemetry: Telemetry;
   readonly log: Logger;
-  /** The lease duration, in milliseconds; 30 s by default. Must be longer than publishing a chunk takes. */
+  /** The lease duration, in milliseconds; 30 s by default. */
   readonly leaseMs?: number;
   /** How often to look for a redrive without a notification, in milliseconds; 5 s by default. */
   readonly pollMs?: number;
@@ -63,7 +65,13 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
   async function work(redrive: Redrive, signal: AbortSignal): Promise<void> {
     const logFields = { redrive: redrive.id, epoch: redrive.epoch };
     log.info("Running a redrive", { ...logFields, counts: redrive.counts });
-    const end = await runChunks(redrive, signal);
+    using _renewing = keepRedrive(db, redrive, leaseMs);
+    const end = await runChunks(redrive, signal).catch(async (error: unknown) => {
+      await recordFailure(db, redrive, error instanceof Error ? error.message : String(error)).catch(
+        () => {},
+      );
+      throw error;
+    });
     if (end === "PAUSED" || end === "stopping") await releaseRedrive(db, redrive);
     log.info("Stopped running a redrive", { ...logFields, end });
   }
@@ -88,7 +96,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
       transaction(db, async (tx) => {
         const letters = chunk.steps.flatMap(({ action, letter }) => (action === "REPLAY" ? [letter] : []));
         const unreplayed = await lockUnreplayed(tx, letters);
-        // Reading and waiting for locks may have outlasted the lease, so renew it before publishing.
+        // While it read and waited for locks, the redrive may have been paused, or the lease lost.
         const wanted = await renewRedrive(db, redrive, leaseMs);
         if (wanted !== "RUNNING") return { end: wanted };
         const { replayed, rejected, failure } = await publishAll(producer, chunk, unreplayed);

@@ -1,16 +1,20 @@
 import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { type ErasureCounts } from "#core/erasures/erasure.ts";
+import { formatOutboxName } from "#core/outbox/name.ts";
 import { type ErasedKey } from "#core/store/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { eraseDeadLetters } from "#postgres/erasures/dead-letters.ts";
 import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
-import { type ClaimedErasure, JUST_ERASED, saveProgress } from "#postgres/erasures/erasures.ts";
+import { type ClaimedErasure, JUST_ERASED, noteWait, saveProgress } from "#postgres/erasures/erasures.ts";
 import { itemsOf, keysOf, STEP_ITEMS } from "#postgres/erasures/list.ts";
 import { OutboxError } from "#postgres/outbox/database.ts";
 import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
 import { deleteHeld } from "#postgres/retention/held-events.ts";
 
 import { type ErasureOptions } from "./options.ts";
+
+/** A shorter wait for an outbox is not worth a note. */
+const SLOW_MS = 2_000;
 
 /** Erases the next items that an erasure has listed, wherever Weir keeps something of them. It is safe to repeat. */
 export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasure): Promise<void> {
@@ -44,7 +48,7 @@ export function addCounts(counts: ErasureCounts, more: ErasureCounts): ErasureCo
 
 /** An outbox that fails is reported and not tried again, so that it cannot hold up the rest. */
 async function eraseFromOutboxes(
-  { outboxes, log }: ErasureOptions,
+  { db, outboxes, log }: ErasureOptions,
   erasure: ClaimedErasure,
   keys: readonly ErasedKey[],
 ) {
@@ -55,12 +59,18 @@ async function eraseFromOutboxes(
   let outboxEntries = 0;
   for (const [id, outbox] of outboxes) {
     if (unreached.has(id) || keys.length === 0) continue;
+    const why =
+      `Deleting from weir.published in ${formatOutboxName(id)} is taking long. The table may be locked, or its ` +
+      "database unreachable. At the time limit, the erasure goes on without this outbox.";
+    const timer = setTimeout(() => void noteWait(db, erasure, why).catch(() => {}), SLOW_MS);
     try {
       outboxEntries += await deletePublishedEntries(outbox, keys);
     } catch (error) {
       if (!(error instanceof OutboxError)) throw error;
       log.warn("An erasure could not delete the published entries of an outbox", { outbox: id, error });
       unreached.add(id);
+    } finally {
+      clearTimeout(timer);
     }
   }
   return { outboxEntries, unreachedOutboxes: [...unreached] };

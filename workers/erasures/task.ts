@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
-import { claimErasure, listOpen, saveDelay } from "#postgres/erasures/erasures.ts";
+import { claimErasure, keepClaim, listOpen, saveDelay } from "#postgres/erasures/erasures.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { type WorkerContext } from "../context.ts";
@@ -35,6 +35,7 @@ export function createErasureTask(context: WorkerContext): PeriodicTask {
     for (const id of open) {
       const erasure = signal.aborted ? undefined : await claimErasure(db, id, workerId);
       if (erasure === undefined) continue;
+      using _renewing = keepClaim(db, erasure);
       try {
         hasProgress = (await takeStep(options, erasure)) || hasProgress;
       } catch (cause) {

@@ -83,7 +83,8 @@ export function OpenRedriveNotice({ redrive }: { readonly redrive: Redrive }) {
   return (
     <Notice tone={redrive.error === "" ? "info" : "warning"}>
       A redrive by {redrive.startedBy} is {redrive.state === RedriveState.PAUSED ? "paused" : "running"}, with{" "}
-      {plural(redrive.counts?.replayed ?? 0, "dead letter")} replayed so far. {redrive.error}{" "}
+      {plural(redrive.counts?.replayed ?? 0, "dead letter")} replayed so far.{" "}
+      {redrive.error || redrive.waitingFor}{" "}
       <Link href={href("/dead-letters", { name: redrive.name })}>View the redrive</Link>
     </Notice>
   );
@@ -130,6 +131,7 @@ export function RedriveDetail({ name }: { readonly name: string }) {
         )
       }
     >
+      {current?.waitingFor && <Notice>{current.waitingFor}</Notice>}
       {current?.error && <Notice tone="warning">The last chunk failed: {current.error}</Notice>}
       <div className="admin-split" data-stretch>
         <Panel title="Progress" query={query}>

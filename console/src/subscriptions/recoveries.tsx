@@ -71,7 +71,7 @@ export function Recoveries({ parent }: { readonly parent: string }) {
             </Button>
           }
         >
-          A recovery is running.{" "}
+          A recovery is running. {running.waitingFor}
           {running.error && `Its last step failed and is being retried: ${running.error}`}
         </Notice>
       )}
