@@ -4,17 +4,17 @@ import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type EventRef } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 
-import { and, eq, gt, sql } from "../db/drizzle.ts";
+import { and, eq, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Tx } from "../db/tx.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { readVisibility } from "../event-types/public-types.ts";
-import { deliveries, queues } from "../schema/tables/deliveries.ts";
-import { recoveries } from "../schema/tables/recoveries.ts";
+import { deliveries } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { loadRecoverable, type Recoverable, STEP_ROWS } from "./events.ts";
 import { listAllEvents, listTenantEvents, type PlanCursor } from "./listing.ts";
-import { type RecoveryCounts, type RecoveryRange } from "./store.ts";
+import { readPurges } from "./purges.ts";
+import { contains, type RecoveryCounts, type RecoveryRange } from "./store.ts";
 
 /** A delivery to retry or create. See the table recovery_item. */
 export interface PlanItem extends EventRef {
@@ -110,8 +110,7 @@ async function planEvents(
     { subscription: subscription.key, mode: range.mode, visibility },
     keys,
   );
-  // After the deliveries were looked up, so that a purge in between is seen.
-  const mayRepeat = await readPurges(tx, subscription);
+  const mayRepeat = await readPurges(orm(tx), subscription);
   return {
     items: found.flatMap(({ stored, ...event }) =>
       matches(examine(stored), 0)
@@ -120,31 +119,4 @@ async function planEvents(
     ),
     next,
   };
-}
-
-/**
- * Returns a test of whether an event may have had a delivery that retention has removed. An event older than the
- * subscription can only have had one from an earlier backfill.
- */
-async function readPurges(
-  tx: Tx,
-  { key, createdAt }: SubscriptionRow,
-): Promise<(event: Pick<PlanItem, "occurredAt" | "storedAt">) => boolean> {
-  const [queue] = await orm(tx)
-    .select({ purgedUntil: queues.purgedUntil })
-    .from(queues)
-    .where(eq(queues.id, key));
-  const purgedUntil = queue?.purgedUntil ?? null;
-  if (purgedUntil === null) return () => false;
-  const backfills = await orm(tx)
-    .selectDistinct({ since: recoveries.since, until: recoveries.until })
-    .from(recoveries)
-    .where(and(eq(recoveries.subscription, key), gt(recoveries.created, 0n)));
-  return ({ occurredAt, storedAt }) =>
-    storedAt <= purgedUntil &&
-    (storedAt >= createdAt || backfills.some((range) => contains(range, occurredAt)));
-}
-
-function contains({ since, until }: Pick<RecoveryRange, "since" | "until">, time: bigint): boolean {
-  return time >= since && (until === null || time < until);
 }

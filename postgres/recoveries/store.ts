@@ -114,3 +114,8 @@ async function selectViews(
     .limit(limit);
   return rows.map(({ recovery, subscriptionId }) => ({ ...recovery, subscriptionId }));
 }
+
+/** Whether a time is in a recovery's range. */
+export function contains({ since, until }: Pick<RecoveryRange, "since" | "until">, time: bigint): boolean {
+  return time >= since && (until === null || time < until);
+}

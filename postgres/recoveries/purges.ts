@@ -1,0 +1,30 @@
+import { and, eq, gt } from "../db/drizzle.ts";
+import { type Orm } from "../db/orm.ts";
+import { queues } from "../schema/tables/deliveries.ts";
+import { recoveries } from "../schema/tables/recoveries.ts";
+import { type SubscriptionRow } from "../subscriptions/queue.ts";
+import { contains } from "./store.ts";
+
+/**
+ * Returns a test of whether an event may have had a delivery that retention has removed. An event older than the
+ * subscription can only have had one from an earlier backfill. Call it after looking for the delivery, so that a purge in
+ * between is seen.
+ */
+export async function readPurges(
+  reader: Pick<Orm, "select" | "selectDistinct">,
+  { key, createdAt }: SubscriptionRow,
+): Promise<(event: { readonly occurredAt: bigint; readonly storedAt: bigint }) => boolean> {
+  const [queue] = await reader
+    .select({ purgedUntil: queues.purgedUntil })
+    .from(queues)
+    .where(eq(queues.id, key));
+  const purgedUntil = queue?.purgedUntil ?? null;
+  if (purgedUntil === null) return () => false;
+  const backfills = await reader
+    .selectDistinct({ since: recoveries.since, until: recoveries.until })
+    .from(recoveries)
+    .where(and(eq(recoveries.subscription, key), gt(recoveries.created, 0n)));
+  return ({ occurredAt, storedAt }) =>
+    storedAt <= purgedUntil &&
+    (storedAt >= createdAt || backfills.some((range) => contains(range, occurredAt)));
+}
