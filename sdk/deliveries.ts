@@ -13,6 +13,7 @@ export {
   AttemptOutcome,
   type Delivery,
   DeliveryState,
+  NoDeliveryReason,
   type Recovery,
   RecoveryMode,
   RecoveryState,
@@ -31,7 +32,7 @@ export { type WeirClientOptions } from "./rpc/transport.ts";
 export interface WeirDeliveryClient<Events = unknown> {
   /** Manages subscriptions: createSubscription, pauseSubscription, rotateSecret, testSubscription and others. */
   readonly subscriptions: Client<typeof SubscriptionService>;
-  /** Inspects and repairs deliveries: listDeliveries, getDelivery, retryDelivery, startRecovery and others. */
+  /** Inspects and repairs deliveries: listDeliveries, explainDelivery, retryDelivery, startRecovery and others. */
   readonly deliveries: Client<typeof DeliveryService>;
   /**
    * Calls the handler for each delivery of a pull subscription, at least once, until the signal aborts. A delivery is

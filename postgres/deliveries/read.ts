@@ -11,10 +11,12 @@ import { readVisibility } from "../event-types/public-types.ts";
 import { attempts, deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { heldEvents } from "../schema/tables/retention.ts";
 import {
+  allowedBy,
   type ChildRef,
   EVERY_TENANT,
   isIn,
   isParentOf,
+  type Restriction,
   shownBy,
   type SubscriptionSet,
 } from "../subscriptions/restriction.ts";
@@ -138,6 +140,24 @@ export async function getDelivery(
     signal,
   );
   return view;
+}
+
+/** Returns the delivery of an event to the subscription with this key. `time` is the event time. */
+export async function findDeliveryOf(
+  db: Database,
+  subscription: number,
+  event: EventIdentity & { readonly time: bigint },
+  restriction: Restriction,
+  signal: AbortSignal,
+): Promise<DeliveryView | undefined> {
+  const condition = and(
+    eq(deliveries.occurredAt, event.time),
+    eq(deliveries.eventHash, eventHash(event)),
+    eq(deliveries.subscription, subscription),
+    allowedBy(restriction),
+    shownBy(restriction),
+  );
+  return (await selectViews(db, condition!, 1, signal))[0];
 }
 
 /** Returns the latest attempts of each delivery, oldest first. A delivery without attempts has no entry. */

@@ -1,7 +1,12 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { type EventLookup } from "#core/store/lookup.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { type Delivery, type DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import {
+  type Delivery,
+  type DeliveryService,
+  DeliveryState,
+  NoDeliveryReason,
+} from "#gen/weir/v1/delivery_pb.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { type LockedQueue, withQueue } from "#postgres/subscriptions/queue.ts";
 import { type DeliveryView, getDelivery, listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
@@ -10,19 +15,21 @@ import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
 import { type ChildRef } from "#postgres/subscriptions/restriction.ts";
 import { fetchHeld } from "#postgres/retention/held-events.ts";
+import { requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { failedPrecondition, found, subscriptionNotFound } from "../subscriptions/errors.ts";
 import { readChildName } from "../subscriptions/names.ts";
+import { explain, readQuestion } from "./explain.ts";
 import { readListRequest } from "./list-request.ts";
 import { toDeliveryMessage, visibleTo } from "./mappers.ts";
 
-type Methods = "listDeliveries" | "getDelivery" | "retryDelivery" | "cancelDelivery";
+type Methods = "listDeliveries" | "getDelivery" | "explainDelivery" | "retryDelivery" | "cancelDelivery";
 
 const NARROW_SEARCH = "Name one subscription, or narrow the search with since and until.";
 
-/** The methods of DeliveryService that show and repair single deliveries. */
+/** The methods of DeliveryService that show, explain and repair single deliveries. */
 export function createRecordMethods(
   { adminDatabase: database, adminLimiter: withPermit, viewerOf }: ServerContext,
   store: EventLookup,
@@ -112,6 +119,17 @@ export function createRecordMethods(
     async getDelivery({ name }, context) {
       const parsed = readChildName(context, "deliveries", name);
       return { delivery: await withPermit(context, (signal) => show(parsed, context, signal)) };
+    },
+
+    async explainDelivery(request, context) {
+      requireScope(context, "events.read");
+      const question = readQuestion(request, context);
+      return withPermit(context, async (signal) => {
+        const answer = await explain({ database, store, signal }, question);
+        if ("reason" in answer) return { reason: NoDeliveryReason[answer.reason], message: answer.message };
+        const [delivery] = await describe([answer], context, { signal });
+        return { delivery: delivery! };
+      });
     },
 
     retryDelivery: async ({ name }, context) => ({ delivery: await repair(name, context, retry) }),

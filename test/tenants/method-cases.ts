@@ -98,6 +98,10 @@ export const METHOD_CASES: Readonly<Record<string, MethodCase>> = {
     { parent: OWN.queue, pageToken: r.deliveriesPage },
   ],
   GetDelivery: delivery,
+  ExplainDelivery: (r) => [
+    ...each("subscription", [r.queue, r.operatorQueue], { event: r.event }),
+    ...each("event", [r.event, r.privateEvent], { subscription: OWN.queue }),
+  ],
   PullDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue]),
   ExtendLeases: leases,
   NackDeliveries: leases,

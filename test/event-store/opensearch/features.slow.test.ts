@@ -4,9 +4,10 @@ import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
-import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { NoDeliveryReason, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { Summary } from "#gen/weir/v1/search_pb.ts";
+import { encodeDocument, type Source, toDocument } from "#event-store/opensearch/document.ts";
 import { createOpenSearchMaintenance } from "#event-store/opensearch/index.ts";
 import { readSizes } from "#event-store/opensearch/maintenance/usage.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
@@ -20,6 +21,7 @@ import { publish } from "../../server/dead-letters/poison.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createTenantClients } from "../../support/tenants.ts";
 import { openTail, type Tail } from "../../tenants/events.ts";
+import { createSubscriber, PULL } from "../../tenants/subscriber.ts";
 import { useOpenSearch } from "./fixture.ts";
 
 // Tenants, erasure and retention through a real server and worker. Their own suites run on PostgreSQL.
@@ -84,6 +86,49 @@ test("a tenant searches, tails, exports, traces and backfills only its own event
   await acme.deliveries.startRecovery({ ...backfill, dryRun: false });
   const pull = async () => (await acme.deliveries.pullDeliveries({ subscription })).deliveries;
   await expect.poll(async () => idsOf((await pull()).map(({ event }) => event))).toEqual(["own"]);
+});
+
+test("a missing delivery is explained, but not to a tenant who may not see the event", async () => {
+  await clients.eventTypes.updateEventType({ eventType: { name: "eventTypes/paid", public: true } });
+  const tenant = await createSubscriber(fixture, "gid://shop/1");
+  const all = await fixture.pull();
+  const own = { type: "paid", tenant: tenant.id, datacontenttype: "application/json" };
+  await all.publish({ ...own, id: "early", data: '{"zip":90210}' });
+  await tenant.subscribe({ ...PULL, filter: "data.zip = 90210" });
+  await all.publish(
+    { ...own, id: "number", data: '{"zip":90210}' },
+    { ...own, id: "text", data: '{"zip":"90210"}' },
+    { ...own, id: "gone", subject: "gone", data: "{}" },
+    { id: "foreign", type: "paid", tenant: "globex" },
+  );
+  await erase(clients, "subject = gone");
+  const explain = (id: string, { deliveries }: Pick<Clients, "deliveries"> = tenant) =>
+    deliveries.explainDelivery({ subscription: tenant.main, event: formatEventName(all.source, id) });
+
+  expect((await explain("number")).delivery).toMatchObject({ eventType: "paid" });
+  expect((await explain("text")).message).toContain('data.zip is the text "90210", not a number');
+  expect((await explain("early")).reason).toBe(NoDeliveryReason.LATER_SUBSCRIPTION);
+  expect((await explain("gone")).reason).toBe(NoDeliveryReason.EVENT_ERASED);
+  expect((await explain("foreign", clients)).reason).toBe(NoDeliveryReason.OTHER_TENANT);
+  expect(await rejectionOf(explain("foreign"))).toMatchObject({ code: Code.NotFound });
+
+  // Weir 0.3 indexed an event with such a tenant id without its tenant.
+  const { hits } = await suite.cluster.request<{
+    hits: { hits: { _index: string; _id: string; _source: Source }[] };
+  }>({
+    method: "POST",
+    path: `/${suite.cluster.config.indexPrefix}-*/_search`,
+    body: { query: { term: { id: "early" } } },
+  });
+  const { _index, _id, _source } = hits.hits[0]!;
+  const body = { ...(JSON.parse(encodeDocument(toDocument(_source))) as object), tenant: undefined };
+  await suite.cluster.request({
+    method: "PUT",
+    path: `/${_index}/_doc/${_id}`,
+    query: { refresh: true },
+    body,
+  });
+  expect((await explain("early", clients)).message).toMatch(/would not send it either.*belongs to no tenant/);
 });
 
 test("an erased text is in no document, response, tail or dead letter, even after a rewind", async () => {

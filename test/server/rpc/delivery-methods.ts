@@ -64,6 +64,10 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
     { deliveries: [{ name: DELIVERY }] },
   ],
   "weir.v1.DeliveryService/GetDelivery": [{ name: DELIVERY }, { delivery: { name: DELIVERY } }],
+  "weir.v1.DeliveryService/ExplainDelivery": [
+    { subscription: HOOK, event: "events/%2Fbuf-curl:1" },
+    { reason: "NO_DELIVERY_REASON_OTHER_TYPE" },
+  ],
   "weir.v1.DeliveryService/RetryDelivery": [
     { name: DELIVERY },
     { delivery: { state: "DELIVERY_STATE_PENDING" } },

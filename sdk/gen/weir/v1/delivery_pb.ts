@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/delivery.proto.
  */
 export const file_weir_v1_delivery: GenFile = /*@__PURE__*/
-  fileDesc("ChZ3ZWlyL3YxL2RlbGl2ZXJ5LnByb3RvEgd3ZWlyLnYxIscDCghEZWxpdmVyeRIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEiUKBXN0YXRlGAMgASgOMhYud2Vpci52MS5EZWxpdmVyeVN0YXRlEhYKDmZhaWx1cmVfcmVhc29uGAQgASgJEhUKDWF0dGVtcHRfY291bnQYBSABKAUSNQoRbmV4dF9hdHRlbXB0X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiIKCGF0dGVtcHRzGAcgAygLMhAud2Vpci52MS5BdHRlbXB0Ei4KCmV2ZW50X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2NyZWF0ZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKd2ViaG9va19pZBgLIAEoCRIOCgZsZWFzZWQYDCABKAgSEgoKZXZlbnRfdHlwZRgNIAEoCRImCgxsYXN0X2F0dGVtcHQYDiABKAsyEC53ZWlyLnYxLkF0dGVtcHQi6QEKB0F0dGVtcHQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoIZHVyYXRpb24YAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoHb3V0Y29tZRgDIAEoDjIXLndlaXIudjEuQXR0ZW1wdE91dGNvbWUSEwoLaHR0cF9zdGF0dXMYBCABKAUSGAoQcmVzcG9uc2VfcHJldmlldxgFIAEoCRINCgVlcnJvchgGIAEoCRINCgVwcm9iZRgHIAEoCBIQCghsb2NhdGlvbhgIIAEoCSLuAQoVTGlzdERlbGl2ZXJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIlCgVzdGF0ZRgCIAEoDjIWLndlaXIudjEuRGVsaXZlcnlTdGF0ZRINCgVldmVudBgDIAEoCRIRCglwYWdlX3NpemUYBCABKAUSEgoKcGFnZV90b2tlbhgFIAEoCRISCgp3ZWJob29rX2lkGAYgASgJEikKBXNpbmNlGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiWAoWTGlzdERlbGl2ZXJpZXNSZXNwb25zZRIlCgpkZWxpdmVyaWVzGAEgAygLMhEud2Vpci52MS5EZWxpdmVyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIgoSR2V0RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiOgoTR2V0RGVsaXZlcnlSZXNwb25zZRIjCghkZWxpdmVyeRgBIAEoCzIRLndlaXIudjEuRGVsaXZlcnkiJAoUUmV0cnlEZWxpdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI8ChVSZXRyeURlbGl2ZXJ5UmVzcG9uc2USIwoIZGVsaXZlcnkYASABKAsyES53ZWlyLnYxLkRlbGl2ZXJ5IiUKFUNhbmNlbERlbGl2ZXJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJIj0KFkNhbmNlbERlbGl2ZXJ5UmVzcG9uc2USIwoIZGVsaXZlcnkYASABKAsyES53ZWlyLnYxLkRlbGl2ZXJ5IoMECghSZWNvdmVyeRIMCgRuYW1lGAEgASgJEhQKDHN1YnNjcmlwdGlvbhgCIAEoCRIlCgVzdGF0ZRgDIAEoDjIWLndlaXIudjEuUmVjb3ZlcnlTdGF0ZRIjCgRtb2RlGAQgASgOMhUud2Vpci52MS5SZWNvdmVyeU1vZGUSKQoFc2luY2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdkcnlfcnVuGAcgASgIEicKBmNvdW50cxgIIAEoCzIXLndlaXIudjEuUmVjb3ZlcnlDb3VudHMSEgoKc3RhcnRlZF9ieRgJIAEoCRIuCgpzdGFydF90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgt1cGRhdGVfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWVycm9yGA0gASgJEjAKDGZhaWxlZF9zaW5jZRgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEwoLd2FpdGluZ19mb3IYDyABKAkiWAoOUmVjb3ZlcnlDb3VudHMSDwoHcmV0cmllZBgBIAEoAxIPCgdjcmVhdGVkGAIgASgDEhIKCm1heV9yZXBlYXQYAyABKAMSEAoIcmVwbGF5ZWQYBCABKAMi+wEKFFN0YXJ0UmVjb3ZlcnlSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIpCgVzaW5jZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiMKBG1vZGUYBCABKA4yFS53ZWlyLnYxLlJlY292ZXJ5TW9kZRIUCgdkcnlfcnVuGAUgASgISACIAQESMAoMZmFpbGVkX3NpbmNlGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIKCghfZHJ5X3J1biJPChVTdGFydFJlY292ZXJ5UmVzcG9uc2USIwoIcmVjb3ZlcnkYASABKAsyES53ZWlyLnYxLlJlY292ZXJ5EhEKCXRydW5jYXRlZBgCIAEoCCIiChJHZXRSZWNvdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI6ChNHZXRSZWNvdmVyeVJlc3BvbnNlEiMKCHJlY292ZXJ5GAEgASgLMhEud2Vpci52MS5SZWNvdmVyeSJOChVMaXN0UmVjb3Zlcmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJIlgKFkxpc3RSZWNvdmVyaWVzUmVzcG9uc2USJQoKcmVjb3ZlcmllcxgBIAMoCzIRLndlaXIudjEuUmVjb3ZlcnkSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiUKFUNhbmNlbFJlY292ZXJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJIj0KFkNhbmNlbFJlY292ZXJ5UmVzcG9uc2USIwoIcmVjb3ZlcnkYASABKAsyES53ZWlyLnYxLlJlY292ZXJ5ImkKFVB1bGxEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSEQoJbWF4X2NvdW50GAIgASgFEicKBHdhaXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ibwoWUHVsbERlbGl2ZXJpZXNSZXNwb25zZRIrCgpkZWxpdmVyaWVzGAEgAygLMhcud2Vpci52MS5QdWxsZWREZWxpdmVyeRIoCgVsZWFzZRgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJeCg5QdWxsZWREZWxpdmVyeRIMCgRuYW1lGAEgASgJEg4KBmFja19pZBgCIAEoCRIdCgVldmVudBgDIAEoCzIOLndlaXIudjEuRXZlbnQSDwoHYXR0ZW1wdBgEIAEoBSI9ChRBY2tEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDwoHYWNrX2lkcxgCIAMoCSIwChVBY2tEZWxpdmVyaWVzUmVzcG9uc2USFwoPZXhwaXJlZF9hY2tfaWRzGAEgAygJIncKFU5hY2tEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDwoHYWNrX2lkcxgCIAMoCRINCgVlcnJvchgDIAEoCRIoCgVkZWxheRgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiIxChZOYWNrRGVsaXZlcmllc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSJmChNFeHRlbmRMZWFzZXNSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIPCgdhY2tfaWRzGAIgAygJEigKBWxlYXNlGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIi8KFEV4dGVuZExlYXNlc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSrdAQoNRGVsaXZlcnlTdGF0ZRIeChpERUxJVkVSWV9TVEFURV9VTlNQRUNJRklFRBAAEhoKFkRFTElWRVJZX1NUQVRFX1BFTkRJTkcQARIbChdERUxJVkVSWV9TVEFURV9SRVRSWUlORxACEhwKGERFTElWRVJZX1NUQVRFX0RFTElWRVJFRBADEhkKFURFTElWRVJZX1NUQVRFX0ZBSUxFRBAEEhwKGERFTElWRVJZX1NUQVRFX0NBTkNFTExFRBAFEhwKGERFTElWRVJZX1NUQVRFX0NPQUxFU0NFRBAGKsYBCg5BdHRlbXB0T3V0Y29tZRIfChtBVFRFTVBUX09VVENPTUVfVU5TUEVDSUZJRUQQABIdChlBVFRFTVBUX09VVENPTUVfU1VDQ0VFREVEEAESHQoZQVRURU1QVF9PVVRDT01FX1JFVFJZQUJMRRACEhwKGEFUVEVNUFRfT1VUQ09NRV9SRUpFQ1RFRBADEh0KGUFUVEVNUFRfT1VUQ09NRV9USFJPVFRMRUQQBBIYChRBVFRFTVBUX09VVENPTUVfR09ORRAFKnkKDFJlY292ZXJ5TW9kZRIdChlSRUNPVkVSWV9NT0RFX1VOU1BFQ0lGSUVEEAASGAoUUkVDT1ZFUllfTU9ERV9GQUlMRUQQARIZChVSRUNPVkVSWV9NT0RFX01JU1NJTkcQAhIVChFSRUNPVkVSWV9NT0RFX0FMTBADKocBCg1SZWNvdmVyeVN0YXRlEh4KGlJFQ09WRVJZX1NUQVRFX1VOU1BFQ0lGSUVEEAASGgoWUkVDT1ZFUllfU1RBVEVfUlVOTklORxABEhwKGFJFQ09WRVJZX1NUQVRFX0NPTVBMRVRFRBACEhwKGFJFQ09WRVJZX1NUQVRFX0NBTkNFTExFRBADMqgKCg9EZWxpdmVyeVNlcnZpY2UScAoOTGlzdERlbGl2ZXJpZXMSHi53ZWlyLnYxLkxpc3REZWxpdmVyaWVzUmVxdWVzdBofLndlaXIudjEuTGlzdERlbGl2ZXJpZXNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESZwoLR2V0RGVsaXZlcnkSGy53ZWlyLnYxLkdldERlbGl2ZXJ5UmVxdWVzdBocLndlaXIudjEuR2V0RGVsaXZlcnlSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESawoNUmV0cnlEZWxpdmVyeRIdLndlaXIudjEuUmV0cnlEZWxpdmVyeVJlcXVlc3QaHi53ZWlyLnYxLlJldHJ5RGVsaXZlcnlSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEm4KDkNhbmNlbERlbGl2ZXJ5Eh4ud2Vpci52MS5DYW5jZWxEZWxpdmVyeVJlcXVlc3QaHy53ZWlyLnYxLkNhbmNlbERlbGl2ZXJ5UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJrCg1TdGFydFJlY292ZXJ5Eh0ud2Vpci52MS5TdGFydFJlY292ZXJ5UmVxdWVzdBoeLndlaXIudjEuU3RhcnRSZWNvdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISZwoLR2V0UmVjb3ZlcnkSGy53ZWlyLnYxLkdldFJlY292ZXJ5UmVxdWVzdBocLndlaXIudjEuR2V0UmVjb3ZlcnlSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAEScAoOTGlzdFJlY292ZXJpZXMSHi53ZWlyLnYxLkxpc3RSZWNvdmVyaWVzUmVxdWVzdBofLndlaXIudjEuTGlzdFJlY292ZXJpZXNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESbgoOQ2FuY2VsUmVjb3ZlcnkSHi53ZWlyLnYxLkNhbmNlbFJlY292ZXJ5UmVxdWVzdBofLndlaXIudjEuQ2FuY2VsUmVjb3ZlcnlSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmoKDlB1bGxEZWxpdmVyaWVzEh4ud2Vpci52MS5QdWxsRGVsaXZlcmllc1JlcXVlc3QaHy53ZWlyLnYxLlB1bGxEZWxpdmVyaWVzUmVzcG9uc2UiF4rnGA9kZWxpdmVyaWVzLnB1bGyQ5xgCEmcKDUFja0RlbGl2ZXJpZXMSHS53ZWlyLnYxLkFja0RlbGl2ZXJpZXNSZXF1ZXN0Gh4ud2Vpci52MS5BY2tEZWxpdmVyaWVzUmVzcG9uc2UiF4rnGA9kZWxpdmVyaWVzLnB1bGyQ5xgCEmoKDk5hY2tEZWxpdmVyaWVzEh4ud2Vpci52MS5OYWNrRGVsaXZlcmllc1JlcXVlc3QaHy53ZWlyLnYxLk5hY2tEZWxpdmVyaWVzUmVzcG9uc2UiF4rnGA9kZWxpdmVyaWVzLnB1bGyQ5xgCEmQKDEV4dGVuZExlYXNlcxIcLndlaXIudjEuRXh0ZW5kTGVhc2VzUmVxdWVzdBodLndlaXIudjEuRXh0ZW5kTGVhc2VzUmVzcG9uc2UiF4rnGA9kZWxpdmVyaWVzLnB1bGyQ5xgCYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChZ3ZWlyL3YxL2RlbGl2ZXJ5LnByb3RvEgd3ZWlyLnYxIscDCghEZWxpdmVyeRIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEiUKBXN0YXRlGAMgASgOMhYud2Vpci52MS5EZWxpdmVyeVN0YXRlEhYKDmZhaWx1cmVfcmVhc29uGAQgASgJEhUKDWF0dGVtcHRfY291bnQYBSABKAUSNQoRbmV4dF9hdHRlbXB0X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiIKCGF0dGVtcHRzGAcgAygLMhAud2Vpci52MS5BdHRlbXB0Ei4KCmV2ZW50X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2NyZWF0ZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKd2ViaG9va19pZBgLIAEoCRIOCgZsZWFzZWQYDCABKAgSEgoKZXZlbnRfdHlwZRgNIAEoCRImCgxsYXN0X2F0dGVtcHQYDiABKAsyEC53ZWlyLnYxLkF0dGVtcHQi6QEKB0F0dGVtcHQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoIZHVyYXRpb24YAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoHb3V0Y29tZRgDIAEoDjIXLndlaXIudjEuQXR0ZW1wdE91dGNvbWUSEwoLaHR0cF9zdGF0dXMYBCABKAUSGAoQcmVzcG9uc2VfcHJldmlldxgFIAEoCRINCgVlcnJvchgGIAEoCRINCgVwcm9iZRgHIAEoCBIQCghsb2NhdGlvbhgIIAEoCSLuAQoVTGlzdERlbGl2ZXJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIlCgVzdGF0ZRgCIAEoDjIWLndlaXIudjEuRGVsaXZlcnlTdGF0ZRINCgVldmVudBgDIAEoCRIRCglwYWdlX3NpemUYBCABKAUSEgoKcGFnZV90b2tlbhgFIAEoCRISCgp3ZWJob29rX2lkGAYgASgJEikKBXNpbmNlGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiWAoWTGlzdERlbGl2ZXJpZXNSZXNwb25zZRIlCgpkZWxpdmVyaWVzGAEgAygLMhEud2Vpci52MS5EZWxpdmVyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIgoSR2V0RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiOgoTR2V0RGVsaXZlcnlSZXNwb25zZRIjCghkZWxpdmVyeRgBIAEoCzIRLndlaXIudjEuRGVsaXZlcnkiZwoWRXhwbGFpbkRlbGl2ZXJ5UmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDQoFZXZlbnQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiegoXRXhwbGFpbkRlbGl2ZXJ5UmVzcG9uc2USIwoIZGVsaXZlcnkYASABKAsyES53ZWlyLnYxLkRlbGl2ZXJ5EikKBnJlYXNvbhgCIAEoDjIZLndlaXIudjEuTm9EZWxpdmVyeVJlYXNvbhIPCgdtZXNzYWdlGAMgASgJIiQKFFJldHJ5RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiPAoVUmV0cnlEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSIlChVDYW5jZWxEZWxpdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI9ChZDYW5jZWxEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSKDBAoIUmVjb3ZlcnkSDAoEbmFtZRgBIAEoCRIUCgxzdWJzY3JpcHRpb24YAiABKAkSJQoFc3RhdGUYAyABKA4yFi53ZWlyLnYxLlJlY292ZXJ5U3RhdGUSIwoEbW9kZRgEIAEoDjIVLndlaXIudjEuUmVjb3ZlcnlNb2RlEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZHJ5X3J1bhgHIAEoCBInCgZjb3VudHMYCCABKAsyFy53ZWlyLnYxLlJlY292ZXJ5Q291bnRzEhIKCnN0YXJ0ZWRfYnkYCSABKAkSLgoKc3RhcnRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLdXBkYXRlX3RpbWUYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgNIAEoCRIwCgxmYWlsZWRfc2luY2UYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC3dhaXRpbmdfZm9yGA8gASgJIlgKDlJlY292ZXJ5Q291bnRzEg8KB3JldHJpZWQYASABKAMSDwoHY3JlYXRlZBgCIAEoAxISCgptYXlfcmVwZWF0GAMgASgDEhAKCHJlcGxheWVkGAQgASgDIvsBChRTdGFydFJlY292ZXJ5UmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSKQoFc2luY2UYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIjCgRtb2RlGAQgASgOMhUud2Vpci52MS5SZWNvdmVyeU1vZGUSFAoHZHJ5X3J1bhgFIAEoCEgAiAEBEjAKDGZhaWxlZF9zaW5jZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCCgoIX2RyeV9ydW4iTwoVU3RhcnRSZWNvdmVyeVJlc3BvbnNlEiMKCHJlY292ZXJ5GAEgASgLMhEud2Vpci52MS5SZWNvdmVyeRIRCgl0cnVuY2F0ZWQYAiABKAgiIgoSR2V0UmVjb3ZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiOgoTR2V0UmVjb3ZlcnlSZXNwb25zZRIjCghyZWNvdmVyeRgBIAEoCzIRLndlaXIudjEuUmVjb3ZlcnkiTgoVTGlzdFJlY292ZXJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJYChZMaXN0UmVjb3Zlcmllc1Jlc3BvbnNlEiUKCnJlY292ZXJpZXMYASADKAsyES53ZWlyLnYxLlJlY292ZXJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIlChVDYW5jZWxSZWNvdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI9ChZDYW5jZWxSZWNvdmVyeVJlc3BvbnNlEiMKCHJlY292ZXJ5GAEgASgLMhEud2Vpci52MS5SZWNvdmVyeSJpChVQdWxsRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEhEKCW1heF9jb3VudBgCIAEoBRInCgR3YWl0GAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIm8KFlB1bGxEZWxpdmVyaWVzUmVzcG9uc2USKwoKZGVsaXZlcmllcxgBIAMoCzIXLndlaXIudjEuUHVsbGVkRGVsaXZlcnkSKAoFbGVhc2UYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iXgoOUHVsbGVkRGVsaXZlcnkSDAoEbmFtZRgBIAEoCRIOCgZhY2tfaWQYAiABKAkSHQoFZXZlbnQYAyABKAsyDi53ZWlyLnYxLkV2ZW50Eg8KB2F0dGVtcHQYBCABKAUiPQoUQWNrRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkiMAoVQWNrRGVsaXZlcmllc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSJ3ChVOYWNrRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkSDQoFZXJyb3IYAyABKAkSKAoFZGVsYXkYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iMQoWTmFja0RlbGl2ZXJpZXNSZXNwb25zZRIXCg9leHBpcmVkX2Fja19pZHMYASADKAkiZgoTRXh0ZW5kTGVhc2VzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDwoHYWNrX2lkcxgCIAMoCRIoCgVsZWFzZRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiIvChRFeHRlbmRMZWFzZXNSZXNwb25zZRIXCg9leHBpcmVkX2Fja19pZHMYASADKAkq3QEKDURlbGl2ZXJ5U3RhdGUSHgoaREVMSVZFUllfU1RBVEVfVU5TUEVDSUZJRUQQABIaChZERUxJVkVSWV9TVEFURV9QRU5ESU5HEAESGwoXREVMSVZFUllfU1RBVEVfUkVUUllJTkcQAhIcChhERUxJVkVSWV9TVEFURV9ERUxJVkVSRUQQAxIZChVERUxJVkVSWV9TVEFURV9GQUlMRUQQBBIcChhERUxJVkVSWV9TVEFURV9DQU5DRUxMRUQQBRIcChhERUxJVkVSWV9TVEFURV9DT0FMRVNDRUQQBirGAQoOQXR0ZW1wdE91dGNvbWUSHwobQVRURU1QVF9PVVRDT01FX1VOU1BFQ0lGSUVEEAASHQoZQVRURU1QVF9PVVRDT01FX1NVQ0NFRURFRBABEh0KGUFUVEVNUFRfT1VUQ09NRV9SRVRSWUFCTEUQAhIcChhBVFRFTVBUX09VVENPTUVfUkVKRUNURUQQAxIdChlBVFRFTVBUX09VVENPTUVfVEhST1RUTEVEEAQSGAoUQVRURU1QVF9PVVRDT01FX0dPTkUQBSrbAwoQTm9EZWxpdmVyeVJlYXNvbhIiCh5OT19ERUxJVkVSWV9SRUFTT05fVU5TUEVDSUZJRUQQABIhCh1OT19ERUxJVkVSWV9SRUFTT05fT1RIRVJfVFlQRRABEiYKIk5PX0RFTElWRVJZX1JFQVNPTl9GSUxURVJfTUlTTUFUQ0gQAhIpCiVOT19ERUxJVkVSWV9SRUFTT05fVU5SRUFEQUJMRV9QQVlMT0FEEAMSIwofTk9fREVMSVZFUllfUkVBU09OX0VWRU5UX0VSQVNFRBAEEikKJU5PX0RFTElWRVJZX1JFQVNPTl9MQVRFUl9TVUJTQ1JJUFRJT04QBRIjCh9OT19ERUxJVkVSWV9SRUFTT05fUFJJVkFURV9UWVBFEAYSIAocTk9fREVMSVZFUllfUkVBU09OX05PX1RFTkFOVBAHEiMKH05PX0RFTElWRVJZX1JFQVNPTl9PVEhFUl9URU5BTlQQCBIkCiBOT19ERUxJVkVSWV9SRUFTT05fREVBRF9MRVRURVJFRBAJEicKI05PX0RFTElWRVJZX1JFQVNPTl9ERUxJVkVSWV9SRU1PVkVEEAoSIgoeTk9fREVMSVZFUllfUkVBU09OX01BVENIRVNfTk9XEAsqeQoMUmVjb3ZlcnlNb2RlEh0KGVJFQ09WRVJZX01PREVfVU5TUEVDSUZJRUQQABIYChRSRUNPVkVSWV9NT0RFX0ZBSUxFRBABEhkKFVJFQ09WRVJZX01PREVfTUlTU0lORxACEhUKEVJFQ09WRVJZX01PREVfQUxMEAMqhwEKDVJlY292ZXJ5U3RhdGUSHgoaUkVDT1ZFUllfU1RBVEVfVU5TUEVDSUZJRUQQABIaChZSRUNPVkVSWV9TVEFURV9SVU5OSU5HEAESHAoYUkVDT1ZFUllfU1RBVEVfQ09NUExFVEVEEAISHAoYUkVDT1ZFUllfU1RBVEVfQ0FOQ0VMTEVEEAMynQsKD0RlbGl2ZXJ5U2VydmljZRJwCg5MaXN0RGVsaXZlcmllcxIeLndlaXIudjEuTGlzdERlbGl2ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5MaXN0RGVsaXZlcmllc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJnCgtHZXREZWxpdmVyeRIbLndlaXIudjEuR2V0RGVsaXZlcnlSZXF1ZXN0Ghwud2Vpci52MS5HZXREZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJzCg9FeHBsYWluRGVsaXZlcnkSHy53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlcXVlc3QaIC53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJrCg1SZXRyeURlbGl2ZXJ5Eh0ud2Vpci52MS5SZXRyeURlbGl2ZXJ5UmVxdWVzdBoeLndlaXIudjEuUmV0cnlEZWxpdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISbgoOQ2FuY2VsRGVsaXZlcnkSHi53ZWlyLnYxLkNhbmNlbERlbGl2ZXJ5UmVxdWVzdBofLndlaXIudjEuQ2FuY2VsRGVsaXZlcnlSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmsKDVN0YXJ0UmVjb3ZlcnkSHS53ZWlyLnYxLlN0YXJ0UmVjb3ZlcnlSZXF1ZXN0Gh4ud2Vpci52MS5TdGFydFJlY292ZXJ5UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJnCgtHZXRSZWNvdmVyeRIbLndlaXIudjEuR2V0UmVjb3ZlcnlSZXF1ZXN0Ghwud2Vpci52MS5HZXRSZWNvdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJwCg5MaXN0UmVjb3ZlcmllcxIeLndlaXIudjEuTGlzdFJlY292ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5MaXN0UmVjb3Zlcmllc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJuCg5DYW5jZWxSZWNvdmVyeRIeLndlaXIudjEuQ2FuY2VsUmVjb3ZlcnlSZXF1ZXN0Gh8ud2Vpci52MS5DYW5jZWxSZWNvdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISagoOUHVsbERlbGl2ZXJpZXMSHi53ZWlyLnYxLlB1bGxEZWxpdmVyaWVzUmVxdWVzdBofLndlaXIudjEuUHVsbERlbGl2ZXJpZXNSZXNwb25zZSIXiucYD2RlbGl2ZXJpZXMucHVsbJDnGAISZwoNQWNrRGVsaXZlcmllcxIdLndlaXIudjEuQWNrRGVsaXZlcmllc1JlcXVlc3QaHi53ZWlyLnYxLkFja0RlbGl2ZXJpZXNSZXNwb25zZSIXiucYD2RlbGl2ZXJpZXMucHVsbJDnGAISagoOTmFja0RlbGl2ZXJpZXMSHi53ZWlyLnYxLk5hY2tEZWxpdmVyaWVzUmVxdWVzdBofLndlaXIudjEuTmFja0RlbGl2ZXJpZXNSZXNwb25zZSIXiucYD2RlbGl2ZXJpZXMucHVsbJDnGAISZAoMRXh0ZW5kTGVhc2VzEhwud2Vpci52MS5FeHRlbmRMZWFzZXNSZXF1ZXN0Gh0ud2Vpci52MS5FeHRlbmRMZWFzZXNSZXNwb25zZSIXiucYD2RlbGl2ZXJpZXMucHVsbJDnGAJiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * One event on its way to one subscription.
@@ -345,6 +345,77 @@ export const GetDeliveryResponseSchema: GenMessage<GetDeliveryResponse> = /*@__P
   messageDesc(file_weir_v1_delivery, 5);
 
 /**
+ * The request of ExplainDelivery.
+ *
+ * @generated from message weir.v1.ExplainDeliveryRequest
+ */
+export type ExplainDeliveryRequest = Message<"weir.v1.ExplainDeliveryRequest"> & {
+  /**
+   * "subscriptions/{id}".
+   *
+   * @generated from field: string subscription = 1;
+   */
+  subscription: string;
+
+  /**
+   * The event's name.
+   *
+   * @generated from field: string event = 2;
+   */
+  event: string;
+
+  /**
+   * The event's time, if several share the name. Default: the one that was accepted first.
+   *
+   * @generated from field: google.protobuf.Timestamp time = 3;
+   */
+  time?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message weir.v1.ExplainDeliveryRequest.
+ * Use `create(ExplainDeliveryRequestSchema)` to create a new message.
+ */
+export const ExplainDeliveryRequestSchema: GenMessage<ExplainDeliveryRequest> = /*@__PURE__*/
+  messageDesc(file_weir_v1_delivery, 6);
+
+/**
+ * The response of ExplainDelivery.
+ *
+ * @generated from message weir.v1.ExplainDeliveryResponse
+ */
+export type ExplainDeliveryResponse = Message<"weir.v1.ExplainDeliveryResponse"> & {
+  /**
+   * The delivery in whatever state, with its latest 100 attempts. Absent if there is none.
+   *
+   * @generated from field: weir.v1.Delivery delivery = 1;
+   */
+  delivery?: Delivery | undefined;
+
+  /**
+   * Why there is no delivery.
+   *
+   * @generated from field: weir.v1.NoDeliveryReason reason = 2;
+   */
+  reason: NoDeliveryReason;
+
+  /**
+   * The reason in words, which may change. It can quote the first 100 characters of the event's values: do not treat it as
+   * markup. Empty if there is a delivery.
+   *
+   * @generated from field: string message = 3;
+   */
+  message: string;
+};
+
+/**
+ * Describes the message weir.v1.ExplainDeliveryResponse.
+ * Use `create(ExplainDeliveryResponseSchema)` to create a new message.
+ */
+export const ExplainDeliveryResponseSchema: GenMessage<ExplainDeliveryResponse> = /*@__PURE__*/
+  messageDesc(file_weir_v1_delivery, 7);
+
+/**
  * The request of RetryDelivery.
  *
  * @generated from message weir.v1.RetryDeliveryRequest
@@ -363,7 +434,7 @@ export type RetryDeliveryRequest = Message<"weir.v1.RetryDeliveryRequest"> & {
  * Use `create(RetryDeliveryRequestSchema)` to create a new message.
  */
 export const RetryDeliveryRequestSchema: GenMessage<RetryDeliveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 6);
+  messageDesc(file_weir_v1_delivery, 8);
 
 /**
  * The response of RetryDelivery.
@@ -384,7 +455,7 @@ export type RetryDeliveryResponse = Message<"weir.v1.RetryDeliveryResponse"> & {
  * Use `create(RetryDeliveryResponseSchema)` to create a new message.
  */
 export const RetryDeliveryResponseSchema: GenMessage<RetryDeliveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 7);
+  messageDesc(file_weir_v1_delivery, 9);
 
 /**
  * The request of CancelDelivery.
@@ -405,7 +476,7 @@ export type CancelDeliveryRequest = Message<"weir.v1.CancelDeliveryRequest"> & {
  * Use `create(CancelDeliveryRequestSchema)` to create a new message.
  */
 export const CancelDeliveryRequestSchema: GenMessage<CancelDeliveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 8);
+  messageDesc(file_weir_v1_delivery, 10);
 
 /**
  * The response of CancelDelivery.
@@ -426,7 +497,7 @@ export type CancelDeliveryResponse = Message<"weir.v1.CancelDeliveryResponse"> &
  * Use `create(CancelDeliveryResponseSchema)` to create a new message.
  */
 export const CancelDeliveryResponseSchema: GenMessage<CancelDeliveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 9);
+  messageDesc(file_weir_v1_delivery, 11);
 
 /**
  * A bulk retry, backfill or replay for one subscription.
@@ -545,7 +616,7 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
  * Use `create(RecoverySchema)` to create a new message.
  */
 export const RecoverySchema: GenMessage<Recovery> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 10);
+  messageDesc(file_weir_v1_delivery, 12);
 
 /**
  * The deliveries that a recovery queued. Each is in exactly one of the first three counts.
@@ -588,7 +659,7 @@ export type RecoveryCounts = Message<"weir.v1.RecoveryCounts"> & {
  * Use `create(RecoveryCountsSchema)` to create a new message.
  */
 export const RecoveryCountsSchema: GenMessage<RecoveryCounts> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 11);
+  messageDesc(file_weir_v1_delivery, 13);
 
 /**
  * The request of StartRecovery.
@@ -645,7 +716,7 @@ export type StartRecoveryRequest = Message<"weir.v1.StartRecoveryRequest"> & {
  * Use `create(StartRecoveryRequestSchema)` to create a new message.
  */
 export const StartRecoveryRequestSchema: GenMessage<StartRecoveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 12);
+  messageDesc(file_weir_v1_delivery, 14);
 
 /**
  * The response of StartRecovery.
@@ -673,7 +744,7 @@ export type StartRecoveryResponse = Message<"weir.v1.StartRecoveryResponse"> & {
  * Use `create(StartRecoveryResponseSchema)` to create a new message.
  */
 export const StartRecoveryResponseSchema: GenMessage<StartRecoveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 13);
+  messageDesc(file_weir_v1_delivery, 15);
 
 /**
  * The request of GetRecovery.
@@ -694,7 +765,7 @@ export type GetRecoveryRequest = Message<"weir.v1.GetRecoveryRequest"> & {
  * Use `create(GetRecoveryRequestSchema)` to create a new message.
  */
 export const GetRecoveryRequestSchema: GenMessage<GetRecoveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 14);
+  messageDesc(file_weir_v1_delivery, 16);
 
 /**
  * The response of GetRecovery.
@@ -715,7 +786,7 @@ export type GetRecoveryResponse = Message<"weir.v1.GetRecoveryResponse"> & {
  * Use `create(GetRecoveryResponseSchema)` to create a new message.
  */
 export const GetRecoveryResponseSchema: GenMessage<GetRecoveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 15);
+  messageDesc(file_weir_v1_delivery, 17);
 
 /**
  * The request of ListRecoveries.
@@ -750,7 +821,7 @@ export type ListRecoveriesRequest = Message<"weir.v1.ListRecoveriesRequest"> & {
  * Use `create(ListRecoveriesRequestSchema)` to create a new message.
  */
 export const ListRecoveriesRequestSchema: GenMessage<ListRecoveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 16);
+  messageDesc(file_weir_v1_delivery, 18);
 
 /**
  * The response of ListRecoveries.
@@ -778,7 +849,7 @@ export type ListRecoveriesResponse = Message<"weir.v1.ListRecoveriesResponse"> &
  * Use `create(ListRecoveriesResponseSchema)` to create a new message.
  */
 export const ListRecoveriesResponseSchema: GenMessage<ListRecoveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 17);
+  messageDesc(file_weir_v1_delivery, 19);
 
 /**
  * The request of CancelRecovery.
@@ -799,7 +870,7 @@ export type CancelRecoveryRequest = Message<"weir.v1.CancelRecoveryRequest"> & {
  * Use `create(CancelRecoveryRequestSchema)` to create a new message.
  */
 export const CancelRecoveryRequestSchema: GenMessage<CancelRecoveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 18);
+  messageDesc(file_weir_v1_delivery, 20);
 
 /**
  * The response of CancelRecovery.
@@ -820,7 +891,7 @@ export type CancelRecoveryResponse = Message<"weir.v1.CancelRecoveryResponse"> &
  * Use `create(CancelRecoveryResponseSchema)` to create a new message.
  */
 export const CancelRecoveryResponseSchema: GenMessage<CancelRecoveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 19);
+  messageDesc(file_weir_v1_delivery, 21);
 
 /**
  * The request of PullDeliveries.
@@ -855,7 +926,7 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
  * Use `create(PullDeliveriesRequestSchema)` to create a new message.
  */
 export const PullDeliveriesRequestSchema: GenMessage<PullDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 20);
+  messageDesc(file_weir_v1_delivery, 22);
 
 /**
  * The response of PullDeliveries.
@@ -883,7 +954,7 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
  * Use `create(PullDeliveriesResponseSchema)` to create a new message.
  */
 export const PullDeliveriesResponseSchema: GenMessage<PullDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 21);
+  messageDesc(file_weir_v1_delivery, 23);
 
 /**
  * A delivery that a pull client holds.
@@ -925,7 +996,7 @@ export type PulledDelivery = Message<"weir.v1.PulledDelivery"> & {
  * Use `create(PulledDeliverySchema)` to create a new message.
  */
 export const PulledDeliverySchema: GenMessage<PulledDelivery> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 22);
+  messageDesc(file_weir_v1_delivery, 24);
 
 /**
  * The request of AckDeliveries.
@@ -953,7 +1024,7 @@ export type AckDeliveriesRequest = Message<"weir.v1.AckDeliveriesRequest"> & {
  * Use `create(AckDeliveriesRequestSchema)` to create a new message.
  */
 export const AckDeliveriesRequestSchema: GenMessage<AckDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 23);
+  messageDesc(file_weir_v1_delivery, 25);
 
 /**
  * The response of AckDeliveries.
@@ -974,7 +1045,7 @@ export type AckDeliveriesResponse = Message<"weir.v1.AckDeliveriesResponse"> & {
  * Use `create(AckDeliveriesResponseSchema)` to create a new message.
  */
 export const AckDeliveriesResponseSchema: GenMessage<AckDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 24);
+  messageDesc(file_weir_v1_delivery, 26);
 
 /**
  * The request of NackDeliveries.
@@ -1016,7 +1087,7 @@ export type NackDeliveriesRequest = Message<"weir.v1.NackDeliveriesRequest"> & {
  * Use `create(NackDeliveriesRequestSchema)` to create a new message.
  */
 export const NackDeliveriesRequestSchema: GenMessage<NackDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 25);
+  messageDesc(file_weir_v1_delivery, 27);
 
 /**
  * The response of NackDeliveries.
@@ -1037,7 +1108,7 @@ export type NackDeliveriesResponse = Message<"weir.v1.NackDeliveriesResponse"> &
  * Use `create(NackDeliveriesResponseSchema)` to create a new message.
  */
 export const NackDeliveriesResponseSchema: GenMessage<NackDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 26);
+  messageDesc(file_weir_v1_delivery, 28);
 
 /**
  * The request of ExtendLeases.
@@ -1072,7 +1143,7 @@ export type ExtendLeasesRequest = Message<"weir.v1.ExtendLeasesRequest"> & {
  * Use `create(ExtendLeasesRequestSchema)` to create a new message.
  */
 export const ExtendLeasesRequestSchema: GenMessage<ExtendLeasesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 27);
+  messageDesc(file_weir_v1_delivery, 29);
 
 /**
  * The response of ExtendLeases.
@@ -1093,7 +1164,7 @@ export type ExtendLeasesResponse = Message<"weir.v1.ExtendLeasesResponse"> & {
  * Use `create(ExtendLeasesResponseSchema)` to create a new message.
  */
 export const ExtendLeasesResponseSchema: GenMessage<ExtendLeasesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 28);
+  messageDesc(file_weir_v1_delivery, 30);
 
 /**
  * How far a delivery has come.
@@ -1227,6 +1298,111 @@ export const AttemptOutcomeSchema: GenEnum<AttemptOutcome> = /*@__PURE__*/
   enumDesc(file_weir_v1_delivery, 1);
 
 /**
+ * Why an event has no delivery for a subscription.
+ *
+ * @generated from enum weir.v1.NoDeliveryReason
+ */
+export const NoDeliveryReason = {
+  /**
+   * There is a delivery.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED: 0,
+
+  /**
+   * The filter does not accept the event's type.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_OTHER_TYPE = 1;
+   */
+  OTHER_TYPE: 1,
+
+  /**
+   * The event fails another condition of the filter.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_FILTER_MISMATCH = 2;
+   */
+  FILTER_MISMATCH: 2,
+
+  /**
+   * The filter needs something from a payload that Weir cannot read.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_UNREADABLE_PAYLOAD = 3;
+   */
+  UNREADABLE_PAYLOAD: 3,
+
+  /**
+   * The event was erased.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_EVENT_ERASED = 4;
+   */
+  EVENT_ERASED: 4,
+
+  /**
+   * The subscription was created after the event was stored. The message says whether a recovery would send it.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_LATER_SUBSCRIPTION = 5;
+   */
+  LATER_SUBSCRIPTION: 5,
+
+  /**
+   * The subscription is a tenant's, and the event's type is not public. Never returned to a tenant.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_PRIVATE_TYPE = 6;
+   */
+  PRIVATE_TYPE: 6,
+
+  /**
+   * The subscription is a tenant's, and the event has no valid tenant id. Never returned to a tenant.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_NO_TENANT = 7;
+   */
+  NO_TENANT: 7,
+
+  /**
+   * The subscription and the event belong to different tenants. Never returned to a tenant.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_OTHER_TENANT = 8;
+   */
+  OTHER_TENANT: 8,
+
+  /**
+   * The event was dead-lettered instead of being stored. Never returned to a tenant.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_DEAD_LETTERED = 9;
+   */
+  DEAD_LETTERED: 9,
+
+  /**
+   * The event matches, and retention has removed the subscription's deliveries of that time.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_DELIVERY_REMOVED = 10;
+   */
+  DELIVERY_REMOVED: 10,
+
+  /**
+   * The event matches now, but did not when it was stored. With OpenSearch, also for the moment in which an event can be
+   * found before its deliveries are committed.
+   *
+   * @generated from enum value: NO_DELIVERY_REASON_MATCHES_NOW = 11;
+   */
+  MATCHES_NOW: 11,
+} as const;
+
+/**
+ * Why an event has no delivery for a subscription.
+ *
+ * @generated from enum weir.v1.NoDeliveryReason
+ */
+export type NoDeliveryReason = (typeof NoDeliveryReason)[keyof typeof NoDeliveryReason] | UnknownEnum;
+
+/**
+ * Describes the enum weir.v1.NoDeliveryReason.
+ */
+export const NoDeliveryReasonSchema: GenEnum<NoDeliveryReason> = /*@__PURE__*/
+  enumDesc(file_weir_v1_delivery, 2);
+
+/**
  * What a recovery recovers.
  *
  * @generated from enum weir.v1.RecoveryMode
@@ -1273,7 +1449,7 @@ export type RecoveryMode = (typeof RecoveryMode)[keyof typeof RecoveryMode] | Un
  * Describes the enum weir.v1.RecoveryMode.
  */
 export const RecoveryModeSchema: GenEnum<RecoveryMode> = /*@__PURE__*/
-  enumDesc(file_weir_v1_delivery, 2);
+  enumDesc(file_weir_v1_delivery, 3);
 
 /**
  * How far a recovery has come.
@@ -1321,7 +1497,7 @@ export type RecoveryState = (typeof RecoveryState)[keyof typeof RecoveryState] |
  * Describes the enum weir.v1.RecoveryState.
  */
 export const RecoveryStateSchema: GenEnum<RecoveryState> = /*@__PURE__*/
-  enumDesc(file_weir_v1_delivery, 3);
+  enumDesc(file_weir_v1_delivery, 4);
 
 /**
  * Inspects, repairs and pulls deliveries. A delivery is one event on its way to one subscription.
@@ -1354,6 +1530,20 @@ export const DeliveryService: GenService<{
     methodKind: "unary";
     input: typeof GetDeliveryRequestSchema;
     output: typeof GetDeliveryResponseSchema;
+  },
+  /**
+   * Returns the delivery of an event to a subscription, or says why there is none. Weir keeps no history of filters and
+   * public types, so the reason is judged by today's settings. Also needs the scope events.read.
+   *
+   * Errors: NOT_FOUND (EVENT_NOT_FOUND) if the event is not stored yet or has expired, and for a tenant token, if the
+   * tenant may not see it.
+   *
+   * @generated from rpc weir.v1.DeliveryService.ExplainDelivery
+   */
+  explainDelivery: {
+    methodKind: "unary";
+    input: typeof ExplainDeliveryRequestSchema;
+    output: typeof ExplainDeliveryResponseSchema;
   },
   /**
    * Sends a delivery again. A finished one joins the end of the queue with a fresh retry schedule, and a retrying one

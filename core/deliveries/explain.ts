@@ -1,0 +1,143 @@
+import { type StoredEvent } from "../event.ts";
+import { examine } from "../filter/examine.ts";
+import { allowedFieldsOf } from "../filter/field.ts";
+import { type Filter } from "../filter/tree.ts";
+import { WEIR_PRINCIPAL } from "../own-events.ts";
+import { UNREADABLE_REASONS } from "../payload/read.ts";
+import { describeUnmet, quoteValue } from "../subscriptions/mismatch-text.ts";
+import { findUnmet, isOnType, readsPayload } from "../subscriptions/mismatch.ts";
+import { TENANT_EXTENSION, tenantOf } from "../tenants/tenant.ts";
+import { isVisible, type Visibility } from "../tenants/visibility.ts";
+
+/** Why an event has no delivery for a subscription. NoDeliveryReason in proto/weir/v1/delivery.proto describes each reason. */
+export interface Explanation {
+  readonly reason:
+    | "OTHER_TYPE"
+    | "FILTER_MISMATCH"
+    | "UNREADABLE_PAYLOAD"
+    | "EVENT_ERASED"
+    | "LATER_SUBSCRIPTION"
+    | "PRIVATE_TYPE"
+    | "NO_TENANT"
+    | "OTHER_TENANT"
+    | "DEAD_LETTERED"
+    | "DELIVERY_REMOVED"
+    | "MATCHES_NOW";
+  readonly message: string;
+}
+
+/** A subscription's settings as they are now, and what is known of its past. */
+export interface Circumstances {
+  readonly filter: Filter | undefined;
+  /** The events that the subscription's owner may get. */
+  readonly visibility: Visibility;
+  /** The event names the owner as its tenant, but the store does not find it for that tenant. */
+  readonly isOwnerless: boolean;
+  /** It was created after the event was stored. */
+  readonly isLater: boolean;
+  /** It was changed after the event was stored. */
+  readonly isChanged: boolean;
+  /** Retention may have removed a delivery of the event. */
+  readonly mayBePurged: boolean;
+}
+
+/** The explanation for an event whose content is gone. */
+export const ERASED: Explanation = {
+  reason: "EVENT_ERASED",
+  message: "The event was erased, so it cannot be compared with the filter, and is no longer delivered.",
+};
+
+const BACKFILL = "A recovery of missing deliveries would send it.";
+
+/**
+ * Says why a stored event has no delivery for a subscription. It repeats the decision of the fan-out, with today's
+ * settings. The caller must have checked that the reader may see the event.
+ *
+ * @param reader the tenant who asks. Undefined for the operator.
+ */
+export function explainNoDelivery(
+  stored: StoredEvent,
+  circumstances: Circumstances,
+  reader: string | undefined,
+): Explanation {
+  const obstacle = findObstacle(stored, circumstances, reader);
+  const { reason, message } = withHistory(obstacle, circumstances);
+  return { reason, message: `${message} This is judged by today's settings.` };
+}
+
+function withHistory(
+  obstacle: Explanation | undefined,
+  { visibility, isLater, isChanged, mayBePurged }: Circumstances,
+): Explanation {
+  // A backfill gives even a later subscription a delivery, which retention then removes.
+  if (isLater && !mayBePurged) {
+    const outlook =
+      obstacle === undefined ? BACKFILL : `A recovery would not send it either. ${obstacle.message}`;
+    return {
+      reason: "LATER_SUBSCRIPTION",
+      message: `The subscription was created after the event was stored. ${outlook}`,
+    };
+  }
+  if (obstacle !== undefined) return obstacle;
+  if (mayBePurged)
+    return {
+      reason: "DELIVERY_REMOVED",
+      message:
+        "The event matches, and probably had a delivery, but retention has removed the records of that time.",
+    };
+  const causes = [
+    ...(isChanged ? ["the filter was different"] : []),
+    ...(visibility.tenant === undefined ? [] : ["its type was private"]),
+    "an older version could not read its payload",
+  ];
+  return {
+    reason: "MATCHES_NOW",
+    message:
+      `The event matches now. Unless it is still being stored, it did not match then: perhaps ${causes.join(", or ")}. ` +
+      BACKFILL,
+  };
+}
+
+/** What keeps the event from the subscription now. Undefined if it would get a delivery. */
+function findObstacle(
+  stored: StoredEvent,
+  { filter, visibility, isOwnerless }: Circumstances,
+  reader: string | undefined,
+): Explanation | undefined {
+  if (visibility.tenant !== undefined && !isVisible(stored.event, visibility))
+    return whyHidden(stored, visibility.tenant);
+  if (isOwnerless)
+    return {
+      reason: "NO_TENANT",
+      message:
+        "The event belongs to no tenant: the version of Weir that stored it did not accept its tenant id.",
+    };
+  if (stored.eraseTime !== undefined) return ERASED;
+  const examined = examine(stored);
+  const unmet = filter && findUnmet(filter, examined);
+  if (unmet === undefined) return undefined;
+  const message = describeUnmet(unmet, examined, allowedFieldsOf(reader));
+  const payload = unmet.some((each) => readsPayload(each) && !each.isNegated)
+    ? examined.payload()
+    : undefined;
+  if (payload?.kind === "unreadable")
+    return { reason: "UNREADABLE_PAYLOAD", message: `${message} ${UNREADABLE_REASONS[payload.reason]}` };
+  return { reason: unmet.every(isOnType) ? "OTHER_TYPE" : "FILTER_MISMATCH", message };
+}
+
+function whyHidden({ event, principal }: StoredEvent, owner: string): Explanation {
+  const tenant = tenantOf(event);
+  if (tenant === owner)
+    return {
+      reason: "PRIVATE_TYPE",
+      message: `The type ${quoteValue(event.type)} is private, and tenants get only events of public types.`,
+    };
+  const rule = `The subscription gets only events of the tenant ${quoteValue(owner)}`;
+  if (tenant !== undefined)
+    return { reason: "OTHER_TENANT", message: `${rule}, but the event's tenant is ${quoteValue(tenant)}.` };
+  const value = event.extensions.get(TENANT_EXTENSION);
+  let fact = `the event has no ${TENANT_EXTENSION} attribute`;
+  if (value !== undefined) fact = `the event's tenant is ${quoteValue(value)}, which is not a valid id`;
+  else if (principal === WEIR_PRINCIPAL) fact = "Weir's own events belong to no tenant";
+  return { reason: "NO_TENANT", message: `${rule}, but ${fact}.` };
+}

@@ -1,0 +1,168 @@
+import { type HandlerContext } from "@connectrpc/connect";
+import { formatDeadLetterName } from "#core/dead-letters/name.ts";
+import { ERASED, explainNoDelivery, type Explanation } from "#core/deliveries/explain.ts";
+import { formatEventName, parseEventName } from "#core/event-name.ts";
+import { occurredAt } from "#core/event-time.ts";
+import { type StoredEvent } from "#core/event.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
+import { type Violation } from "#core/reason.ts";
+import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
+import { ALL_EVENTS, isVisible, type Visibility } from "#core/tenants/visibility.ts";
+import { type ExplainDeliveryRequest } from "#gen/weir/v1/delivery_pb.ts";
+import { ormRead } from "#postgres/db/orm.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type DeliveryView, findDeliveryOf } from "#postgres/deliveries/read.ts";
+import { findErasedTime } from "#postgres/erasures/list.ts";
+import { readVisibility } from "#postgres/event-types/public-types.ts";
+import { factsByName } from "#postgres/journey/facts.ts";
+import { readPurges } from "#postgres/recoveries/purges.ts";
+import { findHeld } from "#postgres/retention/held-events.ts";
+import { findSubscription } from "#postgres/subscriptions/read.ts";
+import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
+import { notStored } from "../journey/not-found.ts";
+import { throwIfInvalid, valueOf } from "../rpc/errors.ts";
+import { toMicros } from "../rpc/mappers.ts";
+import { found } from "../subscriptions/errors.ts";
+import { readSubscriptionName } from "../subscriptions/names.ts";
+
+/** The event and the subscription that ExplainDelivery is asked about. */
+export interface Question {
+  readonly ref: SubscriptionRef;
+  readonly key: EventKey;
+}
+
+/** The store must be on `database`, so that an event is never seen before the deliveries that were created with it. */
+interface Sources {
+  readonly database: Database;
+  readonly store: EventLookup;
+  readonly signal: AbortSignal;
+}
+
+interface KnownEvent {
+  readonly event: StoredEvent;
+  readonly storedAt: bigint;
+  /** It has expired, and is kept only for a delivery. */
+  readonly isHeld: boolean;
+  readonly hasNamesakes: boolean;
+}
+
+/** @throws ConnectError listing every violation in the request. */
+export function readQuestion(request: ExplainDeliveryRequest, context: HandlerContext): Question {
+  const ref = readSubscriptionName(context, request.subscription, "subscription");
+  const event = parseEventName(request.event);
+  const time = request.time && toMicros(request.time);
+  const violations: Violation[] = ref.ok ? [] : [...ref.violations];
+  if (!event.ok) violations.push({ ...event.violations[0], field: "event" });
+  else if (`${event.value.source}${event.value.id}`.includes("\0")) {
+    const description = "An event name cannot contain a NUL character.";
+    violations.push({ field: "event", reason: "INVALID_NAME", description });
+  }
+  if (request.time !== undefined && time === undefined) {
+    const description = "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
+    violations.push({ field: "time", reason: "INVALID_REQUEST", description });
+  }
+  throwIfInvalid(violations);
+  return { ref: valueOf(ref), key: { ...valueOf(event), time } };
+}
+
+/**
+ * Returns the delivery of an event to a subscription, or why there is none.
+ *
+ * @throws ConnectError SUBSCRIPTION_NOT_FOUND, or EVENT_NOT_FOUND unless the caller may see the event.
+ */
+export async function explain(sources: Sources, { ref, key }: Question): Promise<DeliveryView | Explanation> {
+  const { database, signal } = sources;
+  const reader = ref.restriction.tenant;
+  const subscription = found(await findSubscription(database, ref, signal), ref);
+  // A tenant reaches only its own subscriptions. With one reading for both purposes, it is never told of a private type.
+  const visibility = await readVisibility(ormRead(database, signal), subscription.tenant ?? undefined);
+  const known = await findEvent(sources, key, reader === undefined ? ALL_EVENTS : visibility);
+  if (known === undefined) {
+    // What is left under the name of an event that is not stored can be any tenant's.
+    const answer = reader === undefined ? await explainUnstored(sources, subscription.key, key) : undefined;
+    if (answer !== undefined) return answer;
+    throw notStored({ name: formatEventName(key.source, key.id), time: key.time });
+  }
+
+  const { event, storedAt, isHeld, hasNamesakes } = known;
+  const exact = { ...key, time: occurredAt(event) };
+  const delivery = await findDeliveryOf(database, subscription.key, exact, ref.restriction, signal);
+  if (delivery !== undefined) return delivery;
+
+  const filter = parseStoredFilter(subscription.filter);
+  if (!filter.ok) throw new Error("This version of Weir cannot parse the subscription's filter. Upgrade it.");
+  const mayBePurged = await readPurges(ormRead(database, signal), subscription);
+  const circumstances = {
+    filter: filter.value,
+    visibility,
+    isOwnerless: reader === undefined && !isHeld && (await isOwnerless(sources, event, visibility)),
+    isLater: subscription.createdAt > storedAt,
+    isChanged: subscription.updatedAt > storedAt,
+    mayBePurged: mayBePurged({ occurredAt: exact.time, storedAt }),
+  };
+  const { reason, message } = explainNoDelivery(event, circumstances, reader);
+  const sentences = [message];
+  if (reader === undefined) sentences.push(...(await describeDuplicates(sources, exact)));
+  if (hasNamesakes && key.time === undefined)
+    sentences.push("Other events have the same name. To ask about one of them, give its time.");
+  return { reason, message: sentences.join(" ") };
+}
+
+async function findEvent(
+  { database, store, signal }: Sources,
+  key: EventKey,
+  visibility: Visibility,
+): Promise<KnownEvent | undefined> {
+  const stored = await store.get(key, visibility, signal);
+  const event = stored?.event ?? (await findHeld(database, key, visibility, signal));
+  if (event === undefined) return undefined;
+  const [record] = await store.findByName({ ...key, time: occurredAt(event) }, 1, visibility, signal);
+  // The copy of an expired event does not say when it was stored.
+  const storedAt = record?.storedAt ?? BigInt(event.acceptTime) * 1_000n;
+  const isHeld = stored === undefined;
+  return { event, storedAt, isHeld, hasNamesakes: !isHeld && stored.otherTimes.length > 0 };
+}
+
+/** OpenSearch keeps the tenant that an event had when it was indexed, and Weir 0.3 accepted fewer ids. */
+async function isOwnerless(
+  { store, signal }: Sources,
+  stored: StoredEvent,
+  owner: Visibility,
+): Promise<boolean> {
+  const { event } = stored;
+  if (owner.tenant === undefined || !isVisible(event, owner)) return false;
+  const key = { source: event.source, id: event.id, time: occurredAt(stored) };
+  return (await store.findByName(key, 1, owner, signal)).length === 0;
+}
+
+async function explainUnstored(
+  { database, store, signal }: Sources,
+  subscription: number,
+  key: EventKey,
+): Promise<DeliveryView | Explanation | undefined> {
+  const isAsked = (time: bigint | undefined): boolean => key.time === undefined || time === key.time;
+  // The list of erased events outlives the event and its held copy.
+  const time = await findErasedTime(database, formatEventName(key.source, key.id), signal);
+  if (time !== undefined && isAsked(time))
+    return (await findDeliveryOf(database, subscription, { ...key, time }, ALL_EVENTS, signal)) ?? ERASED;
+  const { deadLetters } = await factsByName(database, store, { ...key, time: undefined }, signal);
+  // The outcome of a dead letter that was replayed is that of its replay.
+  const letter = deadLetters.find(({ replays, eventTime }) => replays === 0 && isAsked(eventTime));
+  if (letter === undefined) return undefined;
+  return {
+    reason: "DEAD_LETTERED",
+    message: `The event was dead-lettered (${letter.reason}), and only stored events are delivered. See ${formatDeadLetterName(letter.deadLetter)}.`,
+  };
+}
+
+/** A producer that has corrected an event, or sent it again for a new subscription, expects a delivery of that one. */
+async function describeDuplicates(
+  { database, store, signal }: Sources,
+  key: EventKey & { readonly time: bigint },
+): Promise<readonly string[]> {
+  const { duplicates } = await factsByName(database, store, key, signal);
+  const own = duplicates.filter(({ eventTime }) => eventTime === key.time);
+  if (own.length === 0) return [];
+  const content = own.some(({ differs }) => differs) ? " with other content" : "";
+  return [`The event was sent again${content}, but a duplicate is never delivered. Give it a new id.`];
+}
