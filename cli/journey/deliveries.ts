@@ -65,6 +65,6 @@ function formatTime(time: Timestamp | undefined): string | undefined {
 }
 
 /** The name of an enum value, or its number if a newer server sent it. */
-function nameIn(values: Readonly<Record<string, number>>, value: number): string {
+export function nameIn(values: Readonly<Record<string, number>>, value: number): string {
   return Object.keys(values).find((name) => values[name] === value) ?? String(value);
 }

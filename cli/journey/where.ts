@@ -6,7 +6,10 @@ import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions, isTenant } from "../command/connection.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { type Timestamp } from "../command/time.ts";
+import { subscriptionName } from "../deliveries/subcommand.ts";
+import { withoutControls } from "../output/control-characters.ts";
 import { openOutput } from "../output/output.ts";
+import { answerAsJson, describeAnswer, explainOne, explainOthers, MAX_EXPLAINED } from "./explain.ts";
 import { describeJourney, journeyAsJson } from "./format.ts";
 
 type Position = Pick<LogPosition, "topic" | "partition" | "offset">;
@@ -14,6 +17,7 @@ type Position = Pick<LogPosition, "topic" | "partition" | "offset">;
 interface Options extends ConnectionOptions {
   readonly at?: Position;
   readonly time?: Timestamp;
+  readonly subscription?: string;
   readonly json?: true;
 }
 
@@ -23,9 +27,10 @@ export function define(command: WeirCommand): void {
     .description(
       "Show where an event is and how it got there: recorded in an outbox, accepted, stored, duplicate, dead-lettered, replayed, dismissed, skipped, expired or " +
         "in flight, and then its deliveries with their attempts. Responses and errors of endpoints are shown only with the " +
-        "scope subscriptions.read.\n\n" +
+        `scope subscriptions.read. With that scope, it also says why up to ${MAX_EXPLAINED} subscriptions, of the event's tenant and your own, ` +
+        "did not get the event.\n\n" +
         'On a terminal, each step is one line of text. Otherwise each step is a JSON line, such as {"time", "position", ' +
-        '"accepted": {…}}, followed by any {"inFlight"}, {"truncated"}, {"unknown"} and {"otherTime"} lines.',
+        '"accepted": {…}}, followed by any {"inFlight"}, {"truncated"}, {"unknown"}, {"otherTime"} and {"noDelivery"} lines.',
     )
     .argument("<name|source>", "the event's name (events/{source}:{id}), or its source")
     .argument("[id]", "the event's id, if the first argument is its source")
@@ -39,11 +44,15 @@ export function define(command: WeirCommand): void {
       "the event's time (RFC 3339, to the microsecond), if several share the name",
       timestamp,
     )
+    .option(
+      "--subscription <id|name>",
+      "explain only this subscription; a tenant's is tenants/TENANT/subscriptions/ID",
+    )
     .option("--json", "print JSON lines even on a terminal")
     .connectionOptions("the scope events.read")
     .exitCodes({
       0: "the event was found",
-      1: "the event was not found",
+      1: "the event, or the subscription, was not found",
       2: "invalid arguments",
       3: "the lookup failed",
     })
@@ -51,7 +60,7 @@ export function define(command: WeirCommand): void {
 }
 
 async function where(options: Options, nameOrSource: string, id?: string): Promise<number> {
-  const { at, time } = options;
+  const { at, time, subscription } = options;
   const name = id === undefined ? nameOrSource : formatEventName(nameOrSource, id);
   const { client } = connect(options, createWeirClient);
   const output = openOutput();
@@ -61,15 +70,21 @@ async function where(options: Options, nameOrSource: string, id?: string): Promi
       ...(at && { position: at }),
       ...(time && { time }),
     });
-    await output.write(
-      output.isTerminal && !options.json ? describeJourney(journey) : journeyAsJson(journey),
-    );
+    const isText = output.isTerminal && !options.json;
+    await output.write(isText ? describeJourney(journey) : journeyAsJson(journey));
+    const found = { name, time, journey };
+    const { answers, note } =
+      subscription === undefined
+        ? await explainOthers(client, found, isTenant(options))
+        : { answers: await explainOne(client, found, subscriptionName(subscription, {})), note: undefined };
+    await output.write(answers.map(isText ? describeAnswer : answerAsJson).join(""));
+    if (note !== undefined) process.stderr.write(`${withoutControls(note)}\n`);
     return 0;
   } catch (error) {
     const weirError = weirErrorOf(error);
     if (weirError === undefined || !hasCode(weirError, Code.NotFound)) throw error;
     process.stderr.write(`${weirError.message}\n`);
-    if (at === undefined && !isTenant(options))
+    if (weirError.reason === "EVENT_NOT_FOUND" && at === undefined && !isTenant(options))
       process.stderr.write(
         "To look in Kafka, add --at TOPIC/PARTITION/OFFSET with the position from the event's receipt.\n",
       );

@@ -1,11 +1,12 @@
 import { timestampFromDate } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
 import { DeliveryState, NoDeliveryReasonSchema, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
+import { type Run, runInProcess } from "../cli/command.ts";
 import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { sketch, toMessage } from "../server/events.ts";
@@ -202,5 +203,43 @@ describe("ExplainDelivery", () => {
     expect((await rejectionOf(explain("subscriptions/none", "events/a:b"))).reason).toBe(
       "SUBSCRIPTION_NOT_FOUND",
     );
+  });
+});
+
+describe("the CLI", () => {
+  async function weir(args: readonly string[], token?: string): Promise<Run> {
+    vi.stubEnv("WEIR_URL", fixture.weir.baseUrl).stubEnv("WEIR_TOKEN", token ?? (await fixture.weir.token()));
+    return runInProcess(args).finally(() => vi.unstubAllEnvs());
+  }
+
+  const reasonsIn = ({ stdout }: Run): unknown[] =>
+    stdout
+      .trim()
+      .split("\n")
+      .flatMap((line) => (JSON.parse(line) as { noDelivery?: unknown }).noDelivery ?? []);
+
+  test("says in weir where why subscriptions did not get an event", async () => {
+    const tenant = await createSubscriber(fixture, "tenants/auth0|1");
+    await tenant.subscribe({ ...PULL, filter: "subject:*" });
+    await tenant.subscribe(undefined, "all");
+    const own = await fixture.pull();
+    const [event] = await tenant.publish(PUBLIC);
+    const ofTenant = { subscription: tenant.main, reason: "FILTER_MISMATCH" };
+
+    expect(reasonsIn(await weir(["where", event!], tenant.token))).toMatchObject([ofTenant]);
+    const all = reasonsIn(await weir(["where", event!]));
+    expect(all.slice(0, 2)).toMatchObject([
+      ofTenant,
+      { subscription: expect.stringMatching(/^subscriptions/) as string },
+    ]);
+    expect(reasonsIn(await weir(["where", event!, "--subscription", own.source.slice(1)]))).toMatchObject([
+      { subscription: own.name, message: expect.stringContaining('source is "shop"') as string },
+    ]);
+    const unscoped = await weir(["where", event!], await fixture.weir.token({ scope: "events.read" }));
+    expect([unscoped.code, unscoped.stderr, reasonsIn(unscoped)]).toEqual([0, "", []]);
+    expect(await weir(["where", event!, "--subscription", "none"])).toMatchObject({
+      code: 1,
+      stderr: expect.not.stringContaining("Kafka") as string,
+    });
   });
 });

@@ -1,0 +1,107 @@
+import { styleText } from "node:util";
+
+import { NoDeliveryReason } from "../../sdk/deliveries.ts";
+import {
+  attributeOf,
+  formatTenantName,
+  type GetEventJourneyResponse,
+  type WeirClient,
+  weirErrorOf,
+} from "../../sdk/index.ts";
+import { Code, hasCode } from "../command/failure.ts";
+import { jsonLine } from "../command/json.ts";
+import { type Timestamp } from "../command/time.ts";
+import { withoutControls } from "../output/control-characters.ts";
+import { deliveryAsJson, describeDelivery, nameIn } from "./deliveries.ts";
+
+/** What ExplainDelivery says about one subscription. */
+export type Answer = Awaited<ReturnType<WeirClient["deliveries"]["explainDelivery"]>> & {
+  readonly subscription: string;
+};
+
+/** An event, and its journey. */
+interface Found {
+  readonly name: string;
+  /** The time that the user gave. */
+  readonly time: Timestamp | undefined;
+  readonly journey: GetEventJourneyResponse;
+}
+
+/** How many subscriptions are explained without being named. */
+export const MAX_EXPLAINED = 10;
+
+/** Asks why a subscription did not get an event. Returns nothing if the journey already shows its delivery. */
+export async function explainOne(
+  client: WeirClient,
+  { name, time, journey }: Found,
+  subscription: string,
+): Promise<readonly Answer[]> {
+  // A position can select another event than the first with the name.
+  const request = { subscription, event: name, time: time ?? timeOf(journey) };
+  const answer = await client.deliveries.explainDelivery(request);
+  return answer.delivery && deliveriesIn(journey).includes(answer.delivery.name)
+    ? []
+    : [{ ...answer, subscription }];
+}
+
+/**
+ * Asks why the first subscriptions that could have got a stored event did not: those of its tenant, and the caller's own.
+ * Returns nothing if the token lacks the scope, or the server is too old. A failed call does not fail the lookup of the
+ * event: `note` says why answers are missing.
+ */
+export async function explainOthers(
+  client: WeirClient,
+  found: Found,
+  isTenant: boolean,
+): Promise<{ readonly answers: readonly Answer[]; readonly note?: string }> {
+  const { journey } = found;
+  const answers: Answer[] = [];
+  if (!journey.stations.some(({ station }) => station.case === "stored")) return { answers };
+  const delivered = deliveriesIn(journey);
+  const tenant = isTenant ? undefined : attributeOf(journey.event?.cloudEvent, "tenant");
+  const pageSize = delivered.length + MAX_EXPLAINED + 1;
+  for (const parent of tenant === undefined ? [""] : [formatTenantName(tenant), ""]) {
+    try {
+      const { subscriptions } = await client.subscriptions.listSubscriptions({ parent, pageSize });
+      for (const { name } of subscriptions) {
+        if (delivered.some((each) => each.startsWith(`${name}/`))) continue;
+        if (answers.length === MAX_EXPLAINED)
+          return { answers, note: "More subscriptions have no delivery. Name one with --subscription." };
+        answers.push(...(await explainOne(client, found, name).catch(ignoreDeleted)));
+      }
+    } catch (error) {
+      const failure = weirErrorOf(error);
+      if (failure === undefined) throw error;
+      // The parent is invalid if the event's tenant attribute is no tenant id.
+      if (hasCode(failure, Code.PermissionDenied, Code.Unimplemented, Code.InvalidArgument)) continue;
+      return { answers, note: `Not every missing delivery is explained: ${failure.message}` };
+    }
+  }
+  return { answers };
+}
+
+/** Formats an answer as text. */
+export function describeAnswer({ subscription, delivery, message }: Answer): string {
+  if (delivery !== undefined) return `${describeDelivery(delivery)}\n`;
+  return `${withoutControls(subscription)}: ${styleText("yellow", "no delivery")}. ${withoutControls(message)}\n`;
+}
+
+/** Formats an answer as a JSON line. */
+export function answerAsJson({ subscription, delivery, reason, message }: Answer): string {
+  if (delivery !== undefined) return jsonLine({ delivery: deliveryAsJson(delivery) });
+  return jsonLine({ noDelivery: { subscription, reason: nameIn(NoDeliveryReason, reason), message } });
+}
+
+function ignoreDeleted(error: unknown): [] {
+  if (!hasCode(weirErrorOf(error), Code.NotFound)) throw error;
+  return [];
+}
+
+function deliveriesIn({ stations }: GetEventJourneyResponse): readonly string[] {
+  return stations.flatMap(({ station }) => (station.case === "delivery" ? [station.value.name] : []));
+}
+
+function timeOf({ event }: GetEventJourneyResponse): Timestamp | undefined {
+  const attribute = event?.cloudEvent?.attributes["time"]?.attr;
+  return attribute?.case === "ceTimestamp" ? attribute.value : event?.receiveTime;
+}
