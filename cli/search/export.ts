@@ -16,6 +16,7 @@ import { Code, hasCode, reportFailure } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
+import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { openOutput, type Output } from "../output/output.ts";
 import { formatRate, plural, showProgress } from "../output/progress.ts";
@@ -92,7 +93,9 @@ async function exportEvents(options: Options, filter = ""): Promise<number> {
   let [written, scanned] = [0, ""];
   let error: unknown;
   let encoded = 0;
+  const found = new Set<string>();
   const format = (event: Event): string => {
+    found.add(event.cloudEvent!.type);
     const line = FORMATS[options.format](event);
     if (options.format === "exact" && hidesText(event, line)) encoded += 1;
     return line;
@@ -127,6 +130,7 @@ async function exportEvents(options: Options, filter = ""): Promise<number> {
   }
   if (error === undefined) {
     if (process.stderr.isTTY) process.stderr.write(`${plural(written, "event")} written.\n`);
+    await warnOfUnknownTypes(options, filter, { found });
     return 0;
   }
   const code = stop.signal.aborted ? 3 : reportFailure(error, `weir export at ${url}`);

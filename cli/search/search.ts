@@ -3,6 +3,7 @@ import { filterArgument, integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { stopOnSignals } from "../command/stop.ts";
+import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { createResultTable } from "../output/event-table.ts";
 import { openOutput } from "../output/output.ts";
@@ -52,6 +53,7 @@ async function search(options: Options, filter = ""): Promise<number> {
   const request = { filter, orderBy: options.oldest ? "time" : "time desc", allowPartial: true };
   let [pageToken, shown, scanned] = ["", 0, ""];
   let total: string | undefined;
+  const found = new Set<string>();
   try {
     using progress = showProgress(
       process.stderr,
@@ -69,6 +71,7 @@ async function search(options: Options, filter = ""): Promise<number> {
         progress.clear();
         await output.write(format(page.events));
       }
+      for (const { cloudEvent } of page.events) found.add(cloudEvent!.type);
       shown += page.events.length;
       [pageToken, scanned] = [page.nextPageToken, describeScan(page.searchedTo, options.oldest)];
     } while (pageToken !== "" && shown < limit);
@@ -84,6 +87,7 @@ async function search(options: Options, filter = ""): Promise<number> {
       `Stopped at the default limit of ${DEFAULT_LIMIT} events. For more, raise --limit, or use weir export to get every match.\n`,
     );
   }
+  await warnOfUnknownTypes(options, filter, { found });
   return 0;
 }
 

@@ -18,6 +18,7 @@ import { UsageError } from "../command/usage-error.ts";
 import { excerpt } from "../command/layout.ts";
 import { jsonLine } from "../command/json.ts";
 import { addTenantOption, parentOf, type TenantOption } from "../deliveries/subcommand.ts";
+import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { openOutput, OutputError } from "../output/output.ts";
 import { FORMAT_OPTIONS, type FormatOptions, readFormat } from "./body-format.ts";
@@ -99,6 +100,7 @@ async function listen(options: Options, filter = ""): Promise<number> {
       await parentOf(client, options),
       filter,
     );
+    await warnOfUnknownTypes(options, filter, { subscription: subscription.name });
     process.stderr.write(
       `Forwarding ${filter === "" ? "all" : "matching"} events to ${target.url.href} through ${subscription.name}.\n` +
         `Signing secret: ${options.secretEnv === undefined ? target.secret : "from --secret-env"}\nReady. Press Ctrl-C to stop.\n`,

@@ -4,6 +4,7 @@ import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
 import { duration, integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
+import { type ConnectionOptions } from "../command/connection.ts";
 import { fromMillis } from "../command/duration.ts";
 import { choicesOf, time, valueOf } from "../command/layout.ts";
 import { EXIT_CODES } from "../command/subcommand.ts";
@@ -19,6 +20,7 @@ import {
   subscriptionName,
   WRITE_SCOPE,
 } from "../deliveries/subcommand.ts";
+import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
 import {
   backlogOf,
   describeMissingCredentials,
@@ -142,7 +144,7 @@ async function list({ client, options, print }: Context<ListOptions>): Promise<v
 }
 
 async function create(
-  { client, options, print }: Context<Settings & SecretOptions & { dryRun?: true }>,
+  { client, options, print }: Context<Settings & SecretOptions & ConnectionOptions & { dryRun?: true }>,
   id: string,
 ): Promise<void> {
   const { dryRun = false } = options;
@@ -162,10 +164,14 @@ async function create(
   );
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
+  await warnOfUnknownTypes(options, shown.subscription!.filter, { subscription: shown.subscription!.name });
   if (dryRun) process.stderr.write("The settings are valid. Nothing was created.\n");
 }
 
-async function update({ client, options, print }: Context<Settings>, id: string): Promise<void> {
+async function update(
+  { client, options, print }: Context<Settings & ConnectionOptions>,
+  id: string,
+): Promise<void> {
   const paths = pathsOf(options);
   if (paths.length === 0) throw new UsageError("Give at least one setting to change.");
   const current = await client.subscriptions.getSubscription({ name: subscriptionName(id, options) });
@@ -178,6 +184,8 @@ async function update({ client, options, print }: Context<Settings>, id: string)
     ENDPOINT_CALL,
   );
   await print([subscription!], describeSubscription(subscription!));
+  if (paths.includes("filter"))
+    await warnOfUnknownTypes(options, subscription!.filter, { subscription: name });
   process.stderr.write(describeMissingCredentials(subscription!));
 }
 

@@ -8,6 +8,7 @@ import { connectionNotices } from "../command/connection-notices.ts";
 import { reportFailure, reportWeirError } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { type Timestamp, toDate } from "../command/time.ts";
+import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { createEventTable } from "../output/event-table.ts";
 import { openOutput } from "../output/output.ts";
@@ -59,6 +60,7 @@ export function define(command: WeirCommand): void {
 async function tail(options: Options, filter = ""): Promise<number> {
   const { last, from, cursor, withData } = options;
   const { url, client } = connect(options, createWeirTailClient);
+  await warnOfUnknownTypes(options, filter);
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
   const isTable = output.isTerminal && !options.json && !withData;

@@ -242,4 +242,31 @@ describe("the CLI", () => {
       stderr: expect.not.stringContaining("Kafka") as string,
     });
   });
+
+  test("warns about unknown types, which for a tenant include the private ones", async () => {
+    const tenant = await createSubscriber(fixture);
+    await publish({ type: "com.example.stored" });
+    const types = [
+      PUBLIC,
+      PRIVATE,
+      "com.*.stored",
+      "weir.subscription.disabled",
+      "com.example.publi",
+      "org.*",
+    ];
+    const filter = types.map((type) => `type = "${type}"`).join(" OR ");
+    const warnedOf = async (args: readonly string[], token?: string) => {
+      const { code, stderr } = await weir(args, token);
+      expect(code).toBe(0);
+      return Array.from(stderr.matchAll(/^Warning: .*"(.*)"/gm), ([, type]) => type);
+    };
+    const create = ["subscriptions", "create", "typo", "--pull", "--filter", filter];
+    const update = ["subscriptions", "update", "typo", "--filter", filter];
+
+    expect(await warnedOf(create)).toEqual(types.slice(4));
+    for (const command of ["search", "export"])
+      expect(await warnedOf([command, filter])).toEqual(types.slice(4));
+    expect(await warnedOf(create, tenant.token)).toEqual(types.slice(1));
+    expect(await warnedOf([...update, "--tenant", tenant.id])).toEqual(types.slice(1));
+  });
 });
