@@ -226,6 +226,7 @@ describe("a tenant", () => {
     await using receiver = await startReceiver();
     await addEndpoint("globex", "Production", receiver.url);
     await addEndpoint("globex", "Accounting", receiver.url, `type = "${CAPTURED}"`);
+    await addEndpoint("globex", "Large", receiver.url, "data.total > 500");
     await send("globex", PLACED, "2041", "2042", "2043");
     await send("globex", "com.acme.page.viewed", "private");
     await send("someone-else", PLACED, "foreign");
@@ -240,6 +241,7 @@ describe("a tenant", () => {
     await expectText(page, "Delivered to Production");
     await expectText(page, "The endpoint does not receive this event type.");
     await expectText(page, "The endpoint was added after this event.");
+    await expectText(page, "The filter requires data.total > 500, but data.total is the number 119.99.");
     await reviewPortal(page, "event");
 
     await openSection(page, "Events");
@@ -248,6 +250,16 @@ describe("a tenant", () => {
     await send("globex", CAPTURED, "2044");
     await expectText(page, "orders/2044");
     await reviewPortal(page, "live");
+  });
+
+  it("is warned about a type that is not public", async () => {
+    const page = await openPortal("initech");
+    await page.getByText("Add endpoint").first().click();
+    await page.getByText("Advanced: filter").click();
+    await page.getByLabel("Only events that match").fill(`type = "${PLACED}" OR type = com.acme.page.viewed`);
+    await expectText(page, 'None of our event types matches "com.acme.page.viewed".');
+    expect(await page.getByText("None of our event types").count()).toBe(1);
+    await reviewPortal(page, "unknown-type");
   });
 });
 

@@ -189,3 +189,48 @@ describe("subscriptions", () => {
     await screenshot(page, "subscription-failing");
   });
 });
+
+describe("a subscription that misses events", () => {
+  it("is named on the event's page with the reason, as text", async () => {
+    const pull = { case: "pull", value: {} } as const;
+    for (const [subscriptionId, filter] of [
+      ["by-zip", "data.zip = 90210"],
+      ["by-note", 'data.note = "gift"'],
+      ["by-type", 'type = "com.acme.refund.*"'],
+    ] as const)
+      await clients.subscriptions.createSubscription({
+        subscriptionId,
+        subscription: { filter, destination: pull },
+      });
+    await clients.subscriptions.createSubscription({
+      parent: "tenants/gid:%2F%2Fshop%2F1",
+      subscriptionId: "all",
+      subscription: { destination: pull },
+    });
+    const data = JSON.stringify({ zip: "90210", note: HOSTILE_HTML });
+    const event = toMessage(
+      sketch(
+        { id: "missed", source: "shop", tenant: "gid://shop/1", datacontenttype: "application/json" },
+        data,
+      ),
+    );
+    await clients.ingest.createEvent({ event, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
+
+    const page = await suite.open("event?name=events/shop:missed");
+    const panel = page.getByRole("region", { name: "Not delivered to" });
+    await expectText(panel, 'data.zip is the text "90210", not a number');
+    await expectText(panel, "<script>alert(2)</script>");
+    await expectText(panel.getByRole("listitem").filter({ hasText: "gid://shop/1/all" }), "is private");
+    await review(page, "event-not-delivered");
+    await panel.getByLabel("Find a subscription").fill("by-type");
+    await expect.poll(() => panel.getByRole("listitem").count()).toBe(1);
+  });
+
+  it("gets a warning in its form about a type that is unknown", async () => {
+    const page = await suite.open("subscriptions");
+    await button(page, "New subscription").click();
+    await page.getByRole("textbox", { name: "Filter" }).fill('type = "com.acme.invoice.payed"');
+    await expectText(page, 'No known event type matches "com.acme.invoice.payed".');
+    await review(page, "subscription-unknown-type");
+  });
+});

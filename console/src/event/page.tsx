@@ -20,6 +20,7 @@ import { CopyAsMenu, TraceLink } from "./actions.tsx";
 import { Attributes } from "./attributes.tsx";
 import { isUnfinished, Journey } from "./journey.tsx";
 import { Neighbours } from "./neighbours.tsx";
+import { NotDelivered } from "./not-delivered.tsx";
 import { OtherTimes } from "./other-times.tsx";
 import { Payload } from "./payload.tsx";
 import { SendButton } from "./send-button.tsx";
@@ -92,6 +93,7 @@ export default function EventPage() {
           <Panel title="Journey" query={journey}>
             {(data) => <Journey journey={data} />}
           </Panel>
+          {event && journey.data && <NotDelivered event={event} time={time} journey={journey.data} />}
           {event && subject !== undefined && <Neighbours event={event} subject={subject} />}
         </div>
       </div>

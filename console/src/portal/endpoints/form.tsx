@@ -5,6 +5,7 @@ import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType } from "#sdk/event-types.ts";
+import { typesNamedIn } from "#sdk/event-types/unknown-types.ts";
 import { weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { Choices } from "../../admin/plan.tsx";
@@ -23,7 +24,7 @@ import {
 import { useDebounced } from "../../subscriptions/form/use-debounced.ts";
 import { SecretDialog } from "../../subscriptions/secret.tsx";
 import { Button } from "../../ui/button.tsx";
-import { ErrorNotice } from "../../ui/feedback.tsx";
+import { ErrorNotice, Notice } from "../../ui/feedback.tsx";
 import { TextField } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
@@ -100,6 +101,10 @@ function Form({ types, type, back, ...props }: FormProps) {
     problems.set("types", "These are too many single types for one endpoint. Choose whole groups instead.");
   const [conditionProblem] = problemsOf(condition, use(AccountContext).name);
   if (conditionProblem !== undefined) problems.set("filter", conditionProblem.message);
+
+  const unknownTypes = typesNamedIn(useDebounced(filterOf(patterns, condition))).filter(
+    ({ matches }) => !types.some((each) => matches(each.type)),
+  );
 
   const isChat = draft.format === WebhookFormat.TEMPLATE;
   const open = (name: string): void => navigate(endpointHref(name), { replace: true });
@@ -216,6 +221,11 @@ function Form({ types, type, back, ...props }: FormProps) {
             <CredentialFields {...fields} />
           </div>
         </details>
+        {unknownTypes.map(({ text }) => (
+          <Notice key={text} tone="warning">
+            None of our event types matches {text}.
+          </Notice>
+        ))}
         <ErrorNotice error={messages.length > 0 ? messages.join(" ") : save.error} />
         <div className="row">
           <Button type="submit" variant="primary" busy={save.isPending}>

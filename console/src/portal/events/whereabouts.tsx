@@ -1,15 +1,16 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@connectrpc/connect-query";
 import { Check, Minus, Send } from "lucide-react";
-import { useState } from "react";
+import { type ReactNode, useState } from "react";
 import { Link } from "wouter";
 
-import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { type Delivery, DeliveryService, DeliveryState, NoDeliveryReason } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { type Event, SearchService } from "#sdk/index.ts";
+import { messageOf } from "../../api/errors.ts";
 import { isUnfinished, StepItem } from "../../event/journey.tsx";
 import { deliveryStep, type Step } from "../../event/steps.tsx";
-import { plural, toMs } from "../../lib/format.ts";
+import { plural } from "../../lib/format.ts";
 import { href } from "../../lib/url-state.ts";
 import { lastResultOf } from "../../subscriptions/deliveries.tsx";
 import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
@@ -22,7 +23,6 @@ import { IfWritable } from "../account.tsx";
 import { explainFailure } from "../deliveries/failures.ts";
 import { ExampleDialog } from "../endpoints/example.tsx";
 import { endpointHref, endpointLabel } from "../endpoints/labels.tsx";
-import { includesType, selectionOf } from "../endpoints/selection.ts";
 import { useEndpoints } from "../queries.ts";
 
 interface WhereaboutsProps {
@@ -69,7 +69,7 @@ export function Whereabouts({ event, time, canSend }: WhereaboutsProps) {
       {all
         .filter(({ name }) => isComplete && !reached.has(name))
         .map((endpoint) => (
-          <StepItem key={endpoint.name} step={notSentStep(event, endpoint)}>
+          <NotSent key={endpoint.name} event={event} time={time} endpoint={endpoint}>
             <IfWritable>
               {canSend && destinationOf(endpoint).isPush && (
                 <Button
@@ -82,7 +82,7 @@ export function Whereabouts({ event, time, canSend }: WhereaboutsProps) {
                 </Button>
               )}
             </IfWritable>
-          </StepItem>
+          </NotSent>
         ))}
     </ol>
   );
@@ -125,14 +125,29 @@ function sentStep(delivery: Delivery, endpoint: Subscription | undefined): Step 
   return { ...step, notes };
 }
 
-function notSentStep(event: Event, endpoint: Subscription): Step {
-  const title = <>No delivery to {linkTo(endpoint)}</>;
-  return { icon: Minus, tone: "neutral", title, notes: [whyNotSent(event, endpoint)] };
+const BY_TODAY = "This is judged by today's settings.";
+
+/** The server's messages for these reasons use the operator's terms. */
+const REASONS: Readonly<Partial<Record<NoDeliveryReason, string>>> = {
+  [NoDeliveryReason.OTHER_TYPE]: `The endpoint does not receive this event type. ${BY_TODAY}`,
+  [NoDeliveryReason.LATER_SUBSCRIPTION]: "The endpoint was added after this event.",
+  [NoDeliveryReason.DELIVERY_REMOVED]: `The event matches, but its delivery is too old to be on record. ${BY_TODAY}`,
+  [NoDeliveryReason.MATCHES_NOW]: "The event matches today's settings, but did not match those of its time.",
+};
+
+interface NotSentProps extends Pick<WhereaboutsProps, "event" | "time"> {
+  readonly endpoint: Subscription;
+  readonly children: ReactNode;
 }
 
-function whyNotSent({ receiveTime, cloudEvent }: Event, { createTime, filter }: Subscription): string {
-  if (toMs(createTime ?? 0) > toMs(receiveTime ?? 0)) return "The endpoint was added after this event.";
-  if (!includesType(selectionOf(filter).patterns, cloudEvent?.type ?? ""))
-    return "The endpoint does not receive this event type.";
-  return "The event did not match the endpoint's settings at the time, or the delivery is too old to be on record.";
+function NotSent({ event, time, endpoint, children }: NotSentProps) {
+  const { data, error } = useQuery(DeliveryService.method.explainDelivery, {
+    subscription: endpoint.name,
+    event: event.name,
+    time,
+  });
+  if (data?.delivery) return <StepItem step={sentStep(data.delivery, endpoint)} />;
+  const title = <>No delivery to {linkTo(endpoint)}</>;
+  const why = error ? messageOf(error) : data && (REASONS[data.reason] ?? data.message);
+  return <StepItem step={{ icon: Minus, tone: "neutral", title, notes: [why] }}>{children}</StepItem>;
 }

@@ -22,6 +22,7 @@ import { type Kind, KINDS, webhookOf } from "../destinations/kinds.ts";
 import { type Draft, draftOf, type FieldsProps, readDraft, violationAt } from "./draft.ts";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";
+import { UnknownTypes } from "./unknown-types.tsx";
 import { SecretDialog } from "../secret.tsx";
 
 const CHOICES = Object.entries(KINDS).map(([value, { label }]) => ({ value: value as Kind, label }));
@@ -54,6 +55,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
   const formId = useId();
   const { subscription, secret: existing, problems } = readDraft(draft);
   const { label, Fields, CredentialFields } = KINDS[draft.kind];
+  const tenant = original && tenantIdIn(original.name);
   const back = href("/subscriptions", { name: original?.name });
   const open = (): void =>
     navigate(href("/subscriptions", { name: original?.name ?? `subscriptions/${draft.id}` }), {
@@ -121,7 +123,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
             if (problems.size === 0) save.mutate();
           }}
         >
-          <EventFields {...fields} />
+          <EventFields {...fields} isForTenant={tenant !== undefined} />
           <Panel
             title={original ? `${label} destination` : "Destination"}
             actions={
@@ -140,14 +142,20 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
           {CredentialFields && <CredentialFields {...fields} />}
           <RetryFields {...fields} />
         </form>
-        <Preview draft={draft} tenant={original && tenantIdIn(original.name)} />
+        <Preview draft={draft} tenant={tenant} />
       </div>
       {save.data && <SecretDialog secret={save.data} onDone={open} />}
     </Page>
   );
 }
 
-function EventFields({ draft, isNew, change, errorAt }: FieldsProps) {
+function EventFields({
+  draft,
+  isNew,
+  change,
+  errorAt,
+  isForTenant,
+}: FieldsProps & { readonly isForTenant: boolean }) {
   const filterError = errorAt("filter");
   return (
     <Panel title="Subscription">
@@ -175,6 +183,7 @@ function EventFields({ draft, isNew, change, errorAt }: FieldsProps) {
         <p className={filterError === undefined ? "muted" : "text-danger"}>
           {filterError ?? "Applies to events stored from now on. An empty filter matches every event."}
         </p>
+        <UnknownTypes filter={draft.filter} isForTenant={isForTenant} />
       </div>
     </Panel>
   );
