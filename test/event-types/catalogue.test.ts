@@ -299,7 +299,10 @@ describe("weir types", () => {
     const folder = folderWith({ "a.json": { type: "a", schema: { items: { $ref: "absent.json" } } } });
     const pushed = await types("push", folder);
     expect(pushed).toMatchObject({ code: 2, stderr: expect.stringContaining("absent.json") });
-    expect(await types("generate", "--from", folder)).toEqual(pushed);
+    expect(await types("generate", "--from", folder)).toEqual({
+      ...pushed,
+      stderr: pushed.stderr.replace("weir types push --help", "weir types generate --help"),
+    });
   });
 
   test("check skips erased events, and says so", async () => {

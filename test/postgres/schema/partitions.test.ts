@@ -71,7 +71,7 @@ test("a partition has the same statistics targets as the parent table", async ()
     return rows;
   };
   const targets = await targetsOf("events.event");
-  expect(targets).toHaveLength(11);
+  expect(targets).toHaveLength(12);
   expect(await targetsOf("events.event_2046_06")).toEqual(targets);
 });
 
