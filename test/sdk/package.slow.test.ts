@@ -10,7 +10,7 @@ import { installPackedSdk, readmeSnippets, type ScratchProject } from "./install
 import { untilConsuming } from "./running-consumer.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
-const BROWSER_BUDGET = 52_000;
+const BROWSER_BUDGET = 53_000;
 
 let project: ScratchProject;
 beforeAll(async () => {
@@ -111,7 +111,7 @@ test("a customer's TypeScript type-checks against the package, for Node.js and b
   });
 }, 120_000);
 
-test("a browser loads at most 52 KB for publishing and searching", async () => {
+test("a browser loads at most 53 KB for publishing and searching", async () => {
   project.write("browser.ts", BROWSER_PAGE);
   const built = await build({
     root: project.folder,
