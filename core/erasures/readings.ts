@@ -1,0 +1,72 @@
+import { percentDecodeBytes } from "../encoding/percent.ts";
+import { decodeUtf8Lossy } from "../encoding/utf8.ts";
+
+// Text can be escaped several times, such as a URL in JSON in a JSON string. Nothing says how often, and decoding once too
+// often destroys text: CORP\nancy would lose its n. So a search looks at every reading. No decoder checks any syntax, so
+// that text which is cut off or invalid is read too.
+
+/** Enough for five layers of JSON escapes around four of percent-encoding. */
+const MAX_READINGS = 32;
+
+const JSON_ESCAPE = /\\(?:u[\da-fA-F]{4}|["\\/bfnrt])/g;
+const CONTROLS: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "\n", r: "\r", t: "\t" };
+
+/** Decodes one layer of JSON escapes, and leaves any other backslash. */
+export function decodeJsonEscapes(text: string): string {
+  return text.replace(JSON_ESCAPE, (escape) =>
+    escape.length > 2
+      ? String.fromCharCode(parseInt(escape.slice(2), 16))
+      : (CONTROLS[escape[1]!] ?? escape[1]!),
+  );
+}
+
+const MORE = "(?:%[89ab][\\da-f])";
+/** One character in UTF-8, or else one byte, which is taken for Latin-1. */
+const PERCENT_ESCAPE = new RegExp(
+  `%[cd][\\da-f]${MORE}|%e[\\da-f]${MORE}{2}|%f[0-4]${MORE}{3}|%[\\da-f]{2}`,
+  "gi",
+);
+
+function decodePercent(text: string): string {
+  return text.replace(PERCENT_ESCAPE, (escape) =>
+    escape.length > 3
+      ? decodeUtf8Lossy(percentDecodeBytes(escape))
+      : String.fromCharCode(parseInt(escape.slice(1), 16)),
+  );
+}
+
+const URL_PART = /[\w%+.~*-]+/g;
+
+/** An encoder that escapes the @ of an address also escapes its +, so one that it wrote stands for a space. */
+function decodePlus(text: string): string {
+  if (!text.includes("%40") || !text.includes("+")) return text;
+  return text.replace(URL_PART, (part) => (part.includes("%40") ? part.replaceAll("+", " ") : part));
+}
+
+/**
+ * Yields a text, and then each other text that decoding its escapes can give, with the least decoded first. If there are too
+ * many, the last value is undefined. None is longer than the text.
+ */
+export function* readingsOf(text: string): Generator<string | undefined> {
+  const readings = [text];
+  yield text;
+  for (const reading of readings) {
+    for (const decode of [decodeJsonEscapes, decodePercent, decodePlus]) {
+      const decoded = decode(reading);
+      if (readings.includes(decoded)) continue;
+      if (readings.length === MAX_READINGS) return yield undefined;
+      readings.push(decoded);
+      yield decoded;
+    }
+  }
+}
+
+const USUAL_LAYERS = 3;
+
+/** Decodes the first few layers of escapes, of whichever kind. */
+export function decodeEscapes(text: string): string {
+  let decoded = text;
+  for (let layer = 0; layer < USUAL_LAYERS && /[\\%]/.test(decoded); layer += 1)
+    decoded = decodePercent(decodeJsonEscapes(decoded));
+  return decoded;
+}
