@@ -8,12 +8,19 @@ import { examine, type ExaminedEvent } from "../filter/examine.ts";
 import { type FullText, fullTextOf } from "../filter/full-text.ts";
 import { type Filter } from "../filter/tree.ts";
 import { type LogOffsets } from "../tail/cursor.ts";
+import { eventContains } from "./containing.ts";
+import { type TextSearch } from "./text-search.ts";
 
 /**
  * How long a process may go on without noticing an erasure: with a delivery that it has read ahead, a tail's cached events,
  * or an outdated view of the list. An erasure waits twice as long before it completes.
  */
 export const MAX_STALE_MS = 500;
+
+/** An erasure of more events needs a confirmation. */
+export const MAX_UNCONFIRMED = 10_000;
+/** How many of its matches a dry run names. */
+export const EXAMPLES = 10;
 
 /** See ErasureCounts in proto/weir/admin/v1/erasure.proto. An absent count is 0. */
 export type ErasureCounts = Partial<
@@ -26,7 +33,9 @@ export type ErasureCounts = Partial<
       | "unexaminedDeadLetters"
       | "skippedRecords"
       | "detachedPartitions"
-      | "unstoredRecords",
+      | "unstoredRecords"
+      | "unexaminedPayloads"
+      | "examinedEvents",
       number
     >
   >
@@ -50,7 +59,10 @@ export interface ErasedItem extends Item {
 
 /** What an erasure is asked to find. */
 export interface ErasureQuery {
-  readonly filter: Filter;
+  /** Only a query with a text may lack it. */
+  readonly filter: Filter | undefined;
+  /** For an erasure by text. A match must satisfy both this and the filter. */
+  readonly search?: TextSearch;
   /** When it was requested, in milliseconds since 1970. */
   readonly now: number;
   readonly topic: string;
@@ -90,17 +102,37 @@ export function isCovered(
   );
 }
 
-/** Whether an erasure has to erase this event. */
-export function isMatch(query: ErasureQuery, stored: StoredEvent): boolean {
+/** Whether an erasure has to erase this event. Undefined if it seeks a text, and cannot read the payload. */
+export function isMatch(query: ErasureQuery, stored: StoredEvent): boolean | undefined {
+  const { filter, search, now } = query;
   if (stored.eraseTime !== undefined || !isCovered(query, stored)) return false;
-  return createEvaluator(query.filter)(withoutCollisions(examine(stored), query.filter), query.now);
+  if (filter === undefined) return search !== undefined && eventContains(search, stored.event);
+  const contains = search === undefined || eventContains(search, stored.event);
+  if (contains === false) return false;
+  return createEvaluator(filter)(withoutCollisions(examine(stored), filter), now) && contains;
+}
+
+/** The matches among some events, and what they add to an erasure's counts. */
+export interface Matches {
+  readonly items: readonly Item[];
+  readonly counts: ErasureCounts;
+}
+
+/** Applies {@link isMatch} to events. */
+export function matchEvents(query: ErasureQuery, events: readonly StoredEvent[]): Matches {
+  const verdicts = events.map((each) => isMatch(query, each));
+  const items = events.filter((_, index) => verdicts[index] === true).map(eventItem);
+  const unexaminedPayloads = verdicts.filter((verdict) => verdict === undefined).length;
+  const read = query.search && { examinedEvents: events.length, unexaminedPayloads };
+  return { items, counts: { events: items.length, ...read } };
 }
 
 /**
  * Whether a search can find an event that {@link isMatch} rejects: by a hashed word, or by negating a condition on a payload
  * that an earlier version could not read when it stored the event.
  */
-export function mayFindTooMuch(filter: Filter): boolean {
+export function mayFindTooMuch(filter: Filter | undefined): boolean {
+  if (filter === undefined) return true;
   if (filter.kind === "and" || filter.kind === "or") return filter.of.some(mayFindTooMuch);
   return filter.kind === "not" ? costOf(filter.of) > 0 : hashedWords(filter).length > 0;
 }

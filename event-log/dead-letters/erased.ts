@@ -1,5 +1,8 @@
+import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type IndexedRecord, matchesIndexedRecord } from "#core/dead-letters/replay.ts";
+import { encodeUtf8 } from "#core/encoding/utf8.ts";
+import { recordContains } from "#core/erasures/containing.ts";
 import {
   deadLetterItem,
   type ErasureQuery,
@@ -9,6 +12,7 @@ import {
   type Item,
 } from "#core/erasures/erasure.ts";
 import { type InvalidRecord, judgeInvalidRecord } from "#core/erasures/invalid-records.ts";
+import { type TextSearch } from "#core/erasures/text-search.ts";
 
 import { type DeadLetterBulkReader } from "./bulk-reader.ts";
 import { type DeadLetterLookup } from "./reader.ts";
@@ -29,7 +33,7 @@ export interface IndexRow
 export interface Judged<Cursor> {
   /** For each match, the dead letter and, if its record is a valid event, that event. */
   readonly matches: readonly (readonly Item[])[];
-  /** How many were judged, and for how many of those the filter could not be decided. */
+  /** How many were judged, and for how many of those the query could not be decided. */
   readonly count: number;
   readonly undecided: number;
   /** Where to continue; undefined after the last dead letter. */
@@ -71,15 +75,35 @@ async function judge(
   const read = await reader.read({ ...row, writtenAt: Number(row.time / 1_000n) });
   const letter = read?.ok === true && matchesIndexedRecord(read.value, row) ? read.value : undefined;
   const decoded = letter && decodeRecord({ ...letter, ...letter.position });
-  if (decoded?.ok === true)
-    return isMatch(query, decoded.value) ? [deadLetterItem(row), eventItem(decoded.value)] : [];
+  if (decoded?.ok === true) {
+    const verdict = isMatch(query, decoded.value);
+    if (verdict === undefined) return undefined;
+    return verdict ? [deadLetterItem(row), eventItem(decoded.value)] : [];
+  }
   const record = {
     position: { topic, partition, offset },
     acceptTime: Number(row.recordTime / 1_000n),
     attributes,
     value: letter?.value ?? row.preview,
   };
-  const matches = isCovered(query, record) && judgeInvalidRecord(query.filter, record, query.now);
-  if (matches === undefined) return undefined;
-  return matches ? [deadLetterItem(row)] : [];
+  if (!isCovered(query, record)) return [];
+  const { filter, search, now } = query;
+  const verdicts = [
+    filter === undefined || judgeInvalidRecord(filter, record, now),
+    search === undefined || contains(search, row, letter),
+  ];
+  if (verdicts.includes(false)) return [];
+  return verdicts.includes(undefined) ? undefined : [deadLetterItem(row)];
+}
+
+function contains(search: TextSearch, row: IndexRow, letter: DeadLetter | undefined): boolean | undefined {
+  // The index has only a part of a record that is gone.
+  if (letter === undefined)
+    return recordContains(search, [row.preview, encodeUtf8(row.attributes?.subject ?? "")]) || undefined;
+  // Weir's own headers name the sender, who is not what an event is about.
+  const headers = letter.headers.filter(([name]) => !name.startsWith("weir-")).map(([, value]) => value);
+  return recordContains(
+    search,
+    [letter.key, letter.value, ...headers].filter((part) => part !== null),
+  );
 }

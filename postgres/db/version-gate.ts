@@ -12,6 +12,7 @@ import { queryRow } from "./connection.ts";
 const FEATURES = [
   "the version gate", // level 1
   "tenant ids with special characters", // level 2
+  "erasure by text", // level 3
 ] as const;
 
 /** A feature that needs every process to know it. */

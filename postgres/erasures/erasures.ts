@@ -31,6 +31,8 @@ const MAX_OPEN = 100;
 const IS_RUNNING = sql`${erasures.state} = 'RUNNING'`;
 /** A cancelled erasure still erases what it has listed. */
 const IS_OPEN = sql`(${IS_RUNNING} or ${erasures.erasedItem} < ${erasures.lastItem})`;
+/** A dry run that has ended could be mistaken for an erasure. */
+const IS_LISTED = sql`(${IS_RUNNING} or not coalesce((${erasures.scan} -> 'isDryRun')::boolean, false))`;
 const leases = createLeases(erasures);
 
 /** The changes that end an erasure. */
@@ -90,7 +92,12 @@ export function listErasures(
   signal?: AbortSignal,
 ): Promise<readonly ErasureRow[]> {
   const isOlder: SQL | undefined = before === undefined ? undefined : lt(erasures.id, before);
-  return ormRead(db, signal).select().from(erasures).where(isOlder).orderBy(desc(erasures.id)).limit(limit);
+  return ormRead(db, signal)
+    .select()
+    .from(erasures)
+    .where(and(IS_LISTED, isOlder))
+    .orderBy(desc(erasures.id))
+    .limit(limit);
 }
 
 /** A value that changes whenever something has been erased; "" if nothing ever was. */

@@ -1,4 +1,4 @@
-import { type ErasureQuery, eventItem, isMatch, type Item } from "#core/erasures/erasure.ts";
+import { type ErasureQuery, type Matches, matchEvents } from "#core/erasures/erasure.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type FullKey } from "#core/store/writer.ts";
 
@@ -14,11 +14,11 @@ export async function matchHeldEvents(
   db: Database,
   query: ErasureQuery,
   after: FullKey | undefined,
-): Promise<{ readonly items: readonly Item[]; readonly next: FullKey | undefined }> {
+): Promise<Matches & { readonly next: FullKey | undefined }> {
   const held = await transaction(db, (tx) => listHeld(tx, after, PAGE_SIZE));
   const last = held[PAGE_SIZE - 1];
   return {
-    items: held.filter((each) => isMatch(query, each)).map(eventItem),
+    ...matchEvents(query, held),
     next: last && { occurredAt: occurredAt(last), source: last.event.source, eventId: last.event.id },
   };
 }

@@ -1,17 +1,20 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { canonicalName, type ErasedItem } from "#core/erasures/erasure.ts";
+import { type Containing, MIN_TEXT_CHARACTERS } from "#core/erasures/scan.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { type Result } from "#core/reason.ts";
 import { describeStall } from "#core/stalled-job.ts";
-import { reject, type ViolationCollector } from "#core/violations.ts";
+import { createViolationCollector, reject, type ViolationCollector } from "#core/violations.ts";
 import {
   type ErasedItem as ItemMessage,
   type ErasedItemSchema,
   type ErasureSchema,
   ErasureState,
+  type StartErasureRequest,
 } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { isLeased } from "#postgres/db/lease.ts";
 import { type ErasureRow } from "#postgres/erasures/erasures.ts";
+import { readFilter } from "../rpc/filter.ts";
 import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
 
 type ErasureMessage = MessageInitShape<typeof ErasureSchema>;
@@ -46,10 +49,11 @@ export function toDryRunMessage(planned: Planned): ErasureMessage {
   return { ...toPlannedFields(planned), dryRun: true, state: ErasureState.COMPLETED };
 }
 
-/** Converts an erasure to its message, which never has the filter. */
+/** Converts an erasure to its message, which never has the filter or the text. */
 export function toErasureMessage(row: ErasureRow): ErasureMessage {
   return {
-    ...toPlannedFields(row),
+    ...toPlannedFields({ ...row, counts: countsOf(row) }),
+    ...toScanFields(row),
     name: formatErasureName(row.id),
     state: ErasureState[row.state],
     waitingFor: row.state === "RUNNING" ? waitOf(row, Date.now()) : (row.waitingFor ?? ""),
@@ -57,6 +61,22 @@ export function toErasureMessage(row: ErasureRow): ErasureMessage {
     unreachedOutboxes: row.unreachedOutboxes.map(formatOutboxName),
     updateTime: fromMicros(row.updatedAt),
     endTime: fromOptionalMicros(row.endedAt),
+  };
+}
+
+function countsOf({ scan, counts }: ErasureRow): ErasureRow["counts"] {
+  if (scan?.isDryRun === true) return scan.counted;
+  return scan?.isCounting === true ? { examinedEvents: scan.counted.examinedEvents ?? 0 } : counts;
+}
+
+function toScanFields({ scan, state, phase, cursor }: ErasureRow) {
+  if (scan === null) return {};
+  return {
+    byText: true,
+    dryRun: scan.isDryRun,
+    counting: scan.isCounting && state === "RUNNING",
+    scanTime: fromOptionalMicros(phase === "EVENTS" && cursor !== null ? BigInt(cursor[0]!) : null),
+    examples: [...scan.examples],
   };
 }
 
@@ -93,6 +113,31 @@ export function checkText(field: string, text: string, violations: ViolationColl
       "INVALID_REQUEST",
       `${field} must have at most ${MAX_TEXT_LENGTH} characters, and no NUL.`,
     );
+}
+
+/** Returns what a request with `containing` asks for, or all its violations. They never quote the text. */
+export function readContaining({ filter, reason, containing }: StartErasureRequest): Result<Containing> {
+  const violations = createViolationCollector();
+  const text = containing?.text.trim() ?? "";
+  const narrowing = containing?.filter ?? "";
+  checkText("reason", reason, violations);
+  checkText("containing.text", text, violations);
+  if (Array.from(text.slice(0, MAX_TEXT_LENGTH).normalize()).length < MIN_TEXT_CHARACTERS)
+    violations.add(
+      "containing.text",
+      "INVALID_REQUEST",
+      `The text needs at least ${MIN_TEXT_CHARACTERS} characters. A shorter one would match too much.`,
+    );
+  if (filter !== "")
+    violations.add(
+      "filter",
+      "INVALID_REQUEST",
+      "With containing, leave filter empty and use containing.filter. An older server would erase all that filter matches.",
+    );
+  const parsed = readFilter(narrowing);
+  for (const { reason: code, description, metadata } of parsed.ok ? [] : parsed.violations)
+    violations.add("containing.filter", code, description, metadata);
+  return violations.result(() => ({ text, filter: narrowing }));
 }
 
 /** Returns the valid items of a request, and adds a violation for each other. */

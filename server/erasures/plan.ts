@@ -1,4 +1,10 @@
-import { type ErasureCounts, type ErasureQuery, eventItem } from "#core/erasures/erasure.ts";
+import {
+  type ErasureCounts,
+  type ErasureQuery,
+  eventItem,
+  EXAMPLES,
+  MAX_UNCONFIRMED,
+} from "#core/erasures/erasure.ts";
 import { type Continuation } from "#core/store/search.ts";
 import { type EventReader } from "#core/store/store.ts";
 import { type FullKey } from "#core/store/writer.ts";
@@ -28,11 +34,7 @@ export interface PlanOptions {
   readonly scanMs: number;
 }
 
-/** An erasure of more events needs a confirmation. */
-export const MAX_UNCONFIRMED = 10_000;
-
 const PAGE_SIZE = 1_000;
-const EXAMPLES = 10;
 /** A limit of pages, not of time, so that a dry run and its confirmation count the same. */
 const MAX_HELD_PAGES = 200;
 

@@ -1,8 +1,9 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 
-import { type ErasedItem, type ErasureCounts } from "#core/erasures/erasure.ts";
+import { type ErasedItem, type ErasureCounts, MAX_UNCONFIRMED } from "#core/erasures/erasure.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
+import { type LogOffsets } from "#core/tail/cursor.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { type Topic } from "#event-log/topics.ts";
 import { type ErasureService, type StartErasureRequest } from "#gen/weir/admin/v1/erasure_pb.ts";
@@ -29,12 +30,13 @@ import {
   formatErasureName,
   parseErasureName,
   type Planned,
+  readContaining,
   readItems,
   toDryRunMessage,
   toErasureMessage,
   toItemMessage,
 } from "./mappers.ts";
-import { countEvents, countMatchingDeadLetters, MAX_UNCONFIRMED, type PlanOptions } from "./plan.ts";
+import { countEvents, countMatchingDeadLetters, type PlanOptions } from "./plan.ts";
 
 /** Options for {@link createErasureService}. */
 export interface ErasureServiceOptions extends PlanOptions {
@@ -42,6 +44,8 @@ export interface ErasureServiceOptions extends PlanOptions {
   /** The ids of the outboxes. */
   readonly outboxes: readonly string[];
   readonly withPermit: AdminLimiter;
+  /** Rejects while a process is running that does not know erasures by text. */
+  readonly requireTextSupport: (context: HandlerContext) => Promise<void>;
 }
 
 /** Implements weir.admin.v1.ErasureService. Workers do the erasing. */
@@ -69,7 +73,7 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
   }
 
   async function start(
-    erasure: Planned & Partial<Pick<ErasureRow, "filter" | "endOffsets">>,
+    erasure: Planned & Partial<Pick<ErasureRow, "filter" | "endOffsets" | "phase" | "scan">>,
     items: readonly ErasedItem[],
     context: HandlerContext,
   ) {
@@ -77,6 +81,34 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
     const row = await startErasure(database, { ...erasure, outboxes: [...options.outboxes] }, items);
     context.values.get(auditKey)!.outcome = { erasure: formatErasureName(row.id) };
     return toErasureMessage(row);
+  }
+
+  /** Reading every event can take hours, so a worker does even the counting. */
+  function startByText(request: StartErasureRequest, context: HandlerContext) {
+    const containing = valueOf(readContaining(request));
+    const { reason, dryRun: isDryRun = true, expectedCount } = request;
+    return withPermit(context, async (signal) => {
+      await options.requireTextSupport(context);
+      const now = Date.now();
+      const ranges = await admin.logRanges(topic);
+      const counted = isDryRun ? await countUnreachable(ranges, signal) : {};
+      const expected = expectedCount !== undefined && { expectedCount: Number(expectedCount) };
+      const erasure = {
+        ...(await plan(reason, now, {}, context)),
+        filter: JSON.stringify(containing),
+        endOffsets: toEndOffsets(ranges),
+        phase: "EVENTS",
+        scan: { isDryRun, ...expected, isCounting: true, counted, examples: [] },
+      } as const;
+      return { erasure: await start(erasure, [], context) };
+    });
+  }
+
+  async function countUnreachable(ranges: LogRanges, signal: AbortSignal): Promise<ErasureCounts> {
+    return {
+      detachedPartitions: (await options.store.usage(signal)).detached.count,
+      ...(await countNotStored(database, options, ranges, endsOf(ranges))),
+    };
   }
 
   async function find(id: bigint, signal?: AbortSignal): Promise<ErasureRow> {
@@ -88,16 +120,12 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
 
   return {
     startErasure(request, context) {
+      if (request.containing !== undefined) return startByText(request, context);
       const filter = readStart(request);
       return withPermit(context, async (signal) => {
         const now = Date.now();
         const ranges = await admin.logRanges(topic);
-        const query = {
-          filter,
-          now,
-          topic,
-          ends: new Map(Array.from(ranges, ([partition, { end }]) => [partition, end])),
-        };
+        const query = { filter, now, topic, ends: endsOf(ranges) };
         const { events, examples } = await countEvents(options, query, signal);
         if (request.dryRun === false) {
           confirmCount(events, request.expectedCount);
@@ -107,9 +135,8 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
         }
         const counts = {
           events,
-          detachedPartitions: (await options.store.usage(signal)).detached.count,
           ...(await countMatchingDeadLetters(options, query, signal)),
-          ...(await countNotStored(database, options, ranges, query.ends)),
+          ...(await countUnreachable(ranges, signal)),
         };
         return { erasure: toDryRunMessage(await plan(request.reason, now, counts, context)), examples };
       });
@@ -166,6 +193,12 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
       });
     },
   };
+}
+
+type LogRanges = Awaited<ReturnType<PlanOptions["admin"]["logRanges"]>>;
+
+function endsOf(ranges: LogRanges): LogOffsets {
+  return new Map(Array.from(ranges, ([partition, { end }]) => [partition, end]));
 }
 
 /** @throws ConnectError listing every violation in the request. */

@@ -1,3 +1,5 @@
+import { setImmediate as yieldToEventLoop } from "node:timers/promises";
+
 import {
   type ErasureCounts,
   type ErasureQuery,
@@ -5,10 +7,13 @@ import {
   isCovered,
   isMatch,
   type Item,
+  type Matches,
+  matchEvents,
   mayFindTooMuch,
 } from "#core/erasures/erasure.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type EventSummary } from "#core/event.ts";
+import { type Continuation } from "#core/store/search.ts";
 import { withinStep } from "#core/store/steps.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
@@ -17,15 +22,16 @@ import { selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { matchHeldEvents } from "#postgres/erasures/held-events.ts";
 import { STEP_ITEMS } from "#postgres/erasures/list.ts";
 
+import { addCounts } from "./erase.ts";
 import { type ErasureOptions } from "./options.ts";
 
 /** The sort key of the last thing that a search read; null before its first step. */
 type Cursor = readonly string[] | null;
 
 /** What one step of a search found. */
-export interface Found {
-  readonly items: readonly Item[];
-  readonly counts: ErasureCounts;
+export interface Found extends Matches {
+  /** How many dead letters the items stand for. They enter an erasure's counts only once they are cleared. */
+  readonly deadLetters?: number;
   /** Undefined after the last step. */
   readonly next: Cursor | undefined;
 }
@@ -34,20 +40,17 @@ export interface Found {
 export type Find = (options: ErasureOptions, query: ErasureQuery, cursor: Cursor) => Promise<Found>;
 
 const STEP_MS = 2_000;
+/** How long reading events may keep the worker's other roles waiting. */
+const BUSY_MS = 20;
 
 /** Searches the event store. */
 export const findEvents: Find = async (options, query, cursor) => {
-  const [time = "", partition, offset = "", hint] = cursor ?? [];
   const { events, next } = await options.store.page({
     filter: query.filter,
     now: query.now,
     visibility: ALL_EVENTS,
     order: "time",
-    after:
-      cursor === null
-        ? undefined
-        : { occurredAt: BigInt(time), partition: Number(partition), offset: BigInt(offset) },
-    hint: Number(hint) || undefined,
+    ...fromCursor(cursor),
     budgetMs: STEP_MS,
     size: STEP_ITEMS,
   });
@@ -56,10 +59,50 @@ export const findEvents: Find = async (options, query, cursor) => {
   return {
     items,
     counts: { events: items.length },
-    next:
-      next && [next.after.occurredAt, next.after.partition, next.after.offset, next.hint ?? 0].map(String),
+    next: next && toCursor(next),
   };
 };
+
+/** Reads every stored event that the filter allows, newest first, so that new events cannot keep it from ending. */
+export const scanEvents: Find = async ({ store }, query, cursor) => {
+  const { filter, now } = query;
+  const until = performance.now() + STEP_MS;
+  const batches = store.export({
+    filter,
+    now,
+    visibility: ALL_EVENTS,
+    order: "time desc",
+    budgetMs: STEP_MS,
+    ...fromCursor(cursor),
+  });
+  const items: Item[] = [];
+  let counts: ErasureCounts = {};
+  for await (const { events, next } of batches) {
+    let busySince = performance.now();
+    for (const event of events) {
+      const matches = matchEvents(query, [event]);
+      items.push(...matches.items);
+      counts = addCounts(counts, matches.counts);
+      if (performance.now() - busySince < BUSY_MS) continue;
+      await yieldToEventLoop();
+      busySince = performance.now();
+    }
+    // A step ends only between batches. Otherwise a slow store would yield one event for each batch that is read.
+    if (next !== undefined && (items.length >= STEP_ITEMS || performance.now() >= until))
+      return { items, counts, next: toCursor(next) };
+  }
+  return { items, counts, next: undefined };
+};
+
+function toCursor({ after, hint = 0 }: Continuation): Cursor {
+  return [after.occurredAt, after.partition, after.offset, hint].map(String);
+}
+
+function fromCursor(cursor: Cursor) {
+  const [time = "", partition, offset = "", hint] = cursor ?? [];
+  const after = { occurredAt: BigInt(time), partition: Number(partition), offset: BigInt(offset) };
+  return { after: cursor === null ? undefined : after, hint: Number(hint) || undefined };
+}
 
 /** Reads what a search has found, and returns the items of the events that do match. */
 async function confirm(
@@ -75,7 +118,7 @@ async function confirm(
       eventId: each.event.id,
     }));
     for (const stored of await store.fetch(db.pool, keys))
-      if (stored !== undefined && isMatch(query, stored)) items.push(eventItem(stored));
+      if (stored !== undefined && isMatch(query, stored) === true) items.push(eventItem(stored));
     rest = rest.slice(keys.length);
   }
   return items;
@@ -85,10 +128,9 @@ async function confirm(
 export const findHeldEvents: Find = async ({ db }, query, cursor) => {
   const [time = "", source = "", eventId = ""] = cursor ?? [];
   const after = cursor === null ? undefined : { occurredAt: BigInt(time), source, eventId };
-  const { items, next } = await matchHeldEvents(db, query, after);
+  const { next, ...matches } = await matchHeldEvents(db, query, after);
   return {
-    items,
-    counts: { events: items.length },
+    ...matches,
     next: next && [String(next.occurredAt), next.source, next.eventId],
   };
 };
@@ -110,6 +152,7 @@ export const findDeadLetters: Find = async ({ db, admin, group, letters }, query
   );
   return {
     items: matches.flat(),
+    deadLetters: matches.length,
     counts: { unexaminedDeadLetters: undecided },
     next: next && [next.time, next.topic, next.partition, next.offset].map(String),
   };

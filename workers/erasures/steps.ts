@@ -1,4 +1,6 @@
 import { type ErasureQuery } from "#core/erasures/erasure.ts";
+import { type Containing } from "#core/erasures/scan.ts";
+import { createTextSearch } from "#core/erasures/text-search.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { describeUnerasedCopy } from "#event-store/index.ts";
@@ -14,8 +16,9 @@ import { addItems } from "#postgres/erasures/list.ts";
 import { countNotStored } from "#postgres/erasures/storing.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
+import { addToScan, afterCounting } from "./count.ts";
 import { addCounts, eraseListed } from "./erase.ts";
-import { type Find, findDeadLetters, findEvents, findHeldEvents } from "./find.ts";
+import { type Find, findDeadLetters, findEvents, findHeldEvents, scanEvents } from "./find.ts";
 import { type ErasureOptions } from "./options.ts";
 
 // An erasure goes through these phases:
@@ -26,6 +29,8 @@ import { type ErasureOptions } from "./options.ts";
 //
 // A step of a search adds its matches to the list, in the transaction that saves its cursor. Whatever is listed is erased
 // before the next step. So any worker can go on after a crash. An erasure that applies an exported list searches nothing.
+//
+// An erasure by text first goes from EVENTS to DEAD_LETTERS only to count, and lists nothing. Its dry run ends there.
 
 /** If storing takes longer than this, what is stored already is erased meanwhile. */
 const PATIENCE_MS = 5_000;
@@ -40,7 +45,7 @@ export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure)
     case "STORING":
       return awaitStoring(options, erasure);
     case "EVENTS":
-      return search(options, erasure, findEvents, "HELD");
+      return search(options, erasure, erasure.scan === null ? findEvents : scanEvents, "HELD");
     case "HELD":
       return search(options, erasure, findHeldEvents, "DEAD_LETTERS");
     case "DEAD_LETTERS":
@@ -79,7 +84,11 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
   return advance(options, erasure, {
     phase: erasure.filter === null ? "ENDING" : "EVENTS",
     isLastPass,
-    counts: { ...counts, unexaminedDeadLetters: 0 },
+    counts: {
+      ...counts,
+      unexaminedDeadLetters: 0,
+      ...(erasure.scan && { examinedEvents: 0, unexaminedPayloads: 0 }),
+    },
     // What was listed before may have been stored, or have got deliveries, since it was erased.
     erasedItem: 0n,
   });
@@ -91,12 +100,21 @@ async function search(
   find: Find,
   nextPhase: ClaimedErasure["phase"],
 ): Promise<boolean> {
-  const { items, counts, next } = await find(options, queryOf(options, erasure), erasure.cursor);
+  const found = await find(options, queryOf(options, erasure), erasure.cursor);
+  const { items, counts, next } = found;
+  const position = { phase: next === undefined ? nextPhase : erasure.phase, cursor: next ?? null };
+  if (erasure.scan?.isCounting === true) {
+    const scan = addToScan(erasure.scan, erasure.phase, found);
+    return advance(
+      options,
+      erasure,
+      position.phase === "STORING" ? afterCounting(scan) : { ...position, scan },
+    );
+  }
   const by = { erasedAt: BigInt(Date.now()) * 1_000n, erasedBy: erasure.startedBy };
   const listed = items.map((item) => ({ ...item, ...by }));
   await saveProgress(options.db, erasure, async (tx) => ({
-    phase: next === undefined ? nextPhase : erasure.phase,
-    cursor: next ?? null,
+    ...position,
     counts: addCounts(erasure.counts, counts),
     lastItem: listed.length === 0 ? erasure.lastItem : await addItems(tx, erasure.id, listed),
   }));
@@ -114,10 +132,17 @@ async function wait({ db }: ErasureOptions, erasure: ClaimedErasure, why: Change
 }
 
 function queryOf({ topic }: ErasureOptions, erasure: ClaimedErasure): ErasureQuery {
-  const parsed = parseStoredFilter(erasure.filter ?? "");
-  if (!parsed.ok || parsed.value === undefined)
+  const containing = erasure.scan === null ? undefined : (JSON.parse(erasure.filter!) as Containing);
+  const parsed = parseStoredFilter(containing?.filter ?? erasure.filter ?? "");
+  if (!parsed.ok || (parsed.value ?? containing) === undefined)
     throw new Error("This worker cannot parse the erasure's filter. Upgrade it.");
-  return { filter: parsed.value, now: Number(erasure.startedAt / 1_000n), topic, ends: endsOf(erasure) };
+  return {
+    filter: parsed.value,
+    ...(containing && { search: createTextSearch(containing.text) }),
+    now: Number(erasure.startedAt / 1_000n),
+    topic,
+    ends: endsOf(erasure),
+  };
 }
 
 function endsOf({ endOffsets }: ClaimedErasure): LogOffsets {

@@ -1,4 +1,5 @@
 import { type ErasureCounts } from "#core/erasures/erasure.ts";
+import { type Scan } from "#core/erasures/scan.ts";
 
 import { boolean, jsonb, pgSchema, sql, text, uuid } from "../../db/drizzle.ts";
 import { int8, timestampMicros } from "../../db/columns.ts";
@@ -14,6 +15,7 @@ export const erasures = admin.table("erasure", {
     .$type<"STORING" | "EVENTS" | "HELD" | "DEAD_LETTERS" | "ENDING">()
     .notNull()
     .default("STORING"),
+  /** With `scan`, it is a Containing as JSON. */
   filter: text(),
   reason: text().notNull(),
   endOffsets: jsonb("end_offsets").$type<Readonly<Record<number, string>>>(),
@@ -36,6 +38,7 @@ export const erasures = admin.table("erasure", {
   erasedAt: timestampMicros("erased_at"),
   endedAt: timestampMicros("ended_at"),
   ...leaseColumns(),
+  scan: jsonb().$type<Scan>(),
 });
 
 /** The list of erased events and dead letters. */

@@ -15,6 +15,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
 import { startReceiver } from "../../deliveries/receiver.ts";
+import { expectSpellingsErased } from "../../erasures/containing-cases.ts";
 import { erase, rewind, textOf } from "../../erasures/fixture.ts";
 import { type Clients, rejectionOf } from "../../server/clients.ts";
 import { publish } from "../../server/dead-letters/poison.ts";
@@ -167,6 +168,9 @@ test("an erased text is in no document, response, tail or dead letter, even afte
   expect((await search.searchEvents({ filter: marker })).events).toEqual([]);
   expect(await deadLetters()).toEqual([]);
 });
+
+test("an erasure by text finds it however it is written, and spares longer addresses", () =>
+  expectSpellingsErased(fixture));
 
 test("an expired event is held for its delivery, can be erased there, and does not come back", async () => {
   const queue = await fixture.pull();

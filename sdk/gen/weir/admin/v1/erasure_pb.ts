@@ -13,23 +13,23 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/erasure.proto.
  */
 export const file_weir_admin_v1_erasure: GenFile = /*@__PURE__*/
-  fileDesc("Cht3ZWlyL2FkbWluL3YxL2VyYXN1cmUucHJvdG8SDXdlaXIuYWRtaW4udjEirAMKB0VyYXN1cmUSDAoEbmFtZRgBIAEoCRIqCgVzdGF0ZRgCIAEoDjIbLndlaXIuYWRtaW4udjEuRXJhc3VyZVN0YXRlEg8KB2RyeV9ydW4YAyABKAgSLAoGY291bnRzGAQgASgLMhwud2Vpci5hZG1pbi52MS5FcmFzdXJlQ291bnRzEjUKEWthZmthX2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZyZWFzb24YBiABKAkSEwoLd2FpdGluZ19mb3IYByABKAkSDQoFZXJyb3IYCCABKAkSGgoSdW5yZWFjaGVkX291dGJveGVzGAkgAygJEhIKCnN0YXJ0ZWRfYnkYCiABKAkSLgoKc3RhcnRfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLdXBkYXRlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLcAQoNRXJhc3VyZUNvdW50cxIOCgZldmVudHMYASABKAMSFAoMZGVhZF9sZXR0ZXJzGAIgASgDEhwKFGNhbmNlbGxlZF9kZWxpdmVyaWVzGAMgASgDEhYKDm91dGJveF9lbnRyaWVzGAQgASgDEh8KF3VuZXhhbWluZWRfZGVhZF9sZXR0ZXJzGAUgASgDEhcKD3NraXBwZWRfcmVjb3JkcxgGIAEoAxIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAcgASgDEhgKEHVuc3RvcmVkX3JlY29yZHMYCCABKAMimQEKCkVyYXNlZEl0ZW0SDAoEbmFtZRgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCgh0aW1lbGVzcxgDIAEoCBIuCgplcmFzZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgllcmFzZWRfYnkYBSABKAkijAEKE1N0YXJ0RXJhc3VyZVJlcXVlc3QSEwoGZmlsdGVyGAEgASgJQgOAAQESDgoGcmVhc29uGAIgASgJEhsKDmV4cGVjdGVkX2NvdW50GAMgASgDSACIAQESFAoHZHJ5X3J1bhgEIAEoCEgBiAEBQhEKD19leHBlY3RlZF9jb3VudEIKCghfZHJ5X3J1biJRChRTdGFydEVyYXN1cmVSZXNwb25zZRInCgdlcmFzdXJlGAEgASgLMhYud2Vpci5hZG1pbi52MS5FcmFzdXJlEhAKCGV4YW1wbGVzGAIgAygJIiEKEUdldEVyYXN1cmVSZXF1ZXN0EgwKBG5hbWUYASABKAkiPQoSR2V0RXJhc3VyZVJlc3BvbnNlEicKB2VyYXN1cmUYASABKAsyFi53ZWlyLmFkbWluLnYxLkVyYXN1cmUiPAoTTGlzdEVyYXN1cmVzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCSJZChRMaXN0RXJhc3VyZXNSZXNwb25zZRIoCghlcmFzdXJlcxgBIAMoCzIWLndlaXIuYWRtaW4udjEuRXJhc3VyZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiJAoUQ2FuY2VsRXJhc3VyZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSJAChVDYW5jZWxFcmFzdXJlUmVzcG9uc2USJwoHZXJhc3VyZRgBIAEoCzIWLndlaXIuYWRtaW4udjEuRXJhc3VyZSI/ChZMaXN0RXJhc2VkSXRlbXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJIlwKF0xpc3RFcmFzZWRJdGVtc1Jlc3BvbnNlEigKBWl0ZW1zGAEgAygLMhkud2Vpci5hZG1pbi52MS5FcmFzZWRJdGVtEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJ6ChdBcHBseUVyYXNlZEl0ZW1zUmVxdWVzdBItCgVpdGVtcxgBIAMoCzIZLndlaXIuYWRtaW4udjEuRXJhc2VkSXRlbUIDgAEBEg4KBnJlYXNvbhgCIAEoCRIUCgdkcnlfcnVuGAMgASgISACIAQFCCgoIX2RyeV9ydW4iQwoYQXBwbHlFcmFzZWRJdGVtc1Jlc3BvbnNlEicKB2VyYXN1cmUYASABKAsyFi53ZWlyLmFkbWluLnYxLkVyYXN1cmUqggEKDEVyYXN1cmVTdGF0ZRIdChlFUkFTVVJFX1NUQVRFX1VOU1BFQ0lGSUVEEAASGQoVRVJBU1VSRV9TVEFURV9SVU5OSU5HEAESGwoXRVJBU1VSRV9TVEFURV9DT01QTEVURUQQAhIbChdFUkFTVVJFX1NUQVRFX0NBTkNFTExFRBADMq0FCg5FcmFzdXJlU2VydmljZRJpCgxTdGFydEVyYXN1cmUSIi53ZWlyLmFkbWluLnYxLlN0YXJ0RXJhc3VyZVJlcXVlc3QaIy53ZWlyLmFkbWluLnYxLlN0YXJ0RXJhc3VyZVJlc3BvbnNlIhCK5xgMZXZlbnRzLmVyYXNlEmYKCkdldEVyYXN1cmUSIC53ZWlyLmFkbWluLnYxLkdldEVyYXN1cmVSZXF1ZXN0GiEud2Vpci5hZG1pbi52MS5HZXRFcmFzdXJlUmVzcG9uc2UiE5ACAYrnGAxldmVudHMuZXJhc2USbAoMTGlzdEVyYXN1cmVzEiIud2Vpci5hZG1pbi52MS5MaXN0RXJhc3VyZXNSZXF1ZXN0GiMud2Vpci5hZG1pbi52MS5MaXN0RXJhc3VyZXNSZXNwb25zZSITkAIBiucYDGV2ZW50cy5lcmFzZRJsCg1DYW5jZWxFcmFzdXJlEiMud2Vpci5hZG1pbi52MS5DYW5jZWxFcmFzdXJlUmVxdWVzdBokLndlaXIuYWRtaW4udjEuQ2FuY2VsRXJhc3VyZVJlc3BvbnNlIhCK5xgMZXZlbnRzLmVyYXNlEnUKD0xpc3RFcmFzZWRJdGVtcxIlLndlaXIuYWRtaW4udjEuTGlzdEVyYXNlZEl0ZW1zUmVxdWVzdBomLndlaXIuYWRtaW4udjEuTGlzdEVyYXNlZEl0ZW1zUmVzcG9uc2UiE5ACAYrnGAxldmVudHMuZXJhc2USdQoQQXBwbHlFcmFzZWRJdGVtcxImLndlaXIuYWRtaW4udjEuQXBwbHlFcmFzZWRJdGVtc1JlcXVlc3QaJy53ZWlyLmFkbWluLnYxLkFwcGx5RXJhc2VkSXRlbXNSZXNwb25zZSIQiucYDGV2ZW50cy5lcmFzZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Cht3ZWlyL2FkbWluL3YxL2VyYXN1cmUucHJvdG8SDXdlaXIuYWRtaW4udjEikAQKB0VyYXN1cmUSDAoEbmFtZRgBIAEoCRIqCgVzdGF0ZRgCIAEoDjIbLndlaXIuYWRtaW4udjEuRXJhc3VyZVN0YXRlEg8KB2RyeV9ydW4YAyABKAgSLAoGY291bnRzGAQgASgLMhwud2Vpci5hZG1pbi52MS5FcmFzdXJlQ291bnRzEjUKEWthZmthX2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZyZWFzb24YBiABKAkSEwoLd2FpdGluZ19mb3IYByABKAkSDQoFZXJyb3IYCCABKAkSGgoSdW5yZWFjaGVkX291dGJveGVzGAkgAygJEhIKCnN0YXJ0ZWRfYnkYCiABKAkSLgoKc3RhcnRfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLdXBkYXRlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdieV90ZXh0GA4gASgIEhAKCGNvdW50aW5nGA8gASgIEi0KCXNjYW5fdGltZRgQIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIZXhhbXBsZXMYESADKAkikgIKDUVyYXN1cmVDb3VudHMSDgoGZXZlbnRzGAEgASgDEhQKDGRlYWRfbGV0dGVycxgCIAEoAxIcChRjYW5jZWxsZWRfZGVsaXZlcmllcxgDIAEoAxIWCg5vdXRib3hfZW50cmllcxgEIAEoAxIfChd1bmV4YW1pbmVkX2RlYWRfbGV0dGVycxgFIAEoAxIXCg9za2lwcGVkX3JlY29yZHMYBiABKAMSGwoTZGV0YWNoZWRfcGFydGl0aW9ucxgHIAEoAxIYChB1bnN0b3JlZF9yZWNvcmRzGAggASgDEhsKE3VuZXhhbWluZWRfcGF5bG9hZHMYCSABKAMSFwoPZXhhbWluZWRfZXZlbnRzGAogASgDIpkBCgpFcmFzZWRJdGVtEgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIdGltZWxlc3MYAyABKAgSLgoKZXJhc2VfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJZXJhc2VkX2J5GAUgASgJIsABChNTdGFydEVyYXN1cmVSZXF1ZXN0EhMKBmZpbHRlchgBIAEoCUIDgAEBEg4KBnJlYXNvbhgCIAEoCRIbCg5leHBlY3RlZF9jb3VudBgDIAEoA0gAiAEBEhQKB2RyeV9ydW4YBCABKAhIAYgBARIyCgpjb250YWluaW5nGAUgASgLMhkud2Vpci5hZG1pbi52MS5Db250YWluaW5nQgOAAQFCEQoPX2V4cGVjdGVkX2NvdW50QgoKCF9kcnlfcnVuIjQKCkNvbnRhaW5pbmcSEQoEdGV4dBgBIAEoCUIDgAEBEhMKBmZpbHRlchgCIAEoCUIDgAEBIlEKFFN0YXJ0RXJhc3VyZVJlc3BvbnNlEicKB2VyYXN1cmUYASABKAsyFi53ZWlyLmFkbWluLnYxLkVyYXN1cmUSEAoIZXhhbXBsZXMYAiADKAkiIQoRR2V0RXJhc3VyZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI9ChJHZXRFcmFzdXJlUmVzcG9uc2USJwoHZXJhc3VyZRgBIAEoCzIWLndlaXIuYWRtaW4udjEuRXJhc3VyZSI8ChNMaXN0RXJhc3VyZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJIlkKFExpc3RFcmFzdXJlc1Jlc3BvbnNlEigKCGVyYXN1cmVzGAEgAygLMhYud2Vpci5hZG1pbi52MS5FcmFzdXJlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIkChRDYW5jZWxFcmFzdXJlUmVxdWVzdBIMCgRuYW1lGAEgASgJIkAKFUNhbmNlbEVyYXN1cmVSZXNwb25zZRInCgdlcmFzdXJlGAEgASgLMhYud2Vpci5hZG1pbi52MS5FcmFzdXJlIj8KFkxpc3RFcmFzZWRJdGVtc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkiXAoXTGlzdEVyYXNlZEl0ZW1zUmVzcG9uc2USKAoFaXRlbXMYASADKAsyGS53ZWlyLmFkbWluLnYxLkVyYXNlZEl0ZW0SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJInoKF0FwcGx5RXJhc2VkSXRlbXNSZXF1ZXN0Ei0KBWl0ZW1zGAEgAygLMhkud2Vpci5hZG1pbi52MS5FcmFzZWRJdGVtQgOAAQESDgoGcmVhc29uGAIgASgJEhQKB2RyeV9ydW4YAyABKAhIAIgBAUIKCghfZHJ5X3J1biJDChhBcHBseUVyYXNlZEl0ZW1zUmVzcG9uc2USJwoHZXJhc3VyZRgBIAEoCzIWLndlaXIuYWRtaW4udjEuRXJhc3VyZSqCAQoMRXJhc3VyZVN0YXRlEh0KGUVSQVNVUkVfU1RBVEVfVU5TUEVDSUZJRUQQABIZChVFUkFTVVJFX1NUQVRFX1JVTk5JTkcQARIbChdFUkFTVVJFX1NUQVRFX0NPTVBMRVRFRBACEhsKF0VSQVNVUkVfU1RBVEVfQ0FOQ0VMTEVEEAMyrQUKDkVyYXN1cmVTZXJ2aWNlEmkKDFN0YXJ0RXJhc3VyZRIiLndlaXIuYWRtaW4udjEuU3RhcnRFcmFzdXJlUmVxdWVzdBojLndlaXIuYWRtaW4udjEuU3RhcnRFcmFzdXJlUmVzcG9uc2UiEIrnGAxldmVudHMuZXJhc2USZgoKR2V0RXJhc3VyZRIgLndlaXIuYWRtaW4udjEuR2V0RXJhc3VyZVJlcXVlc3QaIS53ZWlyLmFkbWluLnYxLkdldEVyYXN1cmVSZXNwb25zZSITkAIBiucYDGV2ZW50cy5lcmFzZRJsCgxMaXN0RXJhc3VyZXMSIi53ZWlyLmFkbWluLnYxLkxpc3RFcmFzdXJlc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RFcmFzdXJlc1Jlc3BvbnNlIhOQAgGK5xgMZXZlbnRzLmVyYXNlEmwKDUNhbmNlbEVyYXN1cmUSIy53ZWlyLmFkbWluLnYxLkNhbmNlbEVyYXN1cmVSZXF1ZXN0GiQud2Vpci5hZG1pbi52MS5DYW5jZWxFcmFzdXJlUmVzcG9uc2UiEIrnGAxldmVudHMuZXJhc2USdQoPTGlzdEVyYXNlZEl0ZW1zEiUud2Vpci5hZG1pbi52MS5MaXN0RXJhc2VkSXRlbXNSZXF1ZXN0GiYud2Vpci5hZG1pbi52MS5MaXN0RXJhc2VkSXRlbXNSZXNwb25zZSITkAIBiucYDGV2ZW50cy5lcmFzZRJ1ChBBcHBseUVyYXNlZEl0ZW1zEiYud2Vpci5hZG1pbi52MS5BcHBseUVyYXNlZEl0ZW1zUmVxdWVzdBonLndlaXIuYWRtaW4udjEuQXBwbHlFcmFzZWRJdGVtc1Jlc3BvbnNlIhCK5xgMZXZlbnRzLmVyYXNlYgZwcm90bzM", [file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
- * A request to erase, and its progress. The filter is never returned, and is deleted when the erasure ends.
+ * A request to erase, and its progress. The filter and the text are never returned, and are deleted when the erasure ends.
  *
  * @generated from message weir.admin.v1.Erasure
  */
 export type Erasure = Message<"weir.admin.v1.Erasure"> & {
   /**
-   * "erasures/{id}". Empty for a dry run.
+   * "erasures/{id}". Empty for a dry run without containing.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * How far it has come. A dry run is COMPLETED.
+   * How far it has come. A dry run without containing is COMPLETED at once.
    *
    * @generated from field: weir.admin.v1.ErasureState state = 2;
    */
@@ -72,7 +72,7 @@ export type Erasure = Message<"weir.admin.v1.Erasure"> & {
   waitingFor: string;
 
   /**
-   * Why its last step failed. The step is retried automatically.
+   * Why its last step failed. The step is retried automatically. If it is CANCELLED, why it refused to erase.
    *
    * @generated from field: string error = 8;
    */
@@ -112,6 +112,34 @@ export type Erasure = Message<"weir.admin.v1.Erasure"> & {
    * @generated from field: google.protobuf.Timestamp end_time = 13;
    */
   endTime?: Timestamp | undefined;
+
+  /**
+   * It was started with containing. Only then are the following fields set.
+   *
+   * @generated from field: bool by_text = 14;
+   */
+  byText: boolean;
+
+  /**
+   * It is counting the matches, and has erased nothing yet.
+   *
+   * @generated from field: bool counting = 15;
+   */
+  counting: boolean;
+
+  /**
+   * The time of the event that it has reached. It reads from the newest to the oldest. Unset while it reads none.
+   *
+   * @generated from field: google.protobuf.Timestamp scan_time = 16;
+   */
+  scanTime?: Timestamp | undefined;
+
+  /**
+   * The names of the first ten matching events that it counted.
+   *
+   * @generated from field: repeated string examples = 17;
+   */
+  examples: string[];
 };
 
 /**
@@ -128,8 +156,8 @@ export const ErasureSchema: GenMessage<Erasure> = /*@__PURE__*/
  */
 export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
   /**
-   * Events that matched and were not erased before. Of the expired events that are held for a delivery, a dry run
-   * examines only 10,000. For ApplyErasedItems, the events that were given.
+   * Events that matched and were not erased before. Of the expired events that are held for a delivery, a filter's
+   * dry run examines only 10,000. For ApplyErasedItems, the events that were given.
    *
    * @generated from field: int64 events = 1;
    */
@@ -158,7 +186,7 @@ export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
 
   /**
    * Dead letters that may match, but are left alone: their record is gone or is no valid event, and what can be read of it
-   * does not decide the filter. A dry run also counts those that it had no time for.
+   * does not decide the filter or the text. A filter's dry run also counts those that it had no time for.
    *
    * @generated from field: int64 unexamined_dead_letters = 5;
    */
@@ -184,6 +212,21 @@ export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
    * @generated from field: int64 unstored_records = 8;
    */
   unstoredRecords: bigint;
+
+  /**
+   * With containing: events that are left alone although their payload may have the text, because it is binary, in an
+   * unknown charset, or under too many layers of escapes.
+   *
+   * @generated from field: int64 unexamined_payloads = 9;
+   */
+  unexaminedPayloads: bigint;
+
+  /**
+   * With containing: the events that it has read. It begins again at 0 with each pass over the events.
+   *
+   * @generated from field: int64 examined_events = 10;
+   */
+  examinedEvents: bigint;
 };
 
 /**
@@ -249,7 +292,8 @@ export const ErasedItemSchema: GenMessage<ErasedItem> = /*@__PURE__*/
  */
 export type StartErasureRequest = Message<"weir.admin.v1.StartErasureRequest"> & {
   /**
-   * What to erase, in the language of SearchEvents. It must not be empty. It is left out of the audit entry.
+   * What to erase, in the language of SearchEvents. It must be empty if containing is set, and only then. It is left out
+   * of the audit entry.
    *
    * @generated from field: string filter = 1;
    */
@@ -275,6 +319,13 @@ export type StartErasureRequest = Message<"weir.admin.v1.StartErasureRequest"> &
    * @generated from field: optional bool dry_run = 4;
    */
   dryRun?: boolean | undefined;
+
+  /**
+   * Erase the events that contain a text, instead of those that match a filter. It is left out of the audit entry.
+   *
+   * @generated from field: weir.admin.v1.Containing containing = 5;
+   */
+  containing?: Containing | undefined;
 };
 
 /**
@@ -283,6 +334,36 @@ export type StartErasureRequest = Message<"weir.admin.v1.StartErasureRequest"> &
  */
 export const StartErasureRequestSchema: GenMessage<StartErasureRequest> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_erasure, 3);
+
+/**
+ * Selects the events and dead letters whose subject, extensions or payload contain a text. It ignores case and Unicode form,
+ * and looks through JSON escapes and percent-encoding. It does not match inside a longer run of ASCII letters and digits, nor
+ * an address inside a longer one.
+ *
+ * @generated from message weir.admin.v1.Containing
+ */
+export type Containing = Message<"weir.admin.v1.Containing"> & {
+  /**
+   * From 4 to 1,024 characters. White space at its ends is ignored.
+   *
+   * @generated from field: string text = 1;
+   */
+  text: string;
+
+  /**
+   * Reads only the events that match this filter. Empty reads every event.
+   *
+   * @generated from field: string filter = 2;
+   */
+  filter: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.Containing.
+ * Use `create(ContainingSchema)` to create a new message.
+ */
+export const ContainingSchema: GenMessage<Containing> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_erasure, 4);
 
 /**
  * The response of StartErasure.
@@ -298,7 +379,7 @@ export type StartErasureResponse = Message<"weir.admin.v1.StartErasureResponse">
   erasure?: Erasure | undefined;
 
   /**
-   * The names of the first ten matching events.
+   * The names of the first ten matching events. With containing, see Erasure.examples instead.
    *
    * @generated from field: repeated string examples = 2;
    */
@@ -310,7 +391,7 @@ export type StartErasureResponse = Message<"weir.admin.v1.StartErasureResponse">
  * Use `create(StartErasureResponseSchema)` to create a new message.
  */
 export const StartErasureResponseSchema: GenMessage<StartErasureResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 4);
+  messageDesc(file_weir_admin_v1_erasure, 5);
 
 /**
  * The request of GetErasure.
@@ -331,7 +412,7 @@ export type GetErasureRequest = Message<"weir.admin.v1.GetErasureRequest"> & {
  * Use `create(GetErasureRequestSchema)` to create a new message.
  */
 export const GetErasureRequestSchema: GenMessage<GetErasureRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 5);
+  messageDesc(file_weir_admin_v1_erasure, 6);
 
 /**
  * The response of GetErasure.
@@ -352,7 +433,7 @@ export type GetErasureResponse = Message<"weir.admin.v1.GetErasureResponse"> & {
  * Use `create(GetErasureResponseSchema)` to create a new message.
  */
 export const GetErasureResponseSchema: GenMessage<GetErasureResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 6);
+  messageDesc(file_weir_admin_v1_erasure, 7);
 
 /**
  * The request of ListErasures.
@@ -380,7 +461,7 @@ export type ListErasuresRequest = Message<"weir.admin.v1.ListErasuresRequest"> &
  * Use `create(ListErasuresRequestSchema)` to create a new message.
  */
 export const ListErasuresRequestSchema: GenMessage<ListErasuresRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 7);
+  messageDesc(file_weir_admin_v1_erasure, 8);
 
 /**
  * The response of ListErasures.
@@ -408,7 +489,7 @@ export type ListErasuresResponse = Message<"weir.admin.v1.ListErasuresResponse">
  * Use `create(ListErasuresResponseSchema)` to create a new message.
  */
 export const ListErasuresResponseSchema: GenMessage<ListErasuresResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 8);
+  messageDesc(file_weir_admin_v1_erasure, 9);
 
 /**
  * The request of CancelErasure.
@@ -429,7 +510,7 @@ export type CancelErasureRequest = Message<"weir.admin.v1.CancelErasureRequest">
  * Use `create(CancelErasureRequestSchema)` to create a new message.
  */
 export const CancelErasureRequestSchema: GenMessage<CancelErasureRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 9);
+  messageDesc(file_weir_admin_v1_erasure, 10);
 
 /**
  * The response of CancelErasure.
@@ -450,7 +531,7 @@ export type CancelErasureResponse = Message<"weir.admin.v1.CancelErasureResponse
  * Use `create(CancelErasureResponseSchema)` to create a new message.
  */
 export const CancelErasureResponseSchema: GenMessage<CancelErasureResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 10);
+  messageDesc(file_weir_admin_v1_erasure, 11);
 
 /**
  * The request of ListErasedItems.
@@ -478,7 +559,7 @@ export type ListErasedItemsRequest = Message<"weir.admin.v1.ListErasedItemsReque
  * Use `create(ListErasedItemsRequestSchema)` to create a new message.
  */
 export const ListErasedItemsRequestSchema: GenMessage<ListErasedItemsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 11);
+  messageDesc(file_weir_admin_v1_erasure, 12);
 
 /**
  * The response of ListErasedItems.
@@ -506,7 +587,7 @@ export type ListErasedItemsResponse = Message<"weir.admin.v1.ListErasedItemsResp
  * Use `create(ListErasedItemsResponseSchema)` to create a new message.
  */
 export const ListErasedItemsResponseSchema: GenMessage<ListErasedItemsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 12);
+  messageDesc(file_weir_admin_v1_erasure, 13);
 
 /**
  * The request of ApplyErasedItems.
@@ -541,7 +622,7 @@ export type ApplyErasedItemsRequest = Message<"weir.admin.v1.ApplyErasedItemsReq
  * Use `create(ApplyErasedItemsRequestSchema)` to create a new message.
  */
 export const ApplyErasedItemsRequestSchema: GenMessage<ApplyErasedItemsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 13);
+  messageDesc(file_weir_admin_v1_erasure, 14);
 
 /**
  * The response of ApplyErasedItems.
@@ -562,7 +643,7 @@ export type ApplyErasedItemsResponse = Message<"weir.admin.v1.ApplyErasedItemsRe
  * Use `create(ApplyErasedItemsResponseSchema)` to create a new message.
  */
 export const ApplyErasedItemsResponseSchema: GenMessage<ApplyErasedItemsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_erasure, 14);
+  messageDesc(file_weir_admin_v1_erasure, 15);
 
 /**
  * The state of an erasure.
@@ -592,7 +673,7 @@ export const ErasureState = {
   COMPLETED: 2,
 
   /**
-   * Stopped by CancelErasure.
+   * Stopped by CancelErasure, or refused because of expected_count.
    *
    * @generated from enum value: ERASURE_STATE_CANCELLED = 3;
    */
@@ -622,7 +703,11 @@ export const ErasureService: GenService<{
   /**
    * Starts erasing the events and dead letters that match a filter and were accepted before this call. A worker with the
    * maintain role does the work. Fails with ERASURE_COUNT_MISMATCH if expected_count is needed or wrong, and with
-   * QUERY_TIMEOUT if the matches cannot be counted in time.
+   * QUERY_TIMEOUT if the matches cannot be counted in time. A filter compares exactly, and misses other spellings.
+   *
+   * With containing, it reads the events instead, and even a dry run is a job: follow it with GetErasure. The job counts
+   * first. If expected_count is needed or wrong, it erases nothing, and ends as CANCELLED with an error. The call fails with
+   * OLDER_VERSION_RUNNING during an upgrade.
    *
    * @generated from rpc weir.admin.v1.ErasureService.StartErasure
    */
@@ -642,7 +727,7 @@ export const ErasureService: GenService<{
     output: typeof GetErasureResponseSchema;
   },
   /**
-   * Lists erasures, newest first.
+   * Lists erasures, newest first. A dry run with containing is listed only while it runs.
    *
    * @generated from rpc weir.admin.v1.ErasureService.ListErasures
    */
@@ -652,8 +737,8 @@ export const ErasureService: GenService<{
     output: typeof ListErasuresResponseSchema;
   },
   /**
-   * Stops an erasure from looking further, and forgets its filter. What it has already found is still erased. Fails with
-   * ERASURE_ENDED if it has completed.
+   * Stops an erasure from looking further, and forgets its filter and text. What it has already found is still erased.
+   * Fails with ERASURE_ENDED if it has completed.
    *
    * @generated from rpc weir.admin.v1.ErasureService.CancelErasure
    */
