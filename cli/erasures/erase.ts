@@ -10,6 +10,7 @@ import { ERASE_SCOPE, follow } from "./follow.ts";
 import { describeErasure } from "./format.ts";
 
 interface Options {
+  readonly containing?: string;
   readonly yes?: true;
   readonly reason?: string;
   readonly expectedCount?: number;
@@ -19,17 +20,24 @@ interface Options {
 /** The server counts the matches first. */
 const LONG_CALL = { timeoutMs: 120_000 };
 const MAX_UNCONFIRMED = 10_000n;
+const WHAT_A_FILTER_MISSES =
+  "A filter is exact. It can miss another letter case, another field, a member's name, a URL parameter, JSON inside a " +
+  "string, and a payload that is not searchable. To find a text however it is written, use --containing TEXT.\n";
 
 /** Defines `weir erase`. */
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Permanently erase the data, subject and extensions of the events that match a filter. " +
+      "Permanently erase the data, subject and extensions of the events that match a filter or contain a text. " +
         "Without --yes, it only shows what would be erased. See docs/erasure.md.",
     )
     .argument(
-      "<filter>",
+      "[filter]",
       "a filter as for search, or - to read it from standard input and keep it out of the shell's history",
+    )
+    .option(
+      "--containing <text>",
+      "read every event, or those that the filter matches, and erase those that contain this text in any case or escaping; - reads it from standard input",
     )
     .option("--yes", "erase, instead of showing what would be erased")
     .option("--reason <text>", "why, such as a ticket number; it is kept, so do not name the person")
@@ -40,13 +48,14 @@ export function define(command: WeirCommand): void {
   });
 }
 
-async function erase({ client, options, print }: Context<Options>, argument: string): Promise<number> {
+async function erase(
+  { client, options, print }: Context<Options>,
+  argument: string | undefined,
+): Promise<number> {
   const { yes = false, reason = "", expectedCount } = options;
-  const filter = argument === "-" ? await readStandardInput() : argument;
-  if (filter.trim() === "") throw new UsageError("Give a filter. An empty one would match every event.");
   const response = await client.erasures.startErasure(
     {
-      filter,
+      ...(await readSelection(argument, options.containing)),
       reason,
       dryRun: !yes,
       ...(expectedCount !== undefined && { expectedCount: BigInt(expectedCount) }),
@@ -54,22 +63,39 @@ async function erase({ client, options, print }: Context<Options>, argument: str
     LONG_CALL,
   );
   let erasure = response.erasure!;
-  if (!yes) {
+  if (erasure.state === ErasureState.RUNNING) {
+    const what = yes ? erasure.name : `a dry run, ${erasure.name}`;
+    process.stderr.write(`Started ${what}. To see its progress, run: weir erasures get ${erasure.name}\n`);
+    if (options.wait) erasure = await follow(client, erasure);
+  }
+  const examples = erasure.byText ? erasure.examples : response.examples;
+  await print(
+    [{ ...response, erasure, examples } as typeof response],
+    describeErasure({ ...erasure, examples }),
+  );
+  if (!erasure.byText) process.stderr.write(WHAT_A_FILTER_MISSES);
+  if (!yes && erasure.state === ErasureState.COMPLETED) {
     const { events } = erasure.counts!;
-    const examples = response.examples.map((name) => `  ${name}\n`).join("");
-    await print([response], `${describeErasure(erasure)}${examples && `\nThe first events:\n${examples}`}`);
     const flags = events > MAX_UNCONFIRMED ? `--yes --expected-count ${events}` : "--yes";
     process.stderr.write(
       `This is a plan, and nothing was changed. Add ${flags} to erase. That cannot be undone.\n`,
     );
-    return 0;
   }
-  process.stderr.write(
-    `Started ${erasure.name}. To see its progress, run: weir erasures get ${erasure.name}\n`,
-  );
-  if (options.wait) erasure = await follow(client, erasure);
-  await print([{ ...response, erasure } as typeof response], describeErasure(erasure));
   return erasure.state === ErasureState.CANCELLED ? 1 : 0;
+}
+
+/** With a text, the request's own filter stays empty, so that an older server rejects the request. */
+async function readSelection(argument = "", containing: string | undefined) {
+  if (argument === "-" && containing === "-")
+    throw new UsageError("Only one of the filter and the text can come from standard input.");
+  const read = async (value: string): Promise<string> => (value === "-" ? readStandardInput() : value);
+  const filter = await read(argument);
+  if (containing !== undefined) return { containing: { text: await read(containing), filter } };
+  if (filter.trim() === "")
+    throw new UsageError(
+      "Give a filter, or --containing with a text. An empty filter would match every event.",
+    );
+  return { filter };
 }
 
 function readStandardInput(): Promise<string> {

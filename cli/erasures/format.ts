@@ -1,5 +1,6 @@
 import { type Erasure, ErasureState } from "../../sdk/admin.ts";
 import { fields, nameOf, table, time } from "../command/layout.ts";
+import { withoutControls } from "../output/control-characters.ts";
 import { formatCount, plural } from "../output/progress.ts";
 
 const count = (value: bigint | undefined): string => formatCount(Number(value ?? 0n));
@@ -9,14 +10,16 @@ const ifAny = (value: bigint | undefined, text = ""): string | false =>
 /** Describes an erasure or a dry run, with what it leaves behind. */
 export function describeErasure(erasure: Erasure): string {
   const { counts, dryRun, kafkaExpireTime, unreachedOutboxes } = erasure;
-  return fields([
+  const examples = dryRun ? erasure.examples.map((name) => `  ${withoutControls(name)}\n`).join("") : "";
+  const summary = fields([
     ["name", erasure.name],
-    ["state", !dryRun && nameOf(ErasureState, erasure.state)],
+    ["state", erasure.name !== "" && `${nameOf(ErasureState, erasure.state)}${noteOn(erasure)}`],
     ["waiting", erasure.waitingFor],
     ["error", erasure.error],
     ["reason", erasure.reason],
     ["started", !dryRun && `${time(erasure.startTime)} by ${erasure.startedBy}`],
     ["ended", time(erasure.endTime)],
+    ["read", erasure.byText && describeReading(erasure)],
     ["events", count(counts?.events)],
     ["dead letters", count(counts?.deadLetters)],
     ["deliveries", ifAny(counts?.cancelledDeliveries, " cancelled")],
@@ -31,10 +34,23 @@ export function describeErasure(erasure: Erasure): string {
         : `expires ${time(kafkaExpireTime)}, and is deleted with its log segment`,
     ],
   ]);
+  return `${summary}${examples && `\nThe first events:\n${examples}`}`;
+}
+
+function noteOn({ dryRun, counting }: Erasure): string {
+  if (dryRun) return " (a dry run, which erases nothing)";
+  return counting ? " (counting before it erases)" : "";
+}
+
+/** How far an erasure by text has read. */
+export function describeReading({ counts, scanTime }: Erasure): string {
+  const events = plural(counts?.examinedEvents ?? 0, "event");
+  return scanTime === undefined ? events : `${events}, back to ${time(scanTime)}`;
 }
 
 function notExamined({ counts }: Erasure): string {
   const parts = [
+    [counts?.unexaminedPayloads, "unreadable payload"],
     [counts?.unexaminedDeadLetters, "dead letter"],
     [counts?.skippedRecords, "skipped record"],
     [counts?.detachedPartitions, "detached partition"],
@@ -59,7 +75,8 @@ export function describeErasures(erasures: readonly Erasure[]): string {
   );
 }
 
-function stateOf({ state, waitingFor, error }: Erasure): string {
+function stateOf({ state, waitingFor, error, dryRun }: Erasure): string {
+  if (dryRun) return "dry run";
   if (state === ErasureState.RUNNING && error !== "") return "retrying";
   return waitingFor === "" ? nameOf(ErasureState, state) : "waiting";
 }
