@@ -18,6 +18,7 @@ it("erases an event after showing the plan, and then shows it as erased", async 
   await page.getByLabel("Reason").fill("TICKET-42");
   await button(page, "Review plan").click();
   await expect.poll(() => rows(page, "The first events").count()).toBe(1);
+  await expectText(page, "A filter is exact");
   expect(page.url()).not.toContain("ann");
   await review(page, "erasure-plan");
   await confirm(page, "erase", "Erase");
@@ -34,4 +35,34 @@ it("erases an event after showing the plan, and then shows it as erased", async 
   await expectText(page, "The payload, subject and extensions were erased");
   await expectText(page, "Erased by alice");
   await review(page, "event-erased");
+});
+
+it("erases by a text, after a dry run that it follows", async () => {
+  const weir = createWeirClient({ baseUrl: suite.weir.baseUrl, token: await suite.weir.token() });
+  const emails = ["Lou@Example.com", "lou%40example.com", "malou@example.com"];
+  await store(
+    weir,
+    "com.acme.wrote",
+    emails.map((email) => ({ email })),
+  );
+  const page = await suite.open("");
+  await goTo(page, "Erasures");
+  await button(page, "Erase events…").click();
+  await page.getByLabel("Containing").fill("lou");
+  await button(page, "Review plan").click();
+  await expectText(page, "at least 4 characters");
+  await page.getByLabel("Containing").fill("lou@example.com");
+  await button(page, "Review plan").click();
+  await expect.poll(() => rows(page, "The first events").count()).toBe(2);
+  expect(page.url()).not.toContain("lou");
+  await review(page, "erasure-by-text-plan");
+  await confirm(page, "erase", "Erase");
+  await expectText(page, "Completed");
+  await expectText(page, "Events read");
+  await review(page, "erasure-by-text");
+  await goTo(page, "Events");
+  await expectText(page, "malou@example.com");
+  expect(await page.getByText("Lou@Example.com", { exact: false }).allInnerTexts()).toEqual([
+    expect.stringContaining("malou"),
+  ]);
 });

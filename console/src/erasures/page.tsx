@@ -10,15 +10,16 @@ import { Count, idOf, Text } from "../admin/values.tsx";
 import { href, useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { Details } from "../ui/details.tsx";
-import { EmptyState, Notice } from "../ui/feedback.tsx";
+import { EmptyState } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
+import { useErasure } from "./progress.tsx";
 import { StartErasureDialog } from "./start-dialog.tsx";
-import { ErasureSummary, StateBadge } from "./summary.tsx";
+import { ErasureNotices, ErasureSummary, StateBadge } from "./summary.tsx";
 
-const { getErasure, listErasures } = ErasureService.method;
+const { listErasures } = ErasureService.method;
 
 const COLUMNS: readonly Column<Erasure>[] = [
   { header: "Started", width: 184, cell: ({ startTime }) => <Time value={startTime} /> },
@@ -79,15 +80,11 @@ function ErasureList() {
 }
 
 function ErasureDetail({ name }: { readonly name: string }) {
-  const query = useQuery(
-    getErasure,
-    { name },
-    { refetchInterval: ({ state }) => (state.data?.erasure?.endTime ? false : 1000) },
-  );
+  const query = useErasure(name);
   const current = query.data?.erasure;
   return (
     <DetailPage
-      title={`Erasure ${idOf(name)}`}
+      title={`${current?.dryRun ? "Dry run" : "Erasure"} ${idOf(name)}`}
       parent={{ label: "Erasures", href: href("/erasures", {}) }}
       status={current && <StateBadge erasure={current} />}
       actions={
@@ -103,13 +100,10 @@ function ErasureDetail({ name }: { readonly name: string }) {
         )
       }
     >
-      {current?.waitingFor && <Notice>{current.waitingFor}</Notice>}
-      {current?.error && (
-        <Notice tone="warning">The last step failed, and will be retried: {current.error}</Notice>
-      )}
+      {current && <ErasureNotices erasure={current} />}
       <div className="admin-split" data-stretch>
         <Panel
-          title="Erased"
+          title={current?.dryRun ? "Would be erased" : "Erased"}
           description="Backups, the database's log files and receivers can still hold copies."
           query={query}
         >

@@ -1,36 +1,58 @@
+import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 
+import { ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { api } from "../admin/clients.ts";
 import { OptionsDialog, PlanTable } from "../admin/plan.tsx";
 import { EventName } from "../admin/values.tsx";
 import { setParams } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { ErrorNotice, Notice } from "../ui/feedback.tsx";
 import { TextField } from "../ui/fields.tsx";
+import { DryRunDialog, useErasure } from "./progress.tsx";
 import { ErasureSummary } from "./summary.tsx";
 
 const TITLE = "Erase events";
 const MAX_UNCONFIRMED = 10_000n;
 const COLUMNS = [{ header: "The first events", cell: (name: string) => <EventName name={name} /> }];
 
-/** Starts an erasure. The filter usually names a person, so it stays out of the URL and the browser's history. */
+/** Starts an erasure. The filter or the text usually names a person, so both stay out of the URL and the browser's history. */
 export function StartErasureDialog({ onClose }: { readonly onClose: () => void }) {
   const [filter, setFilter] = useState("");
+  const [text, setText] = useState("");
   const [reason, setReason] = useState("");
   const [isReviewing, setReviewing] = useState(false);
+  const isByText = text.trim() !== "";
+  const request = { ...(isByText ? { containing: { text, filter } } : { filter }), reason };
+  const job = useMutation({
+    mutationFn: () => api.erasures.startErasure({ ...request, dryRun: true }),
+    onSuccess: () => setReviewing(true),
+  });
+  const progress = useErasure(isReviewing && isByText ? (job.data?.erasure?.name ?? "") : "");
+  const dryRun = isByText ? (progress.data ?? job.data)?.erasure : undefined;
   if (!isReviewing) {
     return (
       <OptionsDialog
         title={TITLE}
         description="Removes the payload, subject and extensions of every matching event. Its source, id, type and time stay."
-        problem={filter.trim() === "" ? "Enter a filter." : undefined}
-        onReview={() => setReviewing(true)}
+        problem={isByText || filter.trim() !== "" ? undefined : "Enter a text or a filter."}
+        onReview={() => (isByText ? job.isPending || job.mutate() : setReviewing(true))}
         onClose={onClose}
       >
         <TextField
-          label="Filter"
-          hint="It is kept only while the erasure runs."
-          placeholder='data.customer.email = "a@example.com"'
+          label="Containing"
+          hint="A text to find in any case or escaping. Every event is read, which can take long."
+          placeholder="a@example.com"
           autoFocus
+          autoComplete="off"
+          mono
+          value={text}
+          onChange={setText}
+        />
+        <TextField
+          label="Filter"
+          hint="With a text, it narrows the events to read. Both are kept only while the erasure runs."
+          placeholder='data.customer.email = "a@example.com"'
           autoComplete="off"
           mono
           value={filter}
@@ -42,14 +64,28 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
           value={reason}
           onChange={setReason}
         />
+        <ErrorNotice error={job.error} />
       </OptionsDialog>
     );
   }
+  if (dryRun !== undefined && dryRun.state !== ErasureState.COMPLETED)
+    return (
+      <DryRunDialog
+        title={TITLE}
+        dryRun={dryRun}
+        error={progress.error}
+        onClose={() => setReviewing(false)}
+      />
+    );
   return (
     <ConfirmDialog
       title={TITLE}
       description="This cannot be undone. Deliveries of these events that are waiting or have failed are cancelled."
-      plan={() => api.erasures.startErasure({ filter, reason, dryRun: true })}
+      plan={async () =>
+        dryRun === undefined
+          ? api.erasures.startErasure({ ...request, dryRun: true })
+          : { erasure: dryRun, examples: dryRun.examples }
+      }
       blocked={({ erasure }) => {
         const { events, deadLetters, unstoredRecords } = erasure!.counts!;
         return events + deadLetters + unstoredRecords > 0n ? undefined : "Nothing matches.";
@@ -60,8 +96,7 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
         const { events } = plan.erasure!.counts!;
         const confirmation = events > MAX_UNCONFIRMED && { expectedCount: events };
         const { erasure } = await api.erasures.startErasure({
-          filter,
-          reason,
+          ...request,
           dryRun: false,
           ...confirmation,
         });
@@ -73,6 +108,13 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
       {({ erasure, examples }) => (
         <>
           <ErasureSummary erasure={erasure!} />
+          {!isByText && (
+            <Notice>
+              A filter is exact. It can miss another letter case, another field, a member's name, a URL
+              parameter, JSON inside a string, and a payload that is not searchable. To find a text however it
+              is written, use Containing.
+            </Notice>
+          )}
           {examples.length > 0 && (
             <PlanTable label="The first events" columns={COLUMNS} rows={examples} rowKey={(name) => name} />
           )}

@@ -7,9 +7,10 @@ import { Time } from "../ui/time.tsx";
 
 /** What an erasure removed or would remove, and what it leaves behind. */
 export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
-  const { counts, dryRun, kafkaExpireTime, unreachedOutboxes } = erasure;
+  const { counts, dryRun, byText, scanTime, kafkaExpireTime, unreachedOutboxes } = erasure;
   const unexamined = (
     [
+      [counts?.unexaminedPayloads, "unreadable payload"],
       [counts?.unexaminedDeadLetters, "dead letter"],
       [counts?.skippedRecords, "skipped record"],
       [counts?.detachedPartitions, "detached partition"],
@@ -19,6 +20,8 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
     <>
       <Details
         items={[
+          ["Events read", byText ? <Count value={counts?.examinedEvents} /> : undefined],
+          ["Read back to", scanTime && <Time value={scanTime} />],
           ["Events", <Count value={counts?.events} />],
           ["Dead letters", <Count value={counts?.deadLetters} />],
           ["Cancelled deliveries", dryRun ? undefined : <Count value={counts?.cancelledDeliveries} />],
@@ -39,8 +42,27 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
   );
 }
 
+/** Why an erasure makes no progress, or has refused to erase. */
+export function ErasureNotices({ erasure: { state, waitingFor, error } }: { readonly erasure: Erasure }) {
+  return (
+    <>
+      {waitingFor && <Notice>{waitingFor}</Notice>}
+      {error && (
+        <Notice tone="warning">
+          {state === ErasureState.RUNNING && "The last step failed, and will be retried: "}
+          {error}
+        </Notice>
+      )}
+    </>
+  );
+}
+
 /** The state of an erasure. */
-export function StateBadge({ erasure: { state, error, waitingFor } }: { readonly erasure: Erasure }) {
+export function StateBadge({
+  erasure: { state, error, waitingFor, counting },
+}: {
+  readonly erasure: Erasure;
+}) {
   if (state !== ErasureState.RUNNING)
     return (
       <Badge tone={state === ErasureState.COMPLETED ? "success" : "neutral"}>
@@ -48,5 +70,6 @@ export function StateBadge({ erasure: { state, error, waitingFor } }: { readonly
       </Badge>
     );
   if (error !== "") return <Badge tone="warning">Retrying</Badge>;
-  return <Badge tone="info">{waitingFor === "" ? "Running" : "Waiting"}</Badge>;
+  if (waitingFor !== "") return <Badge tone="info">Waiting</Badge>;
+  return <Badge tone="info">{counting ? "Counting" : "Running"}</Badge>;
 }
