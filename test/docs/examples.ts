@@ -178,10 +178,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/erasure.md": [
     {
-      has: "weir erase ",
+      has: "weir erase 'data",
       before: `weir publish --source /people --type signed-up --id p1 --data '{"customer": {"email": "a@example.com"}}'
         ${stored("source = /people")}`,
       prints: /events +1\n[^]*state +completed[^]*events +1\n/,
+    },
+    {
+      has: "weir erase --containing",
+      before: `weir publish --source /spelled --type signed-up --id s1 --data '{"url": "/bye?email=Lou%40example.com"}'
+        ${stored("source = /spelled")}`,
+      prints: /events +1\n[^]*%2Fspelled:s1[^]*state +completed[^]*events +1\n/,
     },
     { has: "erasures export", after: "cat erased.jsonl", prints: /events\/%2Fpeople:p1/ },
     { has: "erasures apply", prints: /state +running/ },
