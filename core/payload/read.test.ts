@@ -121,6 +121,9 @@ test.each([
   ["text/plain; charset=utf-16", utf16le("paid"), "paid"],
   ["text/plain; charset=utf-16", utf16be("paid"), "paid"],
   ["text/plain; charset=utf-16be", utf16be("да"), "да"],
+  ["text/plain; charset=utf-16le", utf16le("はい"), "はい"],
+  ["text/plain; charset=latin-1", bytesOf("Grüße"), "Grüße"],
+  ["text/plain; charset=cp932", bytesOf("\x93\x8c\x8b\x9e"), "東京"],
   ["text/plain", utf16le("\ufeffGrüße"), "Grüße"],
   ["application/xml", bytesOf(`${DECLARATION}<ü/>`), `${DECLARATION}<ü/>`],
   ["text/xml; charset=koi8-r", bytesOf(`${DECLARATION}<\xc4/>`), `${DECLARATION}<д/>`],
@@ -135,6 +138,10 @@ test.each(["iso-8859-1", "utf-16"])(
     expect(read(text, `text/plain; charset=${charset}`)).toEqual({ kind: "text", text, isVerbatim: true });
   },
 );
+
+test("JSON from an envelope is UTF-8, even if labelled with a byte order", () => {
+  expect(read('{"a":12}', "application/json; charset=utf-16le")).toMatchObject({ root: { a: 12 } });
+});
 
 test.each([
   ["", {}],
