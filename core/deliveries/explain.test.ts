@@ -13,6 +13,7 @@ import { filterOf, type Sketch, stored } from "../testing/event-sketch.ts";
 import { type Circumstances, explainNoDelivery } from "./explain.ts";
 
 const BY_TODAY = " This is judged by today's settings.";
+const FORM = "application/x-www-form-urlencoded";
 const OF_ACME = { visibility: { tenant: "acme", publicTypes: new Set(["a"]) } };
 
 function explain(filter: string, event: StoredEvent, rest: Partial<Circumstances> = {}, reader?: string) {
@@ -70,6 +71,11 @@ describe("a failed condition", () => {
     });
   });
 
+  it("says when two texts only look the same", () => {
+    const { message } = explain('data.city = "Z\u00fcrich"', stored({ data: '{"city":"Zu\u0308rich"}' }));
+    expect(message).toContain("in another Unicode form");
+  });
+
   it("is the type if that fails too, and lists at most three alternatives", () => {
     expect(explain("data.zip = 1 AND type = a OR type = b OR type = c OR type = d", stored(ORDER))).toEqual({
       reason: "OTHER_TYPE",
@@ -104,6 +110,7 @@ describe("a payload", () => {
     [{ data: "{" }, "UNREADABLE_PAYLOAD", "the payload cannot be read. The payload is not valid JSON."],
     [{ data: "{}", datacontenttype: "image/png" }, "UNREADABLE_PAYLOAD", "The payload is binary"],
     [{ data: "<a/>", datacontenttype: "text/xml" }, "FILTER_MISMATCH", "is text, which has no fields"],
+    [{ data: '{"a":1}', datacontenttype: FORM }, "FILTER_MISMATCH", "says that it is a form"],
     [{}, "FILTER_MISMATCH", "the event has no payload"],
   ])("without fields is named: %j", (sketch, reason, text) => {
     expect(explain("data.a = 1", stored(sketch))).toEqual({

@@ -91,12 +91,22 @@ function dataFact(
   }
   const name = nameOf(field);
   const values = valuesAt(root, field.path);
-  if (values.length === 0) return missingFact(root, field);
+  // curl declares a form unless it is told otherwise.
+  const asForm = event.payload()?.kind === "form" ? " (the payload's media type says that it is a form)" : "";
+  if (values.length === 0) return missingFact(root, field) + asForm;
   if (values.length > 1 && isNegated) return `${name} includes such a value`;
   const wanted = isNegated ? undefined : kindWantedBy(condition);
   const hint =
     wanted === undefined || values.some((each) => kindOf(each) === wanted) ? "" : `, not ${wanted}`;
-  return `${name} ${values.length === 1 ? "is" : "has"} ${list(values, describeValue)}${hint}`;
+  return `${name} ${values.length === 1 ? "is" : "has"} ${list(values, describeValue)}${hint}${unicodeHint(condition, values)}`;
+}
+
+function unicodeHint(condition: FieldCondition, values: readonly JsonNode[]): string {
+  if (!("value" in condition) || condition.value.kind !== "string") return "";
+  const wanted = condition.value.text;
+  const looksEqual = (each: JsonNode): boolean =>
+    typeof each === "string" && each !== wanted && each.normalize() === wanted.normalize();
+  return values.some(looksEqual) ? ", in another Unicode form" : "";
 }
 
 /** Names the value at which a path ends early, if it is of a kind that the next step cannot enter. */
