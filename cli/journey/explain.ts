@@ -29,6 +29,14 @@ interface Found {
 
 /** How many subscriptions are explained without being named. */
 export const MAX_EXPLAINED = 10;
+/** How many are asked about, to find those that nearly got the event among those for other types. */
+const MAX_ASKED = 40;
+const MORE = "More subscriptions have no delivery. Name one with --subscription.";
+
+interface Answers {
+  readonly answers: readonly Answer[];
+  readonly note?: string | undefined;
+}
 
 /** Asks why a subscription did not get an event. Returns nothing if the journey already shows its delivery. */
 export async function explainOne(
@@ -45,28 +53,33 @@ export async function explainOne(
 }
 
 /**
- * Asks why the first subscriptions that could have got a stored event did not: those of its tenant, and the caller's own.
+ * Asks why subscriptions that could have got a stored event did not: those of its tenant, and the caller's own. Those for
+ * other types come last.
  * Returns nothing if the token lacks the scope, or the server is too old. A failed call does not fail the lookup of the
  * event: `note` says why answers are missing.
  */
-export async function explainOthers(
-  client: WeirClient,
-  found: Found,
-  isTenant: boolean,
-): Promise<{ readonly answers: readonly Answer[]; readonly note?: string }> {
+export async function explainOthers(client: WeirClient, found: Found, isTenant: boolean): Promise<Answers> {
+  const { answers, note } = await askOthers(client, found, isTenant);
+  const rank = ({ reason }: Answer): number => Number(reason === NoDeliveryReason.OTHER_TYPE);
+  return {
+    answers: answers.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_EXPLAINED),
+    note: note ?? (answers.length > MAX_EXPLAINED ? MORE : undefined),
+  };
+}
+
+async function askOthers(client: WeirClient, found: Found, isTenant: boolean): Promise<Answers> {
   const { journey } = found;
   const answers: Answer[] = [];
   if (!journey.stations.some(({ station }) => station.case === "stored")) return { answers };
   const delivered = deliveriesIn(journey);
   const tenant = isTenant ? undefined : attributeOf(journey.event?.cloudEvent, "tenant");
-  const pageSize = delivered.length + MAX_EXPLAINED + 1;
+  const pageSize = delivered.length + MAX_ASKED + 1;
   for (const parent of tenant === undefined ? [""] : [formatTenantName(tenant), ""]) {
     try {
       const { subscriptions } = await client.subscriptions.listSubscriptions({ parent, pageSize });
       for (const { name } of subscriptions) {
         if (delivered.some((each) => each.startsWith(`${name}/`))) continue;
-        if (answers.length === MAX_EXPLAINED)
-          return { answers, note: "More subscriptions have no delivery. Name one with --subscription." };
+        if (answers.length === MAX_ASKED) return { answers, note: MORE };
         answers.push(...(await explainOne(client, found, name).catch(ignoreDeleted)));
       }
     } catch (error) {

@@ -218,6 +218,16 @@ describe("the CLI", () => {
       .split("\n")
       .flatMap((line) => (JSON.parse(line) as { noDelivery?: unknown }).noDelivery ?? []);
 
+  test("shows in weir where a near miss before ten subscriptions for other types", async () => {
+    const tenant = await createSubscriber(fixture, "many");
+    await tenant.subscribe({ ...PULL, filter: "subject:*" });
+    for (let at = 0; at < 10; at += 1) await tenant.subscribe({ ...PULL, filter: "type = other" }, `a${at}`);
+    const [event] = await tenant.publish(PUBLIC);
+    const reasons = reasonsIn(await weir(["where", event!]));
+    expect(reasons).toHaveLength(10);
+    expect(reasons[0]).toMatchObject({ subscription: tenant.main, reason: "FILTER_MISMATCH" });
+  });
+
   test("says in weir where why subscriptions did not get an event", async () => {
     const tenant = await createSubscriber(fixture, "tenants/auth0|1");
     await tenant.subscribe({ ...PULL, filter: "subject:*" });
