@@ -95,12 +95,13 @@ export function hasRef(value: unknown): boolean {
 
 function withOldKeywords(schema: Readonly<Schema>): Readonly<Schema> {
   const { prefixItems, items, dependentRequired, dependentSchemas, nullable, type } = schema;
+  // OpenAPI's way to allow null, which Weir's checks accept too. It does not add null to an enum.
+  const isNullable = nullable === true && (!Array.isArray(schema["enum"]) || schema["enum"].includes(null));
   const dependencies = Object.assign({}, dependentSchemas, dependentRequired) as Schema;
   return {
     ...schema,
     ...(prefixItems !== undefined && { items: prefixItems, additionalItems: items }),
     ...(Object.keys(dependencies).length > 0 && { dependencies }),
-    // OpenAPI's way to allow null, which Weir's checks accept too.
-    ...(nullable === true && type !== undefined && { type: [...new Set([type, "null"].flat())] }),
+    ...(isNullable && type !== undefined && { type: [...new Set([type, "null"].flat())] }),
   };
 }

@@ -41,6 +41,7 @@ const CASES: readonly (readonly [object, readonly unknown[], readonly unknown[]]
   ],
   [{ type: "string", nullable: true }, ["", null], [1]],
   [{ type: "string", nullable: true, enum: ["a", null] }, ["a", null], ["b"]],
+  [{ type: "string", nullable: true, enum: ["a"] }, ["a"], [null]],
   [{ type: "array", nullable: true, items: text }, [[""], null], [[1]]],
   [{ anyOf: [base, { type: "null" }] }, [A, null], [1]],
   [
