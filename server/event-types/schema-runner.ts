@@ -2,9 +2,8 @@ import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { type CloudEvent } from "#core/event.ts";
-import { decodeUtf8 } from "#core/encoding/utf8.ts";
 import { type Result } from "#core/reason.ts";
-import { declaredKind } from "#core/payload/read.ts";
+import { declaredKind, readPayload } from "#core/payload/read.ts";
 import { reject } from "#core/violations.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createSemaphore, type SemaphoreOptions } from "../semaphore.ts";
@@ -42,7 +41,7 @@ export interface SchemaRunner extends AsyncDisposable {
 
 /** The data of an event as the runner takes it. */
 export function payloadOf(event: CloudEvent): Payload {
-  return declaredKind(event) === "json" ? decodeUtf8(event.data!.bytes) : undefined;
+  return declaredKind(event) === "json" ? readPayload(event)!.text : undefined;
 }
 
 /** Creates a runner. Dispose of it to stop its threads. */

@@ -1,5 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { type CloudEvent } from "#core/event.ts";
+import { readPayload, UNREADABLE_REASONS } from "#core/payload/read.ts";
 import { type Violation } from "#core/reason.ts";
 import { isTenantId, TENANT_EXTENSION, TENANT_ID_RULE } from "#core/tenants/tenant.ts";
 import { type ValidateEventResponse, ValidateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
@@ -15,7 +16,11 @@ export function createValidator(admission: Admission, findWarnings: FindWarnings
   return async ({ decoded, path }, signal) => {
     const violations = admission.check(decoded);
     const warnings = decoded.ok
-      ? [...checkTenant(decoded.value), ...(await findWarnings(decoded.value, signal))]
+      ? [
+          ...checkTenant(decoded.value),
+          ...checkPayload(decoded.value),
+          ...(await findWarnings(decoded.value, signal)),
+        ]
       : [];
     return create(ValidateEventResponseSchema, {
       valid: violations.length === 0,
@@ -34,4 +39,11 @@ function checkTenant({ extensions }: CloudEvent): readonly Violation[] {
   if (id === undefined || isTenantId(id)) return [];
   const description = `This is not a tenant id, so the event would belong to no tenant. Use ${TENANT_ID_RULE}.`;
   return [{ field: TENANT_EXTENSION, reason: "INVALID_TENANT_ID", description }];
+}
+
+function checkPayload(event: CloudEvent): readonly Violation[] {
+  const payload = readPayload(event);
+  if (payload?.kind !== "unreadable" || payload.reason === "binary") return [];
+  const description = `${UNREADABLE_REASONS[payload.reason]} It would be stored and sent as it is, but filters could not read it.`;
+  return [{ field: "data", reason: "UNREADABLE_PAYLOAD", description }];
 }

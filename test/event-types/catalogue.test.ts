@@ -32,6 +32,21 @@ const validate = (type: string, data: object) =>
     event: cloudEvent({ id: "1", source: "/", type, time: new Date(), data }),
   });
 
+async function reasonsForJson(type: string, json: string): Promise<string[]> {
+  const data = new TextEncoder().encode(json);
+  const { warnings } = await suite.client.ingest.validateEvent({
+    event: cloudEvent({
+      id: "1",
+      source: "/",
+      type,
+      time: new Date(),
+      datacontenttype: "application/json",
+      data,
+    }),
+  });
+  return warnings.map(({ reason }) => reason);
+}
+
 describe("the catalogue", () => {
   test("pages through stored and described types together", async () => {
     await store(suite.client, "List.a/é", [{}, {}]);
@@ -138,6 +153,8 @@ describe("schemas", () => {
     ];
     expect(await validate("warn", { price: "1" })).toMatchObject({ valid: true, violations: [], warnings });
     expect(await validate("undescribed", {})).toMatchObject({ valid: true, warnings: [] });
+    expect(await reasonsForJson("undescribed", '{"price":NaN}')).toEqual(["UNREADABLE_PAYLOAD"]);
+    expect(await reasonsForJson("warn", '\ufeff{"price":1}')).toEqual(["EVENT_TYPE_DEPRECATED"]);
     const response = await fetch(`${suite.weir.baseUrl}/v1/events:validate`, {
       method: "POST",
       headers: {

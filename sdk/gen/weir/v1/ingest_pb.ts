@@ -300,6 +300,7 @@ export type ValidateEventResponse = Message<"weir.v1.ValidateEventResponse"> & {
    *   path as in a filter, such as "data.items[0].price".
    * - EVENT_TYPE_DEPRECATED.
    * - SCHEMA_NOT_CHECKED: PostgreSQL is unavailable, the server is busy, or the schema took too long.
+   * - UNREADABLE_PAYLOAD: the data is not the JSON or text that its media type declares, so filters cannot read it.
    * - INVALID_TENANT_ID: the `tenant` extension is not a tenant id, so the event would belong to no tenant.
    *
    * @generated from field: repeated weir.v1.Violation warnings = 3;
