@@ -1,7 +1,7 @@
+import { decodeJsonEscapes } from "../encoding/json-escapes.ts";
 import { decodeUtf8, decodeUtf8Lossy } from "../encoding/utf8.ts";
 import { type CloudEvent } from "../event.ts";
 import { readPayload } from "../payload/read.ts";
-import { decodeJsonEscapes } from "./readings.ts";
 import { type TextSearch } from "./text-search.ts";
 
 /** Whether any of the verdicts is true; undefined if that depends on one that is undefined. */

@@ -1,3 +1,4 @@
+import { decodeJsonEscapes } from "../encoding/json-escapes.ts";
 import { percentDecodeBytes } from "../encoding/percent.ts";
 import { decodeUtf8Lossy } from "../encoding/utf8.ts";
 
@@ -7,18 +8,6 @@ import { decodeUtf8Lossy } from "../encoding/utf8.ts";
 
 /** Enough for five layers of JSON escapes around four of percent-encoding. */
 const MAX_READINGS = 32;
-
-const JSON_ESCAPE = /\\(?:u[\da-fA-F]{4}|["\\/bfnrt])/g;
-const CONTROLS: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "\n", r: "\r", t: "\t" };
-
-/** Decodes one layer of JSON escapes, and leaves any other backslash. */
-export function decodeJsonEscapes(text: string): string {
-  return text.replace(JSON_ESCAPE, (escape) =>
-    escape.length > 2
-      ? String.fromCharCode(parseInt(escape.slice(2), 16))
-      : (CONTROLS[escape[1]!] ?? escape[1]!),
-  );
-}
 
 const MORE = "(?:%[89ab][\\da-f])";
 /** One character in UTF-8, or else one byte, which is taken for Latin-1. */

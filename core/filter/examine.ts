@@ -55,7 +55,7 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
   const texts = (): readonly string[] => {
     const all = [event.id, event.source, event.type, event.subject ?? "", ...event.extensions.values()];
     const found = payload();
-    if (found?.kind === "text") all.push(found.text);
+    if (found?.kind === "text") all.push(found.searchable);
     else if (found !== undefined && "root" in found)
       forEachScalar(found.root as JsonNode, (value) => typeof value === "string" && all.push(value));
     return all;

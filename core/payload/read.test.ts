@@ -107,8 +107,18 @@ test.each([
 
 test("text may contain anything but NUL", () => {
   for (const text of ["", "\ufeffa\r\nb", "{\u0001"])
-    expect(read(text, "text/plain")).toEqual({ kind: "text", text, isVerbatim: true });
+    expect(read(text, "text/plain")).toEqual({ kind: "text", text, searchable: text, isVerbatim: true });
   expect(read("a\0b", "text/plain")).toEqual({ kind: "unreadable", reason: "nul", text: "a\0b" });
+});
+
+test("JSON Lines are searched without their escapes", () => {
+  const text = String.raw`{"a":"Hi\nM\u00fcller \ud83d\u0000"}`;
+  expect(read(text, "application/x-ndjson")).toEqual({
+    kind: "text",
+    text,
+    searchable: '{"a":"Hi\nMüller \ufffd\ufffd"}',
+    isVerbatim: false,
+  });
 });
 
 const DECLARATION = `<?xml version="1.0" encoding='ISO-8859-1'?>`;
@@ -128,14 +138,19 @@ test.each([
   ["application/xml", bytesOf(`${DECLARATION}<ü/>`), `${DECLARATION}<ü/>`],
   ["text/xml; charset=koi8-r", bytesOf(`${DECLARATION}<\xc4/>`), `${DECLARATION}<д/>`],
 ])("text is read in the charset that it declares: %s", (type, bytes, text) => {
-  expect(read(bytes, type)).toEqual({ kind: "text", text, isVerbatim: false });
+  expect(read(bytes, type)).toEqual({ kind: "text", text, searchable: text, isVerbatim: false });
 });
 
 test.each(["iso-8859-1", "utf-16"])(
   "a string from a JSON envelope is UTF-8, even if labelled %s",
   (charset) => {
     const text = "Grüße\n";
-    expect(read(text, `text/plain; charset=${charset}`)).toEqual({ kind: "text", text, isVerbatim: true });
+    expect(read(text, `text/plain; charset=${charset}`)).toEqual({
+      kind: "text",
+      text,
+      searchable: text,
+      isVerbatim: true,
+    });
   },
 );
 

@@ -1,4 +1,5 @@
 import { charsetOf, essenceOf, isJsonMediaType } from "../cloudevents/media-type.ts";
+import { decodeJsonEscapes } from "../encoding/json-escapes.ts";
 import { type CloudEvent } from "../event.ts";
 import { type DecodedText, decodeText, xmlEncodingOf } from "./charset.ts";
 import { formToJson } from "./form.ts";
@@ -32,9 +33,11 @@ export interface StructuredPayload {
 /** A payload that has only full text. */
 export interface TextPayload {
   readonly kind: "text";
-  /** Has no U+0000 and no unpaired surrogate. */
+  /** The characters that were sent. */
   readonly text: string;
-  /** Whether the payload's bytes are `text` in UTF-8. */
+  /** What filters read: `text`, or for JSON Lines, without its escapes. Has no U+0000 and no unpaired surrogate. */
+  readonly searchable: string;
+  /** Whether the payload's bytes are `searchable` in UTF-8. */
   readonly isVerbatim: boolean;
 }
 
@@ -87,8 +90,7 @@ export function readPayload(event: PayloadOf): Payload | undefined {
   if (decoded === undefined) return unreadable("charset");
   if (kind === "json") return readJson(decoded);
   if (kind === "form") return readForm(withoutMark(decoded.text), charset);
-  const { text, isUtf8 } = decoded;
-  return text.includes("\0") ? unreadable("nul", text) : { kind, text, isVerbatim: isUtf8 };
+  return readText(decoded, JSON_LINES.test(essenceOf(event.datacontenttype!)));
 }
 
 function declaredCharset(mediaType: string | undefined, bytes: Uint8Array): string | undefined {
@@ -107,6 +109,12 @@ function readJson(decoded: DecodedText): Payload {
   }
   if (!isWithinLimits(json)) return unreadable("limits", text);
   return { kind: "json", text, json, root, isVerbatim: decoded.isUtf8 && json === decoded.text };
+}
+
+function readText({ text, isUtf8 }: DecodedText, isJsonLines: boolean): Payload {
+  if (text.includes("\0")) return unreadable("nul", text);
+  const searchable = isJsonLines ? decodeJsonEscapes(text).replaceAll("\0", "\ufffd").toWellFormed() : text;
+  return { kind: "text", text, searchable, isVerbatim: isUtf8 && searchable === text };
 }
 
 function readForm(text: string, charset: string | undefined): Payload {

@@ -272,9 +272,9 @@ function addData(terms: Set<number>, event: CloudEvent, known: Payload | undefin
   if (event.data.bytes.byteLength > MAX_TERMS_BYTES) return declaredKind(event) === undefined;
   const payload = known ?? readPayload(event)!;
   if ("root" in payload) addJson(terms, payload.root);
+  else if (payload.kind === "text") addWords(payload.searchable, (term) => terms.add(term));
   // A single word needs only its term, so it finds even a payload that PostgreSQL cannot read.
-  else if (payload.kind === "text" || payload.reason === "nul")
-    addWords(payload.text!, (term) => terms.add(term));
+  else if (payload.reason === "nul") addWords(payload.text!, (term) => terms.add(term));
   else if (payload.reason === "limits") addJson(terms, JSON.parse(payload.text!));
   return true;
 }

@@ -11,7 +11,7 @@ export const PAYLOADS: Readonly<Record<string, readonly [datacontenttype: string
   "utf-16": [JSON_TYPE, Buffer.from(`\ufeff{${CUSTOMER},"order":4711}`, "utf16le")],
   nan: [JSON_TYPE, Buffer.from(`{${CUSTOMER},"score":NaN}`)],
   xml: ["application/xml", Buffer.from("<c><email>kim@example.com</email></c>")],
-  lines: ["application/x-ndjson", Buffer.from(`{"order":4711}\n{${CUSTOMER}}\n`)],
+  lines: ["application/x-ndjson", Buffer.from(`{"order":4711}\n{"text":"Hi\\nkim\\u0040example.com"}\n`)],
   form: [FORM, Buffer.from("email=kim%40example.com&amount=120&tag=new&tag=big+order")],
   latin1: ["text/plain; charset=iso-8859-1", Buffer.from("Grüße, kim@example.com", "latin1")],
   binary: ["application/octet-stream", Buffer.from("kim@example.com")],

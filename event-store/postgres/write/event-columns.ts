@@ -47,7 +47,7 @@ function toRow(stored: StoredEvent): Row {
 /** The columns `data_form` and `readable_data`. Weir 0.3 knows only "j" and "t", and reads `data` for them. */
 function formOf(payload: Payload | undefined): readonly [form?: string, readable?: Uint8Array] {
   if (payload === undefined || payload.kind === "unreadable") return [];
-  if (payload.kind === "text") return payload.isVerbatim ? ["t"] : ["T", encodeUtf8(payload.text)];
+  if (payload.kind === "text") return payload.isVerbatim ? ["t"] : ["T", encodeUtf8(payload.searchable)];
   return payload.isVerbatim ? ["j"] : ["J", encodeUtf8(payload.json)];
 }
 
