@@ -62,10 +62,8 @@ test("the generated types accept and reject what their schemas do", { timeout: 1
   }));
   const program = CASES.flatMap(([schema, valid, invalid], index) => {
     const validate = compileSchema(JSON.stringify(schemas[index]));
-    expect(
-      [...valid, ...invalid].filter((data) => validate(data).length === 0),
-      JSON.stringify(schema),
-    ).toEqual(valid);
+    const accepted = [...valid, ...invalid].filter((data) => validate(data).length === 0);
+    expect({ schema, accepted }).toEqual({ schema, accepted: valid });
     const line = (data: unknown): string => `(${JSON.stringify(data)}) satisfies Events["t${index}"];`;
     return [...valid.map(line), ...invalid.map((data) => `// @ts-expect-error\n${line(data)}`)];
   });
