@@ -9,6 +9,7 @@ import { type Child } from "../../dev/process/child.ts";
 import { startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { queryOnce } from "../faults/query.ts";
+import { diagnose } from "../postgres/compatibility/diagnose.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 import { install } from "./installation.ts";
@@ -38,6 +39,9 @@ it.each(["0.1.0", "0.2.0"] as const)(
       (await queryOnce(databaseUrl, "select id from events.event order by id")).map(({ id }) => id);
     await send("before");
     await expect.poll(stored, SLOW).toEqual(["before"]);
+    expect((await diagnose(databaseUrl))["PostgreSQL processes"]).toMatchObject({
+      message: expect.stringContaining("before 0.3.0 is running") as string,
+    });
 
     await migrate({ url: databaseUrl, logger: silentLogger });
     await send("later");
