@@ -166,9 +166,9 @@ export type Kind = NonNullable<Subscription["destination"]["case"]>;
 export const FIXED_SETTINGS: readonly Setting[] = [
   setting(
     "pull",
-    flag("--pull", "let clients pull the events, instead of posting them").conflicts([
-      ...KIND_OPTIONS.webhook,
-    ]),
+    flag("--pull", "let clients pull the events, instead of posting them").conflicts(
+      Object.entries(KIND_OPTIONS).flatMap(([kind, options]) => (kind === "pull" ? [] : options)),
+    ),
     empty,
   ),
   setting("ordered", flag("--ordered", "deliver the events of one partition key one at a time, in order")),
