@@ -22,7 +22,9 @@ const LONG_CALL = { timeoutMs: 120_000 };
 const MAX_UNCONFIRMED = 10_000n;
 const WHAT_A_FILTER_MISSES =
   "A filter is exact. It can miss another letter case, another field, a member's name, a URL parameter, JSON inside a " +
-  "string, and a payload that is not searchable. To find a text however it is written, use --containing TEXT.\n";
+  "string, and a payload that is not searchable. To look for a text in every event, use --containing TEXT.\n";
+const WHAT_A_TEXT_MISSES =
+  "An erased event keeps its source, id, type and tenant, even if they have the text.\n";
 
 /** Defines `weir erase`. */
 export function define(command: WeirCommand): void {
@@ -38,6 +40,7 @@ export function define(command: WeirCommand): void {
     .option(
       "--containing <text>",
       "read every event, or those that the filter matches, and erase those that contain this text in any case or escaping; - reads it from standard input",
+      onlyOne,
     )
     .option("--yes", "erase, instead of showing what would be erased")
     .option("--reason <text>", "why, such as a ticket number; it is kept, so do not name the person")
@@ -65,7 +68,10 @@ async function erase(
   let erasure = response.erasure!;
   if (erasure.state === ErasureState.RUNNING) {
     const what = yes ? erasure.name : `a dry run, ${erasure.name}`;
-    process.stderr.write(`Started ${what}. To see its progress, run: weir erasures get ${erasure.name}\n`);
+    process.stderr.write(
+      `Started ${what}. To see its progress, run: weir erasures get ${erasure.name}\n` +
+        `Interrupting this command does not stop it. This does: weir erasures cancel ${erasure.name}\n`,
+    );
     if (options.wait) erasure = await follow(client, erasure);
   }
   const examples = erasure.byText ? erasure.examples : response.examples;
@@ -73,7 +79,7 @@ async function erase(
     [{ ...response, erasure, examples } as typeof response],
     describeErasure({ ...erasure, examples }),
   );
-  if (!erasure.byText) process.stderr.write(WHAT_A_FILTER_MISSES);
+  process.stderr.write(erasure.byText ? WHAT_A_TEXT_MISSES : WHAT_A_FILTER_MISSES);
   if (!yes && erasure.state === ErasureState.COMPLETED) {
     const { events } = erasure.counts!;
     const flags = events > MAX_UNCONFIRMED ? `--yes --expected-count ${events}` : "--yes";
@@ -84,12 +90,25 @@ async function erase(
   return erasure.state === ErasureState.CANCELLED ? 1 : 0;
 }
 
+/** Commander's own error would quote the text, which is private. */
+function onlyOne(text: string, earlier: string | undefined): string {
+  if (earlier !== undefined)
+    throw new UsageError("Give --containing once, and start one erasure for each text.");
+  return text;
+}
+
 /** With a text, the request's own filter stays empty, so that an older server rejects the request. */
 async function readSelection(argument = "", containing: string | undefined) {
   if (argument === "-" && containing === "-")
     throw new UsageError("Only one of the filter and the text can come from standard input.");
   const read = async (value: string): Promise<string> => (value === "-" ? readStandardInput() : value);
   const filter = await read(argument);
+  // With `--containing Anna Smith`, it would erase every Anna who has "Smith" anywhere.
+  if (containing !== undefined && /^[^\s"=<>:]+$/.test(filter))
+    throw new UsageError(
+      "The word after the text would be a filter. Put quotes around a text that has spaces, and start one erasure for each text. " +
+        `To narrow by a word, write it as a phrase: '"word"'.`,
+    );
   if (containing !== undefined) return { containing: { text: await read(containing), filter } };
   if (filter.trim() === "")
     throw new UsageError(

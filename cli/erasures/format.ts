@@ -10,7 +10,6 @@ const ifAny = (value: bigint | undefined, text = ""): string | false =>
 /** Describes an erasure or a dry run, with what it leaves behind. */
 export function describeErasure(erasure: Erasure): string {
   const { counts, dryRun, kafkaExpireTime, unreachedOutboxes } = erasure;
-  const examples = dryRun ? erasure.examples.map((name) => `  ${withoutControls(name)}\n`).join("") : "";
   const summary = fields([
     ["name", erasure.name],
     ["state", erasure.name !== "" && `${nameOf(ErasureState, erasure.state)}${noteOn(erasure)}`],
@@ -25,6 +24,7 @@ export function describeErasure(erasure: Erasure): string {
     ["deliveries", ifAny(counts?.cancelledDeliveries, " cancelled")],
     ["outbox entries", ifAny(counts?.outboxEntries)],
     ["not stored yet", ifAny(counts?.unstoredRecords, " in Kafka, among which more events may match")],
+    ["near misses", ifAny(counts?.nearMisses, ", with the text inside a longer word or address")],
     ["not examined", notExamined(erasure)],
     ["not reached", unreachedOutboxes.join(", ")],
     [
@@ -34,7 +34,19 @@ export function describeErasure(erasure: Erasure): string {
         : `expires ${time(kafkaExpireTime)}, and is deleted with its log segment`,
     ],
   ]);
-  return `${summary}${examples && `\nThe first events:\n${examples}`}`;
+  return [
+    summary,
+    listNames("The first events:", dryRun ? erasure.examples : []),
+    listNames(`The first near misses. ${LEFT_ALONE}`, erasure.nearMissExamples),
+    listNames(`The first unreadable payloads. ${LEFT_ALONE}`, erasure.unexaminedExamples),
+  ].join("");
+}
+
+const LEFT_ALONE = "They are left alone, so check them with weir get:";
+
+function listNames(heading: string, names: readonly string[]): string {
+  const lines = names.map((name) => `  ${withoutControls(name)}\n`).join("");
+  return lines && `\n${heading}\n${lines}`;
 }
 
 function noteOn({ dryRun, counting }: Erasure): string {

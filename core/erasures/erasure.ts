@@ -35,6 +35,7 @@ export type ErasureCounts = Partial<
       | "detachedPartitions"
       | "unstoredRecords"
       | "unexaminedPayloads"
+      | "nearMisses"
       | "examinedEvents",
       number
     >
@@ -63,6 +64,8 @@ export interface ErasureQuery {
   readonly filter: Filter | undefined;
   /** For an erasure by text. A match must satisfy both this and the filter. */
   readonly search?: TextSearch;
+  /** Also finds that text inside a longer word or address. */
+  readonly searchAnywhere?: TextSearch;
   /** When it was requested, in milliseconds since 1970. */
   readonly now: number;
   readonly topic: string;
@@ -116,15 +119,42 @@ export function isMatch(query: ErasureQuery, stored: StoredEvent): boolean | und
 export interface Matches {
   readonly items: readonly Item[];
   readonly counts: ErasureCounts;
+  /** The names of the events that have the text only inside a longer word or address. */
+  readonly nearMisses?: readonly string[];
+  /** The names of the events whose payload could not be read. */
+  readonly unexamined?: readonly string[];
 }
 
 /** Applies {@link isMatch} to events. */
 export function matchEvents(query: ErasureQuery, events: readonly StoredEvent[]): Matches {
-  const verdicts = events.map((each) => isMatch(query, each));
-  const items = events.filter((_, index) => verdicts[index] === true).map(eventItem);
-  const unexaminedPayloads = verdicts.filter((verdict) => verdict === undefined).length;
-  const read = query.search && { examinedEvents: events.length, unexaminedPayloads };
-  return { items, counts: { events: items.length, ...read } };
+  const {
+    match = [],
+    nearMiss = [],
+    unexamined = [],
+  } = Object.groupBy(events, (each) => verdictOn(query, each));
+  const read = query.search && {
+    examinedEvents: events.length,
+    unexaminedPayloads: unexamined.length,
+    nearMisses: nearMiss.length,
+  };
+  const nameOf = (stored: StoredEvent): string => eventItem(stored).name;
+  return {
+    items: match.map(eventItem),
+    counts: { events: match.length, ...read },
+    nearMisses: nearMiss.map(nameOf),
+    unexamined: unexamined.map(nameOf),
+  };
+}
+
+function verdictOn(query: ErasureQuery, stored: StoredEvent): "match" | "nearMiss" | "unexamined" | "other" {
+  const { searchAnywhere } = query;
+  // First, so that an event without the text is read only once.
+  const isAnywhere = searchAnywhere && isMatch({ ...query, search: searchAnywhere }, stored);
+  if (isAnywhere === false) return "other";
+  const verdict = isMatch(query, stored);
+  if (verdict === true) return "match";
+  if (isAnywhere === true) return "nearMiss";
+  return verdict === undefined ? "unexamined" : "other";
 }
 
 /**

@@ -32,6 +32,14 @@ function decodePlus(text: string): string {
   return text.replace(URL_PART, (part) => (part.includes("%40") ? part.replaceAll("+", " ") : part));
 }
 
+// oxlint-disable-next-line no-control-regex -- it is the escape character that is meant
+const COLOUR_CODE = /\u001b\[[\d;]*m/g;
+
+/** In a coloured log, the code before a word ends in a letter. */
+function dropColours(text: string): string {
+  return text.replace(COLOUR_CODE, " ");
+}
+
 /**
  * Yields a text, and then each other text that decoding its escapes can give, with the least decoded first. If there are too
  * many, the last value is undefined. None is longer than the text.
@@ -40,7 +48,7 @@ export function* readingsOf(text: string): Generator<string | undefined> {
   const readings = [text];
   yield text;
   for (const reading of readings) {
-    for (const decode of [decodeJsonEscapes, decodePercent, decodePlus]) {
+    for (const decode of [decodeJsonEscapes, decodePercent, decodePlus, dropColours]) {
       const decoded = decode(reading);
       if (readings.includes(decoded)) continue;
       if (readings.length === MAX_READINGS) return yield undefined;

@@ -20,4 +20,7 @@ export interface Scan {
   readonly counted: ErasureCounts;
   /** The names of the first events that it counted. */
   readonly examples: readonly string[];
+  /** Likewise for those that it leaves alone, although they may be meant. */
+  readonly nearMisses?: readonly string[];
+  readonly unexamined?: readonly string[];
 }

@@ -22,6 +22,7 @@ describe("an address", () => {
     "?q=write+to+lou%40example.com",
     "?next=%2Fbye%3Femail%3Dlou%2540example.com",
     "%7B%22text%22%3A%22Hi%5Cnlou%40example.com%22%7D",
+    String.raw`{"log":"\u001b[32mlou@example.com\u001b[0m"}`,
     "100% of lou%40example.com%E3",
   ])("is found in %s", (text) => expect(search(text)).toBe(true));
 
@@ -35,6 +36,10 @@ describe("an address", () => {
     "o'lou@example.com",
     "zoé.lou@example.com",
     "zélou@example.com",
+    "o’lou@example.com",
+    "o&apos;lou@example.com",
+    String.raw`mary\_lou@example.com`,
+    "иван.lou@example.com",
     "mary.lou%40example.com",
     "mary%2Blou%40example.com",
     String.raw`mary\u002elou@example.com`,
@@ -62,6 +67,7 @@ test.each([
   ["ΟΔΥΣΣΕΥΣ", "οδυσσευς", true],
   ["Acme", "Acme™", true],
   ["Lou Reed", "?name=Lou+Reed", true],
+  ["Lou Reed", String.raw`Lou \n Reed`, true],
   ["山田太郎", String.raw`\u5c71\u7530\u592a\u90ce様`, true],
   ["+4915112345", "tel=%2B4915112345", true],
   [String.raw`CORP\nancy`, String.raw`{"user":"corp\\nancy"}`, true],

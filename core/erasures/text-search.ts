@@ -8,17 +8,23 @@ export type TextSearch = (text: string) => boolean | undefined;
 const FORMS = ["NFC", "NFKC"] as const;
 type Form = (typeof FORMS)[number];
 
+type BoundaryCheck = (text: string, start: number, end: number) => boolean;
+
 /**
  * Creates a search for a text that is not empty, however it is spelled: in any letter case and Unicode form, and behind JSON
  * escapes and percent-encoding. It finds nothing inside a longer run of ASCII letters and digits, and no address inside a
- * longer one. The search takes linear time.
+ * longer one, unless `isAnywhere`. The search takes linear time.
  */
-export function createTextSearch(wanted: string): TextSearch {
+export function createTextSearch(
+  wanted: string,
+  { isAnywhere = false }: { readonly isAnywhere?: boolean } = {},
+): TextSearch {
   const finders = FORMS.map((form) => {
     const folded = fold(wanted, form);
-    // In a URL's query, a space is written as +.
-    const prepare = (text: string): string => (folded.includes(" ") ? text.replaceAll("+", " ") : text);
-    const find = createFinder(prepare(folded));
+    // A name can be wrapped to the next line, and in a URL's query, a space is written as +.
+    const prepare = (text: string): string => (folded.includes(" ") ? text.replaceAll(/[\s+]+/g, " ") : text);
+    const needle = prepare(folded);
+    const find = createFinder(needle, isAnywhere ? () => true : createBoundaryCheck(needle));
     return { folded, isIn: (text: string) => find(prepare(fold(text, form))) };
   });
   const forAscii = finders[0]!.folded === finders[1]!.folded ? finders.slice(1) : finders;
@@ -46,8 +52,7 @@ function fold(text: string, form: Form): string {
 }
 
 /** Uses the Knuth–Morris–Pratt algorithm, because calling `indexOf` again after each rejected occurrence is quadratic. */
-function createFinder(wanted: string): (text: string) => boolean {
-  const standsAlone = createBoundaryCheck(wanted);
+function createFinder(wanted: string, standsAlone: BoundaryCheck): (text: string) => boolean {
   const fallbacks = new Uint32Array(wanted.length + 1);
   const extend = (matched: number, unit: number): number => {
     let length = matched;
@@ -67,12 +72,13 @@ function createFinder(wanted: string): (text: string) => boolean {
 
 const ADDRESS = /^[^\s@]*@[^\s@]+$/;
 /** What makes an address part of a longer one. Punctuation alone does not: it may end a sentence, or be Markdown. */
-const MORE_LOCAL_PART = /[\p{Script=Latin}\d](?:[.']|\.?[_+-]+\.?)?$/u;
+const MORE_LOCAL_PART =
+  /[\p{Script=Latin}\p{Script=Cyrillic}\p{Script=Greek}\d]\\?(?:[.'’]|&apos;|&#39;|\.?[_+-]+\.?)?$/u;
 const MORE_DOMAIN = /^(?:-[a-z\d-]*)?\.[a-z\d]/;
 /** How much is read before and after an occurrence. A label of a domain has up to 63 characters. */
 const [BEFORE, AFTER] = [8, 66];
 
-function createBoundaryCheck(wanted: string): (text: string, start: number, end: number) => boolean {
+function createBoundaryCheck(wanted: string): BoundaryCheck {
   // Accented letters count at the ends of the wanted text, so that René does not match Renée.
   const startsWord = /^[\p{Script=Latin}\d]/u.test(wanted);
   const endsWord = /[\p{Script=Latin}\d]$/u.test(wanted);

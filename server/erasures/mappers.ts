@@ -77,6 +77,8 @@ function toScanFields({ scan, state, phase, cursor }: ErasureRow) {
     counting: scan.isCounting && state === "RUNNING",
     scanTime: fromOptionalMicros(phase === "EVENTS" && cursor !== null ? BigInt(cursor[0]!) : null),
     examples: [...scan.examples],
+    nearMissExamples: [...(scan.nearMisses ?? [])],
+    unexaminedExamples: [...(scan.unexamined ?? [])],
   };
 }
 
@@ -126,7 +128,13 @@ export function readContaining({ filter, reason, containing }: StartErasureReque
     violations.add(
       "containing.text",
       "INVALID_REQUEST",
-      `The text needs at least ${MIN_TEXT_CHARACTERS} characters. A shorter one would match too much.`,
+      `The text needs at least ${MIN_TEXT_CHARACTERS} characters. A shorter one would match too much, so erase it with a filter on its field.`,
+    );
+  if (/[\n\r]/.test(text))
+    violations.add(
+      "containing.text",
+      "INVALID_REQUEST",
+      "The text has several lines. It cannot be a list, so start one erasure for each. A space also matches a line break.",
     );
   if (filter !== "")
     violations.add(

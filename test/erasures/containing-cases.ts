@@ -70,20 +70,29 @@ export async function expectSpellingsErased({ weir, clients }: DeliveryFixture):
   await until(async () => (await whole()).length === Object.keys(cases).length);
 
   const plan = await eraseContaining(clients, { text: "lou@example.com", filter }, true);
-  const counts = { events: 9n, unexaminedPayloads: 2n, examinedEvents: BigInt(Object.keys(cases).length) };
+  const counts = {
+    events: 9n,
+    nearMisses: 2n,
+    unexaminedPayloads: 2n,
+    examinedEvents: BigInt(Object.keys(cases).length),
+  };
   expect(plan).toMatchObject({ dryRun: true, byText: true, counts });
   expect(plan.examples.toSorted()).toEqual(
     Object.keys(ABOUT_LOU)
       .map((id) => formatEventName("/spelled", id))
       .toSorted(),
   );
+  expect(plan.nearMissExamples.toSorted()).toEqual(
+    ["malou", "mary-lou"].map((id) => formatEventName("/spelled", id)),
+  );
+  expect(plan.unexaminedExamples).toContain(formatEventName("/spelled", "compressed"));
   expect(await whole()).toHaveLength(Object.keys(cases).length);
 
   const [lou] = await Promise.all([
     eraseContaining(clients, { text: "lou@example.com" }),
     eraseContaining(clients, { text: "90210", filter: `${filter} id != other-numbers` }),
   ]);
-  expect(lou).toMatchObject({ dryRun: false, counts: { events: 9n } });
+  expect(lou).toMatchObject({ dryRun: false, counts: { events: 9n, nearMisses: 2n } });
   const kim = await eraseContaining(clients, { text: "KIM@example.com", filter });
   expect(kim.counts).toMatchObject({ events: 11n, unexaminedPayloads: 1n });
   expect(await whole()).toEqual(["compressed", "malou", "mary-lou", "other-numbers"]);

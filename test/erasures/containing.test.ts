@@ -119,6 +119,7 @@ test.each([
   [{ containing: { text: "😀😀" } }, "at least 4 characters"],
   [{ containing: { filter: "id = 1" } }, "at least 4 characters"],
   [{ containing: { text: "x".repeat(1_025) } }, "at most 1024 characters"],
+  [{ containing: { text: "lou@example.com\nkim@example.com" } }, "several lines"],
   [{ containing: { text: "frank" }, filter: "id = 1" }, "leave filter empty"],
   [{ containing: { text: "frank", filter: "id = (" } }, "containing.filter"],
 ])("an invalid request starts nothing: %#", async (request, message) => {
@@ -132,4 +133,15 @@ test("a filter's erasure says what it can miss", async () => {
     expect((await weir("erase", "subject = nobody", ...flags)).stderr).toMatch(/can miss .* --containing/);
   expect(await weir("erase")).toMatchObject({ code: 2 });
   expect(await weir("erase", "-", "--containing", "-")).toMatchObject({ code: 2 });
+});
+
+test.each([
+  [["--containing", "Anna", "Smith"], "would be a filter"],
+  [["--containing", "lou@example.com", "kim@example.com"], "would be a filter"],
+  [["--containing", "lou@example.com", "--containing", "kim@example.com"], "Give --containing once"],
+])("the CLI does not guess what %j means", async (args, message) => {
+  expect(await weir("erase", ...args, "--yes")).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining(message) as string,
+  });
 });

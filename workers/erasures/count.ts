@@ -9,14 +9,20 @@ import { type Found } from "./find.ts";
 export function addToScan(
   scan: Scan,
   phase: ClaimedErasure["phase"],
-  { items, counts, deadLetters = 0 }: Found,
+  { items, counts, deadLetters = 0, nearMisses = [], unexamined = [] }: Found,
 ): Scan {
   const names = phase === "DEAD_LETTERS" ? [] : items.map(({ name }) => name);
   return {
     ...scan,
     counted: addCounts(scan.counted, { ...counts, deadLetters }),
-    examples: [...scan.examples, ...names].slice(0, EXAMPLES),
+    examples: firstOf(scan.examples, names),
+    nearMisses: firstOf(scan.nearMisses, nearMisses),
+    unexamined: firstOf(scan.unexamined, unexamined),
   };
+}
+
+function firstOf(earlier: readonly string[] = [], later: readonly string[]): readonly string[] {
+  return [...earlier, ...later].slice(0, EXAMPLES);
 }
 
 /** What follows the count: the end of a dry run, a refusal, or erasing. */
@@ -29,7 +35,7 @@ export function afterCounting(scan: Scan): Changes {
     return { ...done, phase: "STORING" };
   const advice =
     expectedCount === undefined
-      ? `That is more than ${MAX_UNCONFIRMED}, so start again with this number as the expected count.`
+      ? `That is more than ${MAX_UNCONFIRMED}, so start again with this number as the expected count (--expected-count).`
       : `The expected count is ${expectedCount}. If matching events keep arriving, limit receive_time in the filter.`;
   const error = `Nothing was erased. The number of matching events is ${events}. ${advice}`;
   return { ...done, ...ended("CANCELLED"), error };

@@ -75,13 +75,15 @@ export const scanEvents: Find = async ({ store }, query, cursor) => {
     budgetMs: STEP_MS,
     ...fromCursor(cursor),
   });
-  const items: Item[] = [];
+  const [items, nearMisses, unexamined]: [Item[], string[], string[]] = [[], [], []];
   let counts: ErasureCounts = {};
   for await (const { events, next } of batches) {
     let busySince = performance.now();
     for (const event of events) {
       const matches = matchEvents(query, [event]);
       items.push(...matches.items);
+      nearMisses.push(...(matches.nearMisses ?? []));
+      unexamined.push(...(matches.unexamined ?? []));
       counts = addCounts(counts, matches.counts);
       if (performance.now() - busySince < BUSY_MS) continue;
       await yieldToEventLoop();
@@ -89,9 +91,9 @@ export const scanEvents: Find = async ({ store }, query, cursor) => {
     }
     // A step ends only between batches. Otherwise a slow store would yield one event for each batch that is read.
     if (next !== undefined && (items.length >= STEP_ITEMS || performance.now() >= until))
-      return { items, counts, next: toCursor(next) };
+      return { items, counts, nearMisses, unexamined, next: toCursor(next) };
   }
-  return { items, counts, next: undefined };
+  return { items, counts, nearMisses, unexamined, next: undefined };
 };
 
 function toCursor({ after, hint = 0 }: Continuation): Cursor {

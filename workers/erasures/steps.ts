@@ -87,7 +87,7 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
     counts: {
       ...counts,
       unexaminedDeadLetters: 0,
-      ...(erasure.scan && { examinedEvents: 0, unexaminedPayloads: 0 }),
+      ...(erasure.scan && { examinedEvents: 0, unexaminedPayloads: 0, nearMisses: 0 }),
     },
     // What was listed before may have been stored, or have got deliveries, since it was erased.
     erasedItem: 0n,
@@ -138,7 +138,10 @@ function queryOf({ topic }: ErasureOptions, erasure: ClaimedErasure): ErasureQue
     throw new Error("This worker cannot parse the erasure's filter. Upgrade it.");
   return {
     filter: parsed.value,
-    ...(containing && { search: createTextSearch(containing.text) }),
+    ...(containing && {
+      search: createTextSearch(containing.text),
+      searchAnywhere: createTextSearch(containing.text, { isAnywhere: true }),
+    }),
     now: Number(erasure.startedAt / 1_000n),
     topic,
     ends: endsOf(erasure),

@@ -34,12 +34,27 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
           Not stored yet: {plural(counts!.unstoredRecords, "record")}, among which more events may match.
         </Notice>
       )}
-      {unexamined.length > 0 && <Notice tone="warning">Not examined: {unexamined.join(", ")}.</Notice>}
+      {Boolean(counts?.nearMisses) && (
+        <Notice tone="warning">
+          Left alone, with the text inside a longer word or address: {plural(counts!.nearMisses, "event")}.
+          <Examples names={erasure.nearMissExamples} />
+        </Notice>
+      )}
+      {unexamined.length > 0 && (
+        <Notice tone="warning">
+          Not examined: {unexamined.join(", ")}.
+          <Examples names={erasure.unexaminedExamples} />
+        </Notice>
+      )}
       {unreachedOutboxes.length > 0 && (
         <Notice tone="warning">Not reached: {unreachedOutboxes.join(", ")}.</Notice>
       )}
     </>
   );
+}
+
+function Examples({ names }: { readonly names: readonly string[] }) {
+  return names.length > 0 && ` For example: ${names.slice(0, 3).join(", ")}`;
 }
 
 /** Why an erasure makes no progress, or has refused to erase. */
