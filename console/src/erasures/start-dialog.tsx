@@ -111,8 +111,8 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
           {!isByText && (
             <Notice>
               A filter is exact. It can miss another letter case, another field, a member's name, a URL
-              parameter, JSON inside a string, and a payload that is not searchable. To find a text however it
-              is written, use Containing.
+              parameter, JSON inside a string, and a payload that is not searchable. To look for a text in
+              every event, use Containing.
             </Notice>
           )}
           {examples.length > 0 && (
