@@ -60,7 +60,7 @@ export function startRelay({
   const relay = create({
     db: stack.use(openDatabase(url)),
     target: { producer, topic, partitions: PARTITIONS, limits: DEFAULT_LIMITS },
-    listener: createListener(url, log),
+    listener: createListener(url, options.log ?? log),
     workerId: crypto.randomUUID(),
     batchSize: 200,
     pollMs: 20,
