@@ -37,7 +37,7 @@ async function idsWhere(condition: string): Promise<readonly string[]> {
 }
 
 test("only a payload that PostgreSQL cannot read as it is has a copy, and Weir 0.3 does not try to read it", async () => {
-  const copied = ["cut-emoji", "nul", "bom", "utf-16", "form", "latin1"];
+  const copied = ["cut-emoji", "nul", "bom", "utf-16", "lines", "form", "latin1"];
   expect(await idsWhere("readable_data is not null")).toEqual(copied);
   expect(await idsWhere("data_form not in ('j', 't')")).toEqual(copied);
   expect(await idsWhere("shape = (select shape from events.event where id = 'plain')")).toEqual(["plain"]);
