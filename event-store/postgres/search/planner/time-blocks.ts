@@ -105,7 +105,7 @@ export function bindBlocks(
 /**
  * SQL: a join that computes the block keys from the columns of {@link bindBlocks}. It must not be a subquery of {@link
  * IN_BLOCKS}: in a plan with a single period, PostgreSQL 18.4 evaluates that subquery once and uses the first range's
- * blocks for all ranges (test/event-store/postgres/search/time-blocks.test.ts).
+ * blocks for all ranges (test/event-store/postgres/search/time-blocks.slow.test.ts).
  */
 export const JOIN_KEYS =
   "cross join lateral (select array_agg(key) as keys from generate_series(first_key + (hashtext(shard_value) & (shards - 1)), end_key - 1, key_step) as key) as blocks";
