@@ -9,15 +9,18 @@ import { createCustomerWebhooks, SECRET_KEY } from "./customers.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
 import { type Receiver, startReceiver } from "./receiver.ts";
 
-// One worker with a pool of two. The tests run in order, and the last one leaves thousands of webhooks.
+// One worker with a pool of two.
 
 const SLOWLY = { timeout: 180_000, interval: 250 };
 
+const startWithLease = (lease: string) =>
+  startDeliveryFixture({
+    env: { WEIR_SECRET_KEYS: SECRET_KEY, WEIR_DELIVERY_DATABASE_POOL: "2", WEIR_DELIVERY_LEASE: lease },
+  });
+
 let fixture: DeliveryFixture;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture({
-    env: { WEIR_SECRET_KEYS: SECRET_KEY, WEIR_DELIVERY_DATABASE_POOL: "2", WEIR_DELIVERY_LEASE: "8s" },
-  });
+  fixture = await startWithLease("8s");
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 
@@ -138,11 +141,15 @@ it("a worker that cannot record stops sending, and repeats nothing once it can",
 
 it("20,000 events over 4,000 webhooks arrive once each, and no idle webhook is leased", async () => {
   const [WEBHOOKS, EVENTS] = [4_000, 20_000];
+  // A request is rightly repeated if the machine stalls for longer than the lease or the timeout.
+  await fixture[Symbol.asyncDispose]();
+  fixture = await startWithLease("30s");
+  const webhook = { timeout: millis(60_000) };
   const { clients, weir } = fixture;
   await using receiver = await startReceiver();
   const target = { clients, databaseUrl: weir.databaseUrl };
   await createCustomerWebhooks(target, { prefix: "idle", count: 100, url: receiver.url });
-  await createCustomerWebhooks(target, { prefix: "c", count: WEBHOOKS, url: receiver.url });
+  await createCustomerWebhooks(target, { prefix: "c", count: WEBHOOKS, url: receiver.url, webhook });
   const { name } = (await clients.consumers.listConsumers({})).consumers[0]!;
 
   await clients.consumers.pauseConsumer({ name, wait: millis(25_000) });
@@ -158,11 +165,11 @@ it("20,000 events over 4,000 webhooks arrive once each, and no idle webhook is l
 
   await expect.poll(() => receiver.requests.length, SLOWLY).toBeGreaterThanOrEqual(EVENTS);
   await allRecorded();
+  expect(await query("select distinct error from delivery.attempt where error is not null")).toEqual([]);
   expect([distinctRequests(receiver), receiver.requests.length]).toEqual([EVENTS, EVENTS]);
   expect(
     receiver.requests.filter(({ path, eventId }) => path !== `/hook?${Number(eventId) % WEBHOOKS}`),
   ).toEqual([]);
-  // An earlier test may have left a lease that could not be given up and has run out instead.
   await expect.poll(() => count("delivery.queue where lease_until > now()"), SLOWLY).toBe(0);
   expect(
     await count(
