@@ -18,6 +18,7 @@ import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { checkQuery } from "./message-limits.ts";
 import { startRpcSpan } from "../http/request-span.ts";
 import { hasTenantToken } from "../tenants/tokens.ts";
+import { workKey, type WorkMeter } from "../tenants/work.ts";
 import { type AdapterOptions, serveCall } from "./adapter.ts";
 import { type Call, callKey, measureCall, methodName, onAbort, outcomeOf } from "./call.ts";
 import { type Access, isOpenService, methodAccess, tenantMethods } from "../auth/scopes.ts";
@@ -31,7 +32,7 @@ export interface RpcOptions {
   readonly routes: (router: ConnectRouter) => void;
   readonly authorize: Authorize;
   /** Runs for each authorised call of a tenant, before its body is read. It rejects to turn the call away. */
-  readonly limitTenant?: (tenant: CallerTenant, method: DescMethod, call: Call) => Promise<void>;
+  readonly limitTenant?: (tenant: CallerTenant, method: DescMethod, call: Call) => Promise<WorkMeter>;
   readonly mapError: ErrorMapper;
   readonly telemetry: Telemetry;
   /** Creates a span for every call of a method that needs a token. */
@@ -103,7 +104,8 @@ export function createRpc(options: RpcOptions): Rpc {
       const header = context.requestHeader.get("authorization");
       const caller = await abortable(options.authorize(header, needed, forTenants.get(method)), signal);
       values.set(callerKey, caller);
-      if (caller.tenant !== undefined) await options.limitTenant?.(caller.tenant, method, call);
+      if (caller.tenant !== undefined && options.limitTenant !== undefined)
+        values.set(workKey, await options.limitTenant(caller.tenant, method, call));
       if (context.requestMethod === "GET") {
         const { readLimitBytes } = optionsFor(needed, header);
         await checkQuery(context.url, method.input, readLimitBytes, call.reservation.hold);

@@ -34,7 +34,11 @@ function setUp(own: Partial<TenantLimits>) {
     }
     return total;
   };
-  return { clock, limiter, limits, start, allowed };
+  const meter = async (id = "a") => {
+    const call = new AbortController();
+    return limiter.charge({ id, limits }, listSubscriptions, call.signal).finally(() => call.abort());
+  };
+  return { meter, clock, limiter, limits, start, allowed };
 }
 
 test("a tenant can use ten seconds of its request rate at once, and then only the rate", async () => {
@@ -44,6 +48,25 @@ test("a tenant can use ten seconds of its request rate at once, and then only th
   expect(await allowed(5, pauseSubscription, "b")).toBe(3);
   clock.ms += 2_000;
   expect(await allowed(40, listSubscriptions)).toBe(6);
+});
+
+test("work beyond a minute of the rate must be waited for, but only by calls that cause more", async () => {
+  const { clock, meter, start } = setUp({ requestsPerSecond: 10 });
+  const work = await meter();
+  work.charge({ bytes: 599 * 512 });
+  work.charge({ ms: 31 });
+  expect(() => work.charge()).toThrow("the limit of 10 requests per second allows. Retry in 3 s.");
+  expect(await start(listSubscriptions).result).toBe("ok");
+  (await meter("b")).charge();
+  clock.ms += 3_000;
+  work.charge();
+});
+
+test("work that is recorded afterwards is remembered until it is paid for", async () => {
+  const { clock, meter } = setUp({ requestsPerSecond: 10 });
+  (await meter()).record({ ms: 6_000 });
+  clock.ms += 300_000;
+  expect((await meter()).charge).toThrow("Retry in 240 s.");
 });
 
 test("tests are counted by the minute", async () => {

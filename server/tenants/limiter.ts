@@ -1,6 +1,6 @@
 import { type DescMethod, getOption } from "@bufbuild/protobuf";
 import { Code, type ConnectError } from "@connectrpc/connect";
-import { limitName, type TenantLimit, type TenantLimits } from "#core/tenants/limits.ts";
+import { BYTES_PER_REQUEST, limitName, type TenantLimit, type TenantLimits } from "#core/tenants/limits.ts";
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { scope } from "#gen/weir/v1/options_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
@@ -10,16 +10,21 @@ import { type CallerTenant } from "../auth/auth.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createSemaphore, type Semaphore } from "../semaphore.ts";
+import { type WorkMeter } from "./work.ts";
 
 /** Keeps each tenant within its share of one server process. */
 export interface TenantLimiter {
   /**
-   * Counts a call against its tenant's limits, until `signal` is aborted.
+   * Counts a call against its tenant's limits, until `signal` is aborted. Returns the meter for the work that it causes.
    *
    * @throws ConnectError TENANT_LIMIT if it exceeds one.
    */
-  charge(tenant: Pick<CallerTenant, "id" | "limits">, method: DescMethod, signal: AbortSignal): Promise<void>;
-  /** How many tenants it remembers. One is forgotten a minute or two after its last call has ended. */
+  charge(
+    tenant: Pick<CallerTenant, "id" | "limits">,
+    method: DescMethod,
+    signal: AbortSignal,
+  ): Promise<WorkMeter>;
+  /** How many tenants it remembers. One is forgotten a minute or two after its calls have ended and their work is paid for. */
   readonly size: number;
 }
 
@@ -65,6 +70,8 @@ interface Bucket {
 interface Usage {
   readonly requestsPerSecond: Bucket;
   readonly testsPerMinute: Bucket;
+  /** Fills at `requests_per_second`, and holds a minute of it. */
+  readonly work: Bucket;
   readonly semaphores: Map<Limit, { readonly concurrency: number; readonly semaphore: Semaphore }>;
   openCalls: number;
 }
@@ -81,6 +88,16 @@ export function tenantLimitReached(limit: Limit, value: number, retryAfterMs?: n
   });
 }
 
+function tooMuchWork(limit: number, retryAfterMs: number): ConnectError {
+  return toConnectError({
+    code: Code.ResourceExhausted,
+    reason: "TENANT_LIMIT",
+    message: `Recent calls caused more work than the limit of ${limit} requests per second allows. Retry in ${Math.ceil(retryAfterMs / 1_000)} s.`,
+    metadata: { name: limitName("requestsPerSecond"), limit: String(limit) },
+    retryAfterMs,
+  });
+}
+
 /** Creates a limiter. Short calls beyond a limit wait for up to `waitMs`. `now` is the monotonic clock. */
 export function createTenantLimiter(
   waitMs: number,
@@ -92,13 +109,17 @@ export function createTenantLimiter(
   function usageOf(tenant: string): Usage {
     if (now() - sweptAt >= MINUTE_MS) {
       sweptAt = now();
-      for (const [id, { openCalls, requestsPerSecond, testsPerMinute }] of usages)
-        if (openCalls === 0 && Math.max(requestsPerSecond.fullAt, testsPerMinute.fullAt) <= sweptAt)
+      for (const [id, { openCalls, requestsPerSecond, testsPerMinute, work }] of usages)
+        if (
+          openCalls === 0 &&
+          Math.max(requestsPerSecond.fullAt, testsPerMinute.fullAt, work.fullAt) <= sweptAt
+        )
           usages.delete(id);
     }
     const usage = usages.get(tenant) ?? {
       requestsPerSecond: { fullAt: 0 },
       testsPerMinute: { fullAt: 0 },
+      work: { fullAt: 0 },
       semaphores: new Map(),
       openCalls: 0,
     };
@@ -113,6 +134,22 @@ export function createTenantLimiter(
     // The margin is for rounding: thirds of a second must add up to a second.
     if (debtMs > burstMs + 0.01) throw tenantLimitReached(limit, limits[limit], debtMs - burstMs);
     usage[limit].fullAt = time + debtMs;
+  }
+
+  function meterOf(tenant: string, { requestsPerSecond }: TenantLimits): WorkMeter {
+    const record: WorkMeter["record"] = ({ bytes = 0, ms = 0 }) => {
+      const { work } = usageOf(tenant);
+      const requests = bytes / BYTES_PER_REQUEST + ms;
+      work.fullAt = Math.max(work.fullAt, now()) + (requests * 1_000) / requestsPerSecond;
+    };
+    return {
+      record,
+      charge(work = {}) {
+        const overdrawnMs = usageOf(tenant).work.fullAt - now() - MINUTE_MS;
+        if (overdrawnMs > 0) throw tooMuchWork(requestsPerSecond, Math.ceil(overdrawnMs));
+        record(work);
+      },
+    };
   }
 
   function semaphoreOf({ semaphores }: Usage, limit: Limit, concurrency: number, queue: number): Semaphore {
@@ -136,6 +173,7 @@ export function createTenantLimiter(
       const permit = await semaphoreOf(usage, limit, concurrency, queue).acquire(signal);
       if (permit === undefined) throw tenantLimitReached(limit, concurrency, 1_000);
       onAbort(signal, () => permit[Symbol.dispose]());
+      return meterOf(id, limits);
     },
     get size() {
       return usages.size;
