@@ -117,13 +117,20 @@ export function define(command: WeirCommand): void {
     add("revoke", "Delete a token").argument("<name>", "its name (tenants/{tenant}/tokens/{number})"),
     WRITE_SCOPE,
     async ({ client, print }, name: string) => {
-      // The request would put it into the audit log.
-      if (name.includes("weir_tt_"))
-        throw new UsageError(
-          "Pass the token's name, not its secret. With the secret, `weir tenants whoami` shows the name.",
-        );
+      rejectSecret(name, "the token's name");
       const { token } = await client.tenants.deleteTenantToken({ name });
       await print([token!], `Deleted ${token!.name}. It stops working within a minute.\n`);
+    },
+  );
+  handle(
+    addForTenant("revoke-all", "Delete all of a tenant's tokens, and keep its subscriptions"),
+    WRITE_SCOPE,
+    async ({ client, print }, id: string) => {
+      rejectSecret(id, "the tenant's id");
+      const parent = tenantName(id);
+      const response = await client.tenants.deleteTenantTokens({ parent });
+      const effect = response.count === 0 ? "" : " Every server follows within a minute.";
+      await print([response], `Deleted ${plural(response.count, "token")} of ${parent}.${effect}\n`);
     },
   );
   handle(
@@ -134,6 +141,14 @@ export function define(command: WeirCommand): void {
       await print([response], describeCurrent(response.tenant!, response.token!));
     },
   );
+}
+
+/** The request would put a secret into the audit log. */
+function rejectSecret(argument: string, expected: string): void {
+  if (argument.includes("weir_tt_"))
+    throw new UsageError(
+      `Pass ${expected}, not its secret. With the secret, \`weir tenants whoami\` shows the name.`,
+    );
 }
 
 async function listTenants(

@@ -17,7 +17,15 @@ import {
 } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { attempts, deliveries, deliveryWorkers, queues, subscriptions } from "../schema/tables/deliveries.ts";
+import {
+  attemptCounts,
+  attempts,
+  deliveries,
+  deliveryWorkers,
+  queues,
+  removals,
+  subscriptions,
+} from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
 import { markUserEvents } from "./failures.ts";
@@ -61,6 +69,25 @@ export async function cancelDeleted(db: Database, signal: AbortSignal): Promise<
 async function cancelBatch(locked: LockedQueue): Promise<number> {
   const unfinished = await selectBatch(locked, IS_UNFINISHED);
   return finish(locked, unfinished, { state: "CANCELLED", failureReason: "SUBSCRIPTION_DELETED" });
+}
+
+/** Removes the subscriptions of deleted tenants, with their deliveries, attempts, recoveries and statistics. */
+export async function removeDeletedTenants(db: Database, signal: AbortSignal): Promise<void> {
+  const found = await orm(db.pool).select({ key: removals.subscription }).from(removals);
+  await drain(db, found, removeBatch, signal);
+}
+
+async function removeBatch(locked: LockedQueue): Promise<number> {
+  const { tx, subscription } = locked;
+  // This ends any lease, whose holder could otherwise record attempts after their deliveries are gone.
+  await orm(tx)
+    .update(queues)
+    .set({ epoch: locked.queue.epoch + 1n })
+    .where(eq(queues.id, subscription.key));
+  // Cancelling comes first, because the delivery topics report it.
+  if ((await cancelBatch(locked)) === BATCH || (await purge(locked)) === BATCH) return BATCH;
+  await orm(tx).delete(attemptCounts).where(eq(attemptCounts.subscription, subscription.key));
+  return removeSubscription(locked);
 }
 
 /** Cancels tenants' unfinished deliveries of event types that are no longer public. */
@@ -146,7 +173,7 @@ function subscriptionsWith(db: Database, delivery: SQL, subscription?: SQL) {
     .where(and(subscription, exists(deliveriesOfSubscription(db, delivery))));
 }
 
-function selectBatch({ tx, subscription }: LockedQueue, condition: SQL) {
+function selectBatch({ tx, subscription }: LockedQueue, condition?: SQL) {
   return orm(tx)
     .select({ ...QUEUED_DELIVERY, storedAt: deliveries.storedAt })
     .from(deliveries)
@@ -168,7 +195,7 @@ async function drain(
   }
 }
 
-async function purge(locked: LockedQueue, isOld: SQL): Promise<number> {
+async function purge(locked: LockedQueue, isOld?: SQL): Promise<number> {
   const old = await selectBatch(locked, isOld);
   if (old.length === 0) return 0;
   const ids = old.map(({ id }) => id);

@@ -7,6 +7,7 @@ import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { eventHash } from "../schema/keys.ts";
+import { IS_NOT_BEING_REMOVED } from "../subscriptions/restriction.ts";
 
 /** What became of an event that the consumer has read. */
 export type Arrival =
@@ -20,7 +21,8 @@ const ARRIVALS = `
 select nth::int, stored_time is not null as is_stored, letter.topic, letter.partition, letter."offset",
   array(
     select array[subscription.id, delivery.id::text] from delivery.delivery join delivery.subscription on key = delivery.subscription
-    where delivery.occurred_at = stored_time and event_hash = wanted.hash::uuid and ($7::text is null or subscription.tenant = $7)
+    where delivery.occurred_at = stored_time and event_hash = wanted.hash::uuid
+      and ($7::text is null or subscription.tenant = $7 and ${IS_NOT_BEING_REMOVED})
     order by delivery.subscription limit ${MAX_DELIVERIES + 1}
   ) as deliveries
 from unnest($2::text[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::text[])

@@ -35,9 +35,18 @@ export interface SubscriptionSet {
 export const IS_PRIVATE = `(delivery.event_type is not null
   and (select public from admin.event_type where type = delivery.event_type) is not true)`;
 
-/** SQL: the restriction allows the subscription. */
-export function allowedBy({ tenant }: Restriction): SQL | undefined {
+/** SQL: the row `subscription` is not a deleted tenant's. */
+export const IS_NOT_BEING_REMOVED = `(subscription.deleted_at is null
+  or not exists (select from delivery.removal where removal.subscription = subscription.key))`;
+
+function ownedBy({ tenant }: Restriction): SQL | undefined {
   return tenant === undefined ? undefined : eq(subscriptions.tenant, tenant);
+}
+
+/** SQL: the restriction allows the subscription. A tenant is not allowed those of a deleted tenant that had its id. */
+export function allowedBy(restriction: Restriction): SQL | undefined {
+  const isOwned = ownedBy(restriction);
+  return isOwned && and(isOwned, sql.raw(IS_NOT_BEING_REMOVED));
 }
 
 /** SQL: the restriction shows a delivery of a subscription that it allows. */
@@ -47,7 +56,7 @@ export function shownBy({ tenant }: Restriction): SQL | undefined {
 
 /** SQL: the subscription is this one, and is not deleted. */
 export function isNamed({ id, restriction }: SubscriptionRef): SQL {
-  return and(eq(subscriptions.id, id), isNull(subscriptions.deletedAt), allowedBy(restriction))!;
+  return and(eq(subscriptions.id, id), isNull(subscriptions.deletedAt), ownedBy(restriction))!;
 }
 
 /** SQL: the subscription, which may be deleted, is the parent of this delivery or recovery. */

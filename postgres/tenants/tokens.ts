@@ -74,3 +74,12 @@ export async function deleteToken(
     .returning();
   return row;
 }
+
+const DELETE_ALL = `with deleted as (delete from admin.tenant_token where tenant = $1 returning expires_at)
+select count(*)::int from deleted where expires_at > now()`;
+
+/** Deletes all of a tenant's tokens. Returns how many of them had not expired. */
+export async function deleteTokens(db: Database, tenant: string): Promise<number> {
+  const { rows } = await db.pool.query<{ count: number }>(DELETE_ALL, [tenant]);
+  return rows[0]!.count;
+}

@@ -5,6 +5,7 @@ import { isTenantId } from "#core/tenants/tenant.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { markForRemoval } from "#postgres/subscriptions/removals.ts";
 import { changeSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
 import {
   deleteTenant,
@@ -13,7 +14,7 @@ import {
   listTenants,
   updateTenant,
 } from "#postgres/tenants/tenants.ts";
-import { createToken, deleteToken, listTokens } from "#postgres/tenants/tokens.ts";
+import { createToken, deleteToken, deleteTokens, listTokens } from "#postgres/tenants/tokens.ts";
 import { type TenantsConfig } from "#runtime/settings/tenants.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
@@ -83,6 +84,14 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       throw toConnectError({ code: Code.NotFound, reason: "TENANT_TOKEN_NOT_FOUND", message });
     },
 
+    async deleteTenantTokens({ parent }, context) {
+      const tenant = valueOf(parseTenantName(parent, "parent"));
+      const count = await withPermit(context, () => deleteTokens(database, tenant));
+      tokens.refresh(tenant);
+      context.values.get(auditKey)!.outcome = { count };
+      return { count };
+    },
+
     async listTenants(request, context) {
       const violations = createViolationCollector();
       checkLabel(request.query, "query", violations);
@@ -142,6 +151,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
               deleteSubscription,
             );
           }
+          await markForRemoval(database, id);
         }
         return { tokenCount, subscriptionCount, dryRun };
       });

@@ -25,6 +25,15 @@ const run = (line: string, bearer = token) =>
   runInProcess([...line.split(" "), "--url", weir.baseUrl, "--token", bearer]);
 const outputOf = async (line: string, bearer?: string): Promise<string> => (await run(line, bearer)).stdout;
 
+test("weir tenants revoke-all deletes every token of one tenant", async () => {
+  const secret = (await outputOf("tenants token leaky")).trim();
+  await outputOf("tenants portal leaky");
+  expect(await run(`tenants revoke-all ${secret}`)).toMatchObject({ code: 2 });
+  expect(await outputOf("tenants revoke-all leaky")).toContain("Deleted 2 tokens of tenants/leaky.");
+  expect(await run("tenants whoami", secret)).toMatchObject({ code: 3 });
+  await outputOf("tenants delete leaky --yes");
+});
+
 test("weir tenants creates, lists and revokes tokens", async () => {
   expect(await outputOf("tenants portal acme")).toMatch(
     /^https:\/\/events\.example\.com\/portal\/#token=weir_tt_\w+\n$/,

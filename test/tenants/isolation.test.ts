@@ -303,6 +303,25 @@ describe("the operator", () => {
     ]);
   });
 
+  test("deletes all of a tenant's tokens, which ends their open calls, and keeps the rest", async () => {
+    const { reasons } = await openCalls("leaked");
+    const second = await createTenantClients(weir, "leaked");
+    const neighbour = await createTenantClients(weir, "leaked2");
+    await second.tenants.getCurrentTenant({});
+
+    expect(await operator.tenants.deleteTenantTokens({ parent: "tenants/leaked" })).toMatchObject({
+      count: 2,
+    });
+
+    expect((await reasons).filter((reason) => reason === "TOKEN_INVALID")).toHaveLength(2);
+    expect((await rejectionOf(second.tenants.getCurrentTenant({}))).reason).toBe("TOKEN_INVALID");
+    await neighbour.tenants.getCurrentTenant({});
+    await (await createTenantClients(weir, "leaked")).subscriptions.getSubscription({ name: OWN.queue });
+    expect((await rejectionOf(operator.tenants.deleteTenantTokens({ parent: "tenants/-" }))).reason).toBe(
+      "INVALID_NAME",
+    );
+  });
+
   test("deletes a tenant with its tokens and subscriptions, after a dry run, and keeps its events", async () => {
     const name = "tenants/leaving";
     const leaving = await createTenantClients(weir, "leaving");

@@ -7,6 +7,7 @@ import {
   cancelPrivate,
   type DeliveryRetention,
   expirePullLeases,
+  removeDeletedTenants,
 } from "#postgres/deliveries/cleanup.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import { reencryptSecrets } from "#postgres/subscriptions/reencrypt.ts";
@@ -50,6 +51,9 @@ export function createHousekeeping(
     createPeriodicTask("Expiring pull leases", POLL_MS, log, (signal) => expirePullLeases(db, store, signal)),
     createPeriodicTask("Cancelling the deliveries of deleted subscriptions", POLL_MS, log, (signal) =>
       cancelDeleted(db, signal),
+    ),
+    createPeriodicTask("Removing what deleted tenants left", POLL_MS, log, (signal) =>
+      removeDeletedTenants(db, signal),
     ),
     createPeriodicTask("Cancelling tenants' deliveries of private types", POLL_MS, log, (signal) =>
       cancelPrivate(db, signal),

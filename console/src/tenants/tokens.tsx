@@ -56,20 +56,31 @@ const LIFETIMES = [
 export function Tokens({ parent }: { readonly parent: string }) {
   const query = useQuery(TenantService.method.listTenantTokens, { parent, pageToken: usePageToken() });
   const [isCreating, setCreating] = useState(false);
-  const create = (
-    <Button
-      size="small"
-      icon={Plus}
-      scope="tenants.write"
-      disabledReason={useMissingScope("events.read")}
-      onClick={() => setCreating(true)}
-    >
-      New token
-    </Button>
+  const actions = (
+    <>
+      <ActionButton
+        size="small"
+        scope="tenants.write"
+        warning="Every token and portal link of this tenant stops working within a minute. Its subscriptions stay."
+        run={() => api.tenants.deleteTenantTokens({ parent })}
+        done="All tokens deleted."
+      >
+        Delete all tokens
+      </ActionButton>
+      <Button
+        size="small"
+        icon={Plus}
+        scope="tenants.write"
+        disabledReason={useMissingScope("events.read")}
+        onClick={() => setCreating(true)}
+      >
+        New token
+      </Button>
+    </>
   );
   return (
     <>
-      <Panel flush title="Tokens" actions={create} query={query}>
+      <Panel flush title="Tokens" actions={actions} query={query}>
         {({ tokens, nextPageToken }) => (
           <>
             <Table

@@ -52,6 +52,11 @@ export const subscriptionList = schema.table("subscription_list", {
   version: uuid().notNull().defaultRandom(),
 });
 
+/** One row per subscription of a deleted tenant. */
+export const removals = schema.table("removal", {
+  subscription: integer().primaryKey(),
+});
+
 /** One row per subscription: its lease and health. */
 export const queues = schema.table("queue", {
   id: integer("subscription").primaryKey(),

@@ -11,6 +11,7 @@ export const TENANT_METHODS: Readonly<Record<string, MethodCase>> = {
   [`${SERVICE}/CreateTenantToken`]: [{ parent: name, ttl: "600s", ...token }, { token }],
   [`${SERVICE}/ListTenantTokens`]: [{ parent: name }, { tokens: [token] }],
   [`${SERVICE}/DeleteTenantToken`]: [() => ({ name: `${name}/tokens/${(deleted += 1)}` }), { token }],
+  [`${SERVICE}/DeleteTenantTokens`]: [{ parent: name }, {}],
   [`${SERVICE}/UpdateTenant`]: [
     { tenant: { name, displayName: "Acme" } },
     { tenant: { displayName: "Acme" } },

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/v1/tenant.proto.
  */
 export const file_weir_v1_tenant: GenFile = /*@__PURE__*/
-  fileDesc("ChR3ZWlyL3YxL3RlbmFudC5wcm90bxIHd2Vpci52MSK1AQoGVGVuYW50EgwKBG5hbWUYASABKAkSFAoMZGlzcGxheV9uYW1lGAIgASgJEiUKBmxpbWl0cxgDIAEoCzIVLndlaXIudjEuVGVuYW50TGltaXRzEi8KEGVmZmVjdGl2ZV9saW1pdHMYBCABKAsyFS53ZWlyLnYxLlRlbmFudExpbWl0cxIaChJzdWJzY3JpcHRpb25fY291bnQYBSABKAUSEwoLdG9rZW5fY291bnQYBiABKAUisgIKDFRlbmFudExpbWl0cxIaCg1zdWJzY3JpcHRpb25zGAEgASgFSACIAQESFwoKcmVjb3ZlcmllcxgCIAEoBUgBiAEBEhUKCHNlYXJjaGVzGAMgASgFSAKIAQESEgoFdGFpbHMYBCABKAVIA4gBARISCgVwdWxscxgFIAEoBUgEiAEBEh0KEHRlc3RzX3Blcl9taW51dGUYBiABKAVIBYgBARIgChNyZXF1ZXN0c19wZXJfc2Vjb25kGAcgASgFSAaIAQFCEAoOX3N1YnNjcmlwdGlvbnNCDQoLX3JlY292ZXJpZXNCCwoJX3NlYXJjaGVzQggKBl90YWlsc0IICgZfcHVsbHNCEwoRX3Rlc3RzX3Blcl9taW51dGVCFgoUX3JlcXVlc3RzX3Blcl9zZWNvbmQipQEKC1RlbmFudFRva2VuEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSEQoJcmVhZF9vbmx5GAMgASgIEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiegoYQ3JlYXRlVGVuYW50VG9rZW5SZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRImCgN0dGwYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJcmVhZF9vbmx5GAMgASgIEhMKC2Rlc2NyaXB0aW9uGAQgASgJIm4KGUNyZWF0ZVRlbmFudFRva2VuUmVzcG9uc2USIwoFdG9rZW4YASABKAsyFC53ZWlyLnYxLlRlbmFudFRva2VuEhMKBnNlY3JldBgCIAEoCUIDgAEBEhcKCnBvcnRhbF91cmwYAyABKAlCA4ABASJQChdMaXN0VGVuYW50VG9rZW5zUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiWQoYTGlzdFRlbmFudFRva2Vuc1Jlc3BvbnNlEiQKBnRva2VucxgBIAMoCzIULndlaXIudjEuVGVuYW50VG9rZW4SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIigKGERlbGV0ZVRlbmFudFRva2VuUmVxdWVzdBIMCgRuYW1lGAEgASgJIkAKGURlbGV0ZVRlbmFudFRva2VuUmVzcG9uc2USIwoFdG9rZW4YASABKAsyFC53ZWlyLnYxLlRlbmFudFRva2VuIkoKEkxpc3RUZW5hbnRzUmVxdWVzdBINCgVxdWVyeRgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJQChNMaXN0VGVuYW50c1Jlc3BvbnNlEiAKB3RlbmFudHMYASADKAsyDy53ZWlyLnYxLlRlbmFudBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIAoQR2V0VGVuYW50UmVxdWVzdBIMCgRuYW1lGAEgASgJIjQKEUdldFRlbmFudFJlc3BvbnNlEh8KBnRlbmFudBgBIAEoCzIPLndlaXIudjEuVGVuYW50IhkKF0dldEN1cnJlbnRUZW5hbnRSZXF1ZXN0ImAKGEdldEN1cnJlbnRUZW5hbnRSZXNwb25zZRIfCgZ0ZW5hbnQYASABKAsyDy53ZWlyLnYxLlRlbmFudBIjCgV0b2tlbhgCIAEoCzIULndlaXIudjEuVGVuYW50VG9rZW4iZwoTVXBkYXRlVGVuYW50UmVxdWVzdBIfCgZ0ZW5hbnQYASABKAsyDy53ZWlyLnYxLlRlbmFudBIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siNwoUVXBkYXRlVGVuYW50UmVzcG9uc2USHwoGdGVuYW50GAEgASgLMg8ud2Vpci52MS5UZW5hbnQiRQoTRGVsZXRlVGVuYW50UmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKB2RyeV9ydW4YAiABKAhIAIgBAUIKCghfZHJ5X3J1biJYChREZWxldGVUZW5hbnRSZXNwb25zZRITCgt0b2tlbl9jb3VudBgBIAEoBRIaChJzdWJzY3JpcHRpb25fY291bnQYAiABKAUSDwoHZHJ5X3J1bhgDIAEoCDLFBgoNVGVuYW50U2VydmljZRJtChFDcmVhdGVUZW5hbnRUb2tlbhIhLndlaXIudjEuQ3JlYXRlVGVuYW50VG9rZW5SZXF1ZXN0GiIud2Vpci52MS5DcmVhdGVUZW5hbnRUb2tlblJlc3BvbnNlIhGK5xgNdGVuYW50cy53cml0ZRJsChBMaXN0VGVuYW50VG9rZW5zEiAud2Vpci52MS5MaXN0VGVuYW50VG9rZW5zUmVxdWVzdBohLndlaXIudjEuTGlzdFRlbmFudFRva2Vuc1Jlc3BvbnNlIhOQAgGK5xgMdGVuYW50cy5yZWFkEm0KEURlbGV0ZVRlbmFudFRva2VuEiEud2Vpci52MS5EZWxldGVUZW5hbnRUb2tlblJlcXVlc3QaIi53ZWlyLnYxLkRlbGV0ZVRlbmFudFRva2VuUmVzcG9uc2UiEYrnGA10ZW5hbnRzLndyaXRlEl0KC0xpc3RUZW5hbnRzEhsud2Vpci52MS5MaXN0VGVuYW50c1JlcXVlc3QaHC53ZWlyLnYxLkxpc3RUZW5hbnRzUmVzcG9uc2UiE5ACAYrnGAx0ZW5hbnRzLnJlYWQSVwoJR2V0VGVuYW50Ehkud2Vpci52MS5HZXRUZW5hbnRSZXF1ZXN0Ghoud2Vpci52MS5HZXRUZW5hbnRSZXNwb25zZSITkAIBiucYDHRlbmFudHMucmVhZBJwChBHZXRDdXJyZW50VGVuYW50EiAud2Vpci52MS5HZXRDdXJyZW50VGVuYW50UmVxdWVzdBohLndlaXIudjEuR2V0Q3VycmVudFRlbmFudFJlc3BvbnNlIheQAgGK5xgMdGVuYW50cy5yZWFkkOcYARJeCgxVcGRhdGVUZW5hbnQSHC53ZWlyLnYxLlVwZGF0ZVRlbmFudFJlcXVlc3QaHS53ZWlyLnYxLlVwZGF0ZVRlbmFudFJlc3BvbnNlIhGK5xgNdGVuYW50cy53cml0ZRJeCgxEZWxldGVUZW5hbnQSHC53ZWlyLnYxLkRlbGV0ZVRlbmFudFJlcXVlc3QaHS53ZWlyLnYxLkRlbGV0ZVRlbmFudFJlc3BvbnNlIhGK5xgNdGVuYW50cy53cml0ZWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("ChR3ZWlyL3YxL3RlbmFudC5wcm90bxIHd2Vpci52MSK1AQoGVGVuYW50EgwKBG5hbWUYASABKAkSFAoMZGlzcGxheV9uYW1lGAIgASgJEiUKBmxpbWl0cxgDIAEoCzIVLndlaXIudjEuVGVuYW50TGltaXRzEi8KEGVmZmVjdGl2ZV9saW1pdHMYBCABKAsyFS53ZWlyLnYxLlRlbmFudExpbWl0cxIaChJzdWJzY3JpcHRpb25fY291bnQYBSABKAUSEwoLdG9rZW5fY291bnQYBiABKAUisgIKDFRlbmFudExpbWl0cxIaCg1zdWJzY3JpcHRpb25zGAEgASgFSACIAQESFwoKcmVjb3ZlcmllcxgCIAEoBUgBiAEBEhUKCHNlYXJjaGVzGAMgASgFSAKIAQESEgoFdGFpbHMYBCABKAVIA4gBARISCgVwdWxscxgFIAEoBUgEiAEBEh0KEHRlc3RzX3Blcl9taW51dGUYBiABKAVIBYgBARIgChNyZXF1ZXN0c19wZXJfc2Vjb25kGAcgASgFSAaIAQFCEAoOX3N1YnNjcmlwdGlvbnNCDQoLX3JlY292ZXJpZXNCCwoJX3NlYXJjaGVzQggKBl90YWlsc0IICgZfcHVsbHNCEwoRX3Rlc3RzX3Blcl9taW51dGVCFgoUX3JlcXVlc3RzX3Blcl9zZWNvbmQipQEKC1RlbmFudFRva2VuEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSEQoJcmVhZF9vbmx5GAMgASgIEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiegoYQ3JlYXRlVGVuYW50VG9rZW5SZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRImCgN0dGwYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJcmVhZF9vbmx5GAMgASgIEhMKC2Rlc2NyaXB0aW9uGAQgASgJIm4KGUNyZWF0ZVRlbmFudFRva2VuUmVzcG9uc2USIwoFdG9rZW4YASABKAsyFC53ZWlyLnYxLlRlbmFudFRva2VuEhMKBnNlY3JldBgCIAEoCUIDgAEBEhcKCnBvcnRhbF91cmwYAyABKAlCA4ABASJQChdMaXN0VGVuYW50VG9rZW5zUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiWQoYTGlzdFRlbmFudFRva2Vuc1Jlc3BvbnNlEiQKBnRva2VucxgBIAMoCzIULndlaXIudjEuVGVuYW50VG9rZW4SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIigKGERlbGV0ZVRlbmFudFRva2VuUmVxdWVzdBIMCgRuYW1lGAEgASgJIkAKGURlbGV0ZVRlbmFudFRva2VuUmVzcG9uc2USIwoFdG9rZW4YASABKAsyFC53ZWlyLnYxLlRlbmFudFRva2VuIisKGURlbGV0ZVRlbmFudFRva2Vuc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJIisKGkRlbGV0ZVRlbmFudFRva2Vuc1Jlc3BvbnNlEg0KBWNvdW50GAEgASgFIkoKEkxpc3RUZW5hbnRzUmVxdWVzdBINCgVxdWVyeRgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJQChNMaXN0VGVuYW50c1Jlc3BvbnNlEiAKB3RlbmFudHMYASADKAsyDy53ZWlyLnYxLlRlbmFudBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIAoQR2V0VGVuYW50UmVxdWVzdBIMCgRuYW1lGAEgASgJIjQKEUdldFRlbmFudFJlc3BvbnNlEh8KBnRlbmFudBgBIAEoCzIPLndlaXIudjEuVGVuYW50IhkKF0dldEN1cnJlbnRUZW5hbnRSZXF1ZXN0ImAKGEdldEN1cnJlbnRUZW5hbnRSZXNwb25zZRIfCgZ0ZW5hbnQYASABKAsyDy53ZWlyLnYxLlRlbmFudBIjCgV0b2tlbhgCIAEoCzIULndlaXIudjEuVGVuYW50VG9rZW4iZwoTVXBkYXRlVGVuYW50UmVxdWVzdBIfCgZ0ZW5hbnQYASABKAsyDy53ZWlyLnYxLlRlbmFudBIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siNwoUVXBkYXRlVGVuYW50UmVzcG9uc2USHwoGdGVuYW50GAEgASgLMg8ud2Vpci52MS5UZW5hbnQiRQoTRGVsZXRlVGVuYW50UmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKB2RyeV9ydW4YAiABKAhIAIgBAUIKCghfZHJ5X3J1biJYChREZWxldGVUZW5hbnRSZXNwb25zZRITCgt0b2tlbl9jb3VudBgBIAEoBRIaChJzdWJzY3JpcHRpb25fY291bnQYAiABKAUSDwoHZHJ5X3J1bhgDIAEoCDK3BwoNVGVuYW50U2VydmljZRJtChFDcmVhdGVUZW5hbnRUb2tlbhIhLndlaXIudjEuQ3JlYXRlVGVuYW50VG9rZW5SZXF1ZXN0GiIud2Vpci52MS5DcmVhdGVUZW5hbnRUb2tlblJlc3BvbnNlIhGK5xgNdGVuYW50cy53cml0ZRJsChBMaXN0VGVuYW50VG9rZW5zEiAud2Vpci52MS5MaXN0VGVuYW50VG9rZW5zUmVxdWVzdBohLndlaXIudjEuTGlzdFRlbmFudFRva2Vuc1Jlc3BvbnNlIhOQAgGK5xgMdGVuYW50cy5yZWFkEm0KEURlbGV0ZVRlbmFudFRva2VuEiEud2Vpci52MS5EZWxldGVUZW5hbnRUb2tlblJlcXVlc3QaIi53ZWlyLnYxLkRlbGV0ZVRlbmFudFRva2VuUmVzcG9uc2UiEYrnGA10ZW5hbnRzLndyaXRlEnAKEkRlbGV0ZVRlbmFudFRva2VucxIiLndlaXIudjEuRGVsZXRlVGVuYW50VG9rZW5zUmVxdWVzdBojLndlaXIudjEuRGVsZXRlVGVuYW50VG9rZW5zUmVzcG9uc2UiEYrnGA10ZW5hbnRzLndyaXRlEl0KC0xpc3RUZW5hbnRzEhsud2Vpci52MS5MaXN0VGVuYW50c1JlcXVlc3QaHC53ZWlyLnYxLkxpc3RUZW5hbnRzUmVzcG9uc2UiE5ACAYrnGAx0ZW5hbnRzLnJlYWQSVwoJR2V0VGVuYW50Ehkud2Vpci52MS5HZXRUZW5hbnRSZXF1ZXN0Ghoud2Vpci52MS5HZXRUZW5hbnRSZXNwb25zZSITkAIBiucYDHRlbmFudHMucmVhZBJwChBHZXRDdXJyZW50VGVuYW50EiAud2Vpci52MS5HZXRDdXJyZW50VGVuYW50UmVxdWVzdBohLndlaXIudjEuR2V0Q3VycmVudFRlbmFudFJlc3BvbnNlIheQAgGK5xgMdGVuYW50cy5yZWFkkOcYARJeCgxVcGRhdGVUZW5hbnQSHC53ZWlyLnYxLlVwZGF0ZVRlbmFudFJlcXVlc3QaHS53ZWlyLnYxLlVwZGF0ZVRlbmFudFJlc3BvbnNlIhGK5xgNdGVuYW50cy53cml0ZRJeCgxEZWxldGVUZW5hbnQSHC53ZWlyLnYxLkRlbGV0ZVRlbmFudFJlcXVlc3QaHS53ZWlyLnYxLkRlbGV0ZVRlbmFudFJlc3BvbnNlIhGK5xgNdGVuYW50cy53cml0ZWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * One of your customers.
@@ -369,6 +369,48 @@ export const DeleteTenantTokenResponseSchema: GenMessage<DeleteTenantTokenRespon
   messageDesc(file_weir_v1_tenant, 8);
 
 /**
+ * The request of DeleteTenantTokens.
+ *
+ * @generated from message weir.v1.DeleteTenantTokensRequest
+ */
+export type DeleteTenantTokensRequest = Message<"weir.v1.DeleteTenantTokensRequest"> & {
+  /**
+   * "tenants/{tenant}".
+   *
+   * @generated from field: string parent = 1;
+   */
+  parent: string;
+};
+
+/**
+ * Describes the message weir.v1.DeleteTenantTokensRequest.
+ * Use `create(DeleteTenantTokensRequestSchema)` to create a new message.
+ */
+export const DeleteTenantTokensRequestSchema: GenMessage<DeleteTenantTokensRequest> = /*@__PURE__*/
+  messageDesc(file_weir_v1_tenant, 9);
+
+/**
+ * The response of DeleteTenantTokens.
+ *
+ * @generated from message weir.v1.DeleteTenantTokensResponse
+ */
+export type DeleteTenantTokensResponse = Message<"weir.v1.DeleteTenantTokensResponse"> & {
+  /**
+   * How many tokens were deleted. Expired ones are not counted.
+   *
+   * @generated from field: int32 count = 1;
+   */
+  count: number;
+};
+
+/**
+ * Describes the message weir.v1.DeleteTenantTokensResponse.
+ * Use `create(DeleteTenantTokensResponseSchema)` to create a new message.
+ */
+export const DeleteTenantTokensResponseSchema: GenMessage<DeleteTenantTokensResponse> = /*@__PURE__*/
+  messageDesc(file_weir_v1_tenant, 10);
+
+/**
  * The request of ListTenants.
  *
  * @generated from message weir.v1.ListTenantsRequest
@@ -401,7 +443,7 @@ export type ListTenantsRequest = Message<"weir.v1.ListTenantsRequest"> & {
  * Use `create(ListTenantsRequestSchema)` to create a new message.
  */
 export const ListTenantsRequestSchema: GenMessage<ListTenantsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 9);
+  messageDesc(file_weir_v1_tenant, 11);
 
 /**
  * The response of ListTenants.
@@ -429,7 +471,7 @@ export type ListTenantsResponse = Message<"weir.v1.ListTenantsResponse"> & {
  * Use `create(ListTenantsResponseSchema)` to create a new message.
  */
 export const ListTenantsResponseSchema: GenMessage<ListTenantsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 10);
+  messageDesc(file_weir_v1_tenant, 12);
 
 /**
  * The request of GetTenant.
@@ -450,7 +492,7 @@ export type GetTenantRequest = Message<"weir.v1.GetTenantRequest"> & {
  * Use `create(GetTenantRequestSchema)` to create a new message.
  */
 export const GetTenantRequestSchema: GenMessage<GetTenantRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 11);
+  messageDesc(file_weir_v1_tenant, 13);
 
 /**
  * The response of GetTenant.
@@ -471,7 +513,7 @@ export type GetTenantResponse = Message<"weir.v1.GetTenantResponse"> & {
  * Use `create(GetTenantResponseSchema)` to create a new message.
  */
 export const GetTenantResponseSchema: GenMessage<GetTenantResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 12);
+  messageDesc(file_weir_v1_tenant, 14);
 
 /**
  * The request of GetCurrentTenant.
@@ -486,7 +528,7 @@ export type GetCurrentTenantRequest = Message<"weir.v1.GetCurrentTenantRequest">
  * Use `create(GetCurrentTenantRequestSchema)` to create a new message.
  */
 export const GetCurrentTenantRequestSchema: GenMessage<GetCurrentTenantRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 13);
+  messageDesc(file_weir_v1_tenant, 15);
 
 /**
  * The response of GetCurrentTenant.
@@ -514,7 +556,7 @@ export type GetCurrentTenantResponse = Message<"weir.v1.GetCurrentTenantResponse
  * Use `create(GetCurrentTenantResponseSchema)` to create a new message.
  */
 export const GetCurrentTenantResponseSchema: GenMessage<GetCurrentTenantResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 14);
+  messageDesc(file_weir_v1_tenant, 16);
 
 /**
  * The request of UpdateTenant.
@@ -543,7 +585,7 @@ export type UpdateTenantRequest = Message<"weir.v1.UpdateTenantRequest"> & {
  * Use `create(UpdateTenantRequestSchema)` to create a new message.
  */
 export const UpdateTenantRequestSchema: GenMessage<UpdateTenantRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 15);
+  messageDesc(file_weir_v1_tenant, 17);
 
 /**
  * The response of UpdateTenant.
@@ -564,7 +606,7 @@ export type UpdateTenantResponse = Message<"weir.v1.UpdateTenantResponse"> & {
  * Use `create(UpdateTenantResponseSchema)` to create a new message.
  */
 export const UpdateTenantResponseSchema: GenMessage<UpdateTenantResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 16);
+  messageDesc(file_weir_v1_tenant, 18);
 
 /**
  * The request of DeleteTenant.
@@ -592,7 +634,7 @@ export type DeleteTenantRequest = Message<"weir.v1.DeleteTenantRequest"> & {
  * Use `create(DeleteTenantRequestSchema)` to create a new message.
  */
 export const DeleteTenantRequestSchema: GenMessage<DeleteTenantRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 17);
+  messageDesc(file_weir_v1_tenant, 19);
 
 /**
  * The response of DeleteTenant.
@@ -627,7 +669,7 @@ export type DeleteTenantResponse = Message<"weir.v1.DeleteTenantResponse"> & {
  * Use `create(DeleteTenantResponseSchema)` to create a new message.
  */
 export const DeleteTenantResponseSchema: GenMessage<DeleteTenantResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_tenant, 18);
+  messageDesc(file_weir_v1_tenant, 20);
 
 /**
  * Tenants are your customers. An event belongs to the tenant in its `tenant` extension. With a tenant token, a customer
@@ -677,6 +719,17 @@ export const TenantService: GenService<{
     output: typeof DeleteTenantTokenResponseSchema;
   },
   /**
+   * Deletes all of a tenant's tokens, those of its portal links too. Within a minute, every server rejects them and ends
+   * the calls that use them. Its subscriptions, display name and limits stay, and new tokens work.
+   *
+   * @generated from rpc weir.v1.TenantService.DeleteTenantTokens
+   */
+  deleteTenantTokens: {
+    methodKind: "unary";
+    input: typeof DeleteTenantTokensRequestSchema;
+    output: typeof DeleteTenantTokensResponseSchema;
+  },
+  /**
    * Lists the tenants that have a subscription, have had a token or have been updated, in the byte order of their ids.
    *
    * @generated from rpc weir.v1.TenantService.ListTenants
@@ -719,8 +772,9 @@ export const TenantService: GenService<{
     output: typeof UpdateTenantResponseSchema;
   },
   /**
-   * Deletes a tenant's tokens, subscriptions, display name and limits, and cancels its unfinished deliveries. Its events
-   * stay. If the call fails, repeat it to delete the rest.
+   * Deletes a tenant's tokens, subscriptions, display name and limits, and cancels its unfinished deliveries. Its
+   * deliveries, attempts and recoveries are hidden from later tokens of the same id at once, and removed in the
+   * background. Its events stay. If the call fails, repeat it to delete the rest.
    *
    * @generated from rpc weir.v1.TenantService.DeleteTenant
    */
