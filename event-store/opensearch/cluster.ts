@@ -15,16 +15,21 @@ export interface Request {
   readonly body?: object;
   /** Sent instead of `body`: lines of JSON, each ending in a line break. */
   readonly lines?: string;
-  /** Default: 30 s. */
+  /**
+   * The deadline for the whole response. With several nodes it is twice as long, so that a request can leave a silent node
+   * for another. Default: 30 s.
+   */
   readonly timeoutMs?: number | undefined;
+  /** If no response begins in time, a search is too slow. Any other request then finds the cluster unavailable. */
+  readonly isSearch?: boolean;
 }
 
 /** What a connection knows about the refreshes of a list of indices. */
 export interface Refreshes {
   /** The commit count that a caller last asked for. */
   wanted?: string;
-  /** The last one that began, with the commit count that it covers, unless it has failed. */
-  last?: { readonly commits: string | undefined; readonly done: Promise<void> } | undefined;
+  /** The last one that began, with the commit count that it covers. Later callers may rely on it until `sharedUntil`. */
+  last?: { readonly commits: string | undefined; readonly done: Promise<void>; sharedUntil: number };
   /** Resolves when the next one may begin. */
   rested: Promise<void>;
   /** Everyone who arrives before it begins shares it. */
@@ -39,12 +44,17 @@ export interface Cluster extends AsyncDisposable {
   /**
    * Returns the response's body. The caller must check it for the failures of single shards and documents.
    *
-   * @throws the signal's reason, StoreTimeoutError, or an error of {@link toError}.
+   * @throws the signal's reason, StoreTimeoutError for a slow search, or an error of {@link toError}.
    */
   request<Body>(request: Request, signal?: AbortSignal): Promise<Body>;
 }
 
-const TIMEOUT_MS = 30_000;
+const DEFAULT_TIMEOUT_MS = 30_000;
+
+/** How far a request has come. */
+interface Progress {
+  hasHeaders: boolean;
+}
 
 /** Creates a client that connects lazily. The library is loaded only here, so other installations do not pay for it. */
 export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
@@ -57,14 +67,16 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
     ...(await loginOf(config)),
   });
 
+  client.on("request", (_, { meta }) => ((meta.context as Progress).hasHeaders = false));
+  // The library's types lack this event.
+  client.on("deserialization" as "response", (_, { meta }) => ((meta.context as Progress).hasHeaders = true));
+
   // The library's errors refer to the request, with its login and payloads, so they are never kept as a cause.
   function translate(error: unknown): unknown {
     if (error instanceof errors.ResponseError) {
       const failure = (error.body as { error?: Failure | string } | undefined)?.error;
       return toError(error.statusCode, typeof failure === "string" ? { reason: failure } : failure);
     }
-    if (error instanceof errors.TimeoutError)
-      return new StoreTimeoutError("OpenSearch did not respond in time.");
     if (!(error instanceof Error)) return error;
     const remedy = isUntrustedCertificate(error.message) ? " Set WEIR_OPENSEARCH_CA_FILE." : "";
     return new ClusterUnavailableError(`Cannot connect to OpenSearch: ${error.message}.${remedy}`);
@@ -74,8 +86,10 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
   return {
     config,
     refreshes: new Map(),
-    async request<Body>({ method, path, query, body, lines, timeoutMs }: Request, signal?: AbortSignal) {
+    async request<Body>(request: Request, signal?: AbortSignal) {
       signal?.throwIfAborted();
+      const { method, path, query, body, lines, timeoutMs = DEFAULT_TIMEOUT_MS } = request;
+      const progress: Progress = { hasHeaders: false };
       const response = client.transport.request(
         {
           method,
@@ -84,20 +98,28 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
           ...(body && { body: JSON.stringify(body) }),
           ...(lines !== undefined && { bulkBody: lines }),
         },
-        { requestTimeout: timeoutMs ?? TIMEOUT_MS },
+        { requestTimeout: timeoutMs, context: progress },
       );
-      // It must not return what `abort` does: Node.js treats a listener's rejected promise as an uncaught exception.
-      const abort = (): void => {
+      // The library's timeout covers neither the response's body nor the wait for a socket or for credentials.
+      const stopped = Promise.withResolvers<never>();
+      const stop = (reason: Error): void => {
+        stopped.reject(reason);
         response.abort();
       };
+      const abort = (): void => stop(new Error("The connection was closed"));
+      const deadline = setTimeout(
+        () => stop(new errors.TimeoutError("Request timed out", undefined as never)),
+        timeoutMs * Math.min(2, config.urls.length),
+      );
       signal?.addEventListener("abort", abort);
       running.add(abort);
       try {
-        return (await response).body as Body;
+        return (await Promise.race([response, stopped.promise])).body as Body;
       } catch (error) {
         signal?.throwIfAborted();
-        throw translate(error);
+        throw error instanceof errors.TimeoutError ? toTimeout(request, progress) : translate(error);
       } finally {
+        clearTimeout(deadline);
         signal?.removeEventListener("abort", abort);
         running.delete(abort);
       }
@@ -107,6 +129,18 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
       await client.close();
     },
   };
+}
+
+function toTimeout(
+  { method, path, isSearch, timeoutMs = DEFAULT_TIMEOUT_MS }: Request,
+  { hasHeaders }: Progress,
+): Error {
+  if (isSearch && !hasHeaders) return new StoreTimeoutError("OpenSearch did not finish the search in time.");
+  // The rest of a path can name many indices.
+  const action = `${method} ${/\/_.*/.exec(path)?.[0] ?? path}`;
+  return new ClusterUnavailableError(
+    `OpenSearch did not ${hasHeaders ? "finish its response" : "respond"} to ${action} within ${timeoutMs / 1_000} s.`,
+  );
 }
 
 async function loginOf({ username, password, awsRegion }: OpenSearchConfig): Promise<Library.ClientOptions> {

@@ -36,6 +36,18 @@ export class MissingIndexError extends ClusterUnavailableError {
   }
 }
 
+/** The cluster has no room for a request or a document at the moment. It did nothing with it. */
+export class OverloadedError extends ClusterUnavailableError {}
+
+/** A request is larger than the cluster, or a proxy before it, accepts. */
+export class RequestTooLargeError extends ClusterUnavailableError {
+  constructor() {
+    super(
+      "A request is too large for OpenSearch. Raise http.max_content_length, or the limit of a proxy before it, to at least 10 MiB.",
+    );
+  }
+}
+
 const MAX_REASON_LENGTH = 300;
 /** Failures of the cluster's state that have the status of an invalid request. */
 const STATE_FAILURES: ReadonlySet<string> = new Set(["index_closed_exception", "validation_exception"]);
@@ -49,8 +61,10 @@ export function toError(status: number, failure: Failure = {}): Error {
   if (type === "index_not_found_exception") return new MissingIndexError(index ?? "for these events");
   if (status === 401)
     return new ClusterUnavailableError("OpenSearch refused the login. Check the WEIR_OPENSEARCH_ settings.");
+  if (status === 413) return new RequestTooLargeError();
   const detail = reason === "" ? type : `${type}: ${reason.slice(0, MAX_REASON_LENGTH)}`;
-  return status === 400 && !STATE_FAILURES.has(type)
-    ? new OpenSearchError(type, `OpenSearch rejected a request (${detail}).`)
-    : new ClusterUnavailableError(`OpenSearch cannot serve the request (${detail}).`);
+  if (status === 400 && !STATE_FAILURES.has(type))
+    return new OpenSearchError(type, `OpenSearch rejected a request (${detail}).`);
+  const message = `OpenSearch cannot serve the request (${detail}).`;
+  return status === 429 ? new OverloadedError(message) : new ClusterUnavailableError(message);
 }

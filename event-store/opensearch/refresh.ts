@@ -3,11 +3,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { commitCount } from "./catalog/committed-offsets.ts";
-import { type Cluster } from "./cluster.ts";
+import { type Cluster, type Refreshes } from "./cluster.ts";
 import { type Failure, toError } from "./errors.ts";
 
 /** After a refresh, the next waits twice as long as it took, up to this limit. Each leaves a small segment to merge. */
 const MAX_REST_MS = 200;
+/** A refresh that takes longer may have stalled, so later reads do not wait for it. */
+const STALLED_MS = 1_000;
 const MAX_REMEMBERED = 1_000;
 
 /**
@@ -23,16 +25,21 @@ export async function refreshCommitted(
   const commits = await commitCount(db);
   const known = cluster.refreshes;
   if (known.size > MAX_REMEMBERED) known.clear();
-  const state = known.get(indices.join()) ?? { rested: Promise.resolve() };
+  const state: Refreshes = known.get(indices.join()) ?? { rested: Promise.resolve() };
   known.set(indices.join(), state);
-  if (state.last?.commits === commits) return state.last.done;
+  if (state.last?.commits === commits && performance.now() < state.last.sharedUntil) return state.last.done;
   state.wanted = commits;
   state.next ??= state.rested.then(() => {
     const [began, done] = [performance.now(), refresh(cluster, indices)];
-    [state.last, state.next] = [{ commits: state.wanted, done }, undefined];
-    state.rested = done
-      .catch(() => (state.last = undefined))
-      .then(() => sleep(Math.min(MAX_REST_MS, 2 * (performance.now() - began))));
+    const last = { commits: state.wanted, done, sharedUntil: began + STALLED_MS };
+    [state.last, state.next] = [last, undefined];
+    const ended = done.then(
+      () => (last.sharedUntil = Infinity),
+      () => (last.sharedUntil = 0),
+    );
+    state.rested = Promise.race([ended, sleep(STALLED_MS, undefined, { ref: false })]).then(() =>
+      sleep(Math.min(MAX_REST_MS, 2 * (performance.now() - began))),
+    );
     return done;
   });
   return state.next;

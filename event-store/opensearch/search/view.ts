@@ -36,7 +36,7 @@ export async function openView(reader: Reader, times: Times, signal?: AbortSigna
   const { promise: stopped, reject } = Promise.withResolvers<never>();
   const abort = (): void => reject(signal!.reason);
   const timer = setTimeout(
-    () => reject(new StoreTimeoutError("OpenSearch did not refresh its indices in time.")),
+    () => reject(new ClusterUnavailableError("OpenSearch did not refresh its indices in time.")),
     reader.timeoutMs,
   );
   signal?.addEventListener("abort", abort);
@@ -101,7 +101,10 @@ export async function searchEach<Hit = never, Aggregations = never>(
     .join("");
   const { responses } = await view.cluster.request<{
     responses: readonly (Outcome & Result<Hit, Aggregations>)[];
-  }>({ method: "POST", path: "/_msearch", lines, timeoutMs: view.timeoutMs + GRACE_MS }, view.signal);
+  }>(
+    { method: "POST", path: "/_msearch", lines, timeoutMs: view.timeoutMs + GRACE_MS, isSearch: true },
+    view.signal,
+  );
   for (const { status, error, timed_out: isLate, _shards: shards } of responses) {
     if (error?.root_cause?.some(({ type }) => type === "task_cancelled_exception"))
       throw new StoreTimeoutError("The query exceeded the statement timeout.");

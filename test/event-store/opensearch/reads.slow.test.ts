@@ -288,7 +288,7 @@ describe("an incomplete result is an error", () => {
     await expectFailures(withoutRefresh(), StoreUnavailableError);
     // A refresh waits for the shard.
     const impatient = createOpenSearchReader(suite.cluster, suite.db, { timeoutMs: 50 });
-    await expect(impatient.count({ ...ALL, limit: 1 })).rejects.toThrow(StoreTimeoutError);
+    await expect(impatient.count({ ...ALL, limit: 1 })).rejects.toThrow(StoreUnavailableError);
   });
 
   test.each([
