@@ -26,10 +26,10 @@ export interface Request {
 
 /** What a connection knows about the refreshes of a list of indices. */
 export interface Refreshes {
-  /** The commit count that a caller last asked for. */
+  /** The versions of the indices that a caller last asked for. */
   wanted?: string;
-  /** The last one that began, with the commit count that it covers. Later callers may rely on it until `sharedUntil`. */
-  last?: { readonly commits: string | undefined; readonly done: Promise<void>; sharedUntil: number };
+  /** The last one that began, with the versions that it covers. Later callers may rely on it until `sharedUntil`. */
+  last?: { readonly versions: string | undefined; readonly done: Promise<void>; sharedUntil: number };
   /** Resolves when the next one may begin. */
   rested: Promise<void>;
   /** Everyone who arrives before it begins shares it. */
@@ -41,6 +41,8 @@ export interface Cluster extends AsyncDisposable {
   readonly config: OpenSearchConfig;
   /** By list of indices. All reads through this connection share them: see `refreshCommitted`. */
   readonly refreshes: Map<string, Refreshes>;
+  /** For each index, the version that its last refresh covered. */
+  readonly searchable: Map<string, string>;
   /**
    * Returns the response's body. The caller must check it for the failures of single shards and documents.
    *
@@ -86,6 +88,7 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
   return {
     config,
     refreshes: new Map(),
+    searchable: new Map(),
     async request<Body>(request: Request, signal?: AbortSignal) {
       signal?.throwIfAborted();
       const { method, path, query, body, lines, timeoutMs = DEFAULT_TIMEOUT_MS } = request;

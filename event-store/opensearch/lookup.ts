@@ -5,7 +5,7 @@ import { type Visibility } from "#core/tenants/visibility.ts";
 
 import { toRecord, toStoredEvent } from "./document.ts";
 import { visibleTo } from "./filter/compile.ts";
-import { ALL, and, anyOf, compareLong, not, type Query } from "./filter/query.ts";
+import { ALL, and, anyOf, compareLong, type Query } from "./filter/query.ts";
 import { listPositions } from "./log/positions.ts";
 import { type Hit, listHits, loadSources, type Order, ORDERS } from "./search/hits.ts";
 import { openView, type Reader, type View } from "./search/view.ts";
@@ -13,6 +13,8 @@ import { openView, type Reader, type View } from "./search/view.ts";
 // Implements EventLookup.
 
 const AS_ACCEPTED: Order = { sort: [{ receive_time: "asc" }, { partition: "asc" }, { offset: "asc" }] };
+const asAccepted = (a: Hit, b: Hit): number =>
+  a.acceptTime - b.acceptTime || a.partition - b.partition || Number(a.offset - b.offset);
 const MAX_OTHER_TIMES = 100;
 
 function named(source: string, ids: readonly string[], visibility: Visibility): Query {
@@ -34,14 +36,23 @@ export async function getEvent(
   signal?: AbortSignal,
 ): Promise<FoundEvent | undefined> {
   const view = await openView(reader, {}, signal);
-  const [hit] = await listNamed(view, key, 1, visibility);
+  const all = named(key.source, [key.id], visibility);
+  const size = MAX_OTHER_TIMES + 2;
+  // Unsorted, because OpenSearch would first ask each shard for its range of values.
+  const some = await listHits(view, [{ query: all, size }]);
+  const isComplete = some.length < size;
+  const [hit] = isComplete
+    ? some.filter(({ occurredAt }) => occurredAt === (key.time ?? occurredAt)).toSorted(asAccepted)
+    : await listNamed(view, key, 1, visibility);
   if (hit === undefined) return undefined;
-  const query = and(named(key.source, [key.id], visibility), not(compareLong("time", "=", hit.occurredAt)));
-  const [[source], others] = await Promise.all([
-    loadSources(view, [hit], "payload"),
-    listHits(view, [{ query, order: ORDERS.time, size: MAX_OTHER_TIMES }]),
-  ]);
-  return source && { event: toStoredEvent(source), otherTimes: others.map(({ occurredAt }) => occurredAt) };
+  const oldest = isComplete ? some : await listHits(view, [{ query: all, order: ORDERS.time, size }]);
+  const otherTimes = oldest
+    .map(({ occurredAt }) => occurredAt)
+    .filter((time) => time !== hit.occurredAt)
+    .toSorted((a, b) => Number(a - b))
+    .slice(0, MAX_OTHER_TIMES);
+  const [source] = await loadSources(view, [hit], "payload");
+  return source && { event: toStoredEvent(source), otherTimes };
 }
 
 export async function timesOf(

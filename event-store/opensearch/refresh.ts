@@ -2,7 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Tx } from "#postgres/db/tx.ts";
 
-import { commitCount } from "./catalog/committed-offsets.ts";
+import { readVersions } from "./catalog/index-offsets.ts";
+import { type IndexRow } from "./catalog/indices.ts";
 import { type Cluster, type Refreshes } from "./cluster.ts";
 import { type Failure, toError } from "./errors.ts";
 
@@ -13,25 +14,36 @@ const STALLED_MS = 1_000;
 const MAX_REMEMBERED = 1_000;
 
 /**
- * Makes every committed event in these indices searchable. It does nothing if nothing was committed since the last time,
- * and concurrent callers share a refresh. Writers never refresh, so call this before each search.
+ * Makes every committed event in these indices searchable. It refreshes only those that were committed to since the last
+ * time, and concurrent callers share a refresh. Writers never refresh, so call this before each search.
  */
 export async function refreshCommitted(
   cluster: Cluster,
   db: Pick<Tx, "query">,
-  indices: readonly string[],
+  indices: readonly IndexRow[],
 ): Promise<void> {
   if (indices.length === 0) return;
-  const commits = await commitCount(db);
+  const versions = await readVersions(db, indices);
+  const stale = indices
+    .map(({ name }, at) => ({ name, version: versions[at]! }))
+    .filter(({ name, version }) => cluster.searchable.get(name) !== version);
+  if (stale.length === 0) return;
+  const names = stale.map(({ name }) => name);
+  await shareRefresh(cluster, names, stale.map(({ version }) => version).join());
+  for (const { name, version } of stale) cluster.searchable.set(name, version);
+}
+
+/** Each list of indices has its own refreshes, so that an unavailable index holds up only the reads that need it. */
+function shareRefresh(cluster: Cluster, indices: readonly string[], versions: string): Promise<void> {
   const known = cluster.refreshes;
   if (known.size > MAX_REMEMBERED) known.clear();
   const state: Refreshes = known.get(indices.join()) ?? { rested: Promise.resolve() };
   known.set(indices.join(), state);
-  if (state.last?.commits === commits && performance.now() < state.last.sharedUntil) return state.last.done;
-  state.wanted = commits;
+  if (state.last?.versions === versions && performance.now() < state.last.sharedUntil) return state.last.done;
+  state.wanted = versions;
   state.next ??= state.rested.then(() => {
     const [began, done] = [performance.now(), refresh(cluster, indices)];
-    const last = { commits: state.wanted, done, sharedUntil: began + STALLED_MS };
+    const last = { versions: state.wanted, done, sharedUntil: began + STALLED_MS };
     [state.last, state.next] = [last, undefined];
     const ended = done.then(
       () => (last.sharedUntil = Infinity),

@@ -11,19 +11,33 @@ export interface PartitionLog extends Omit<LogPosition, "offset"> {
 
 // Rows are locked in a fixed order.
 const COMMIT = `
-insert into events.committed_offsets as known (topic, partition, log, offsets)
-select topic, partition, log, range_agg(int8range(first, last, '[]'))
-from unnest($1::text[], $2::int4[], $3::int8[], $4::int8[], $5::int8[]) as batch (topic, partition, log, first, last)
-group by topic, partition, log order by topic, partition, log
-on conflict (topic, partition, log) do update set offsets = known.offsets + excluded.offsets, commits = known.commits + 1`;
+insert into events.committed_offsets as known (topic, partition, log, offsets, located, located_commits)
+select topic, partition, log, offsets, case when $6::boolean then offsets else '{}' end, $6::boolean::int
+from (
+  select topic, partition, log, range_agg(int8range(first, last, '[]')) as offsets
+  from unnest($1::text[], $2::int4[], $3::int8[], $4::int8[], $5::int8[]) as batch (topic, partition, log, first, last)
+  group by topic, partition, log
+) as batch order by topic, partition, log
+on conflict (topic, partition, log) do update
+set offsets = known.offsets + excluded.offsets, commits = known.commits + 1,
+  located = known.located + excluded.located, located_commits = known.located_commits + excluded.located_commits`;
 
-/** Records that the events of these offsets are committed together with the transaction. */
-export async function commitOffsets(tx: Tx, ranges: readonly (PartitionLog & OffsetRange)[]): Promise<void> {
+/** Records that the events of these offsets are committed together with the transaction. See also `commitLocated`. */
+export async function commitOffsets(
+  tx: Tx,
+  ranges: readonly (PartitionLog & OffsetRange)[],
+  { isLocated = false } = {},
+): Promise<void> {
   if (ranges.length === 0) return;
   await tx.query({
     name: "opensearch.commit",
     text: COMMIT,
-    values: [...columnsOf(ranges), ranges.map(({ from }) => from), ranges.map(({ to }) => to - 1n)],
+    values: [
+      ...columnsOf(ranges),
+      ranges.map(({ from }) => from),
+      ranges.map(({ to }) => to - 1n),
+      isLocated,
+    ],
   });
 }
 
@@ -83,15 +97,6 @@ export async function listCommitted(
 ): Promise<readonly OffsetRange[]> {
   const values = [topic, partition, from, to, logSince, limit];
   return (await tx.query<Record<"from" | "to", string>>({ text: WITHIN, values })).rows.map(toOffsetRange);
-}
-
-/** Returns a value that changes whenever events are committed. */
-export async function commitCount(db: Pick<Tx, "query">): Promise<string> {
-  const { rows } = await db.query<{ commits: string }>({
-    name: "opensearch.commits",
-    text: "select coalesce(sum(commits), 0) as commits from events.committed_offsets",
-  });
-  return rows[0]!.commits;
 }
 
 /** Returns the `log` of each partition of a topic that has been recreated. */

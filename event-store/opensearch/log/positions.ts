@@ -1,23 +1,38 @@
 import { type LogPosition } from "#core/event.ts";
 import { type OffsetRange, type PartitionRange, type StoredOffsets } from "#core/store/log.ts";
-import { currentLogs } from "../catalog/committed-offsets.ts";
+import { type LogOffsets } from "#core/tail/cursor.ts";
 
+import { currentLogs } from "../catalog/committed-offsets.ts";
+import { listIndicesWith } from "../catalog/index-offsets.ts";
 import { logOf } from "../document.ts";
 import { ALL, and, anyOf, between, compareLong, or, type Query } from "../filter/query.ts";
 import { type Hit, listHits, MAX_HITS } from "../search/hits.ts";
 import { type Buckets } from "../search/summaries.ts";
-import { openView, type Reader, search, type View } from "../search/view.ts";
+import { openView, type Reader, refreshView, search, type View } from "../search/view.ts";
 
-/** A view of one topic. An event's time says nothing about its offset, so it has every index. */
+/** A view of some offsets of one topic. */
 export interface LogView extends View {
   /** Selects a partition's events, without those of a topic that was since recreated. */
   inPartition(partition: number): Query;
 }
 
-/** Begins a read by position. */
-export async function openLog(reader: Reader, topic: string, signal?: AbortSignal): Promise<LogView> {
+/** Begins a read of the offsets between `from` and `to`, in the partitions that `to` has. */
+export async function openLog(
+  reader: Reader,
+  topic: string,
+  { from, to }: Readonly<Record<"from" | "to", LogOffsets>>,
+  signal?: AbortSignal,
+): Promise<LogView> {
+  signal?.throwIfAborted();
   const logs = await currentLogs(reader.db, topic);
-  const view = await openView(reader, {}, signal);
+  const ranges = [...to].map(([partition, end]) => ({
+    partition,
+    log: logs.get(partition) ?? 0n,
+    from: from.get(partition) ?? 0n,
+    to: end,
+  }));
+  const indices = await listIndicesWith(reader.db, topic, ranges);
+  const view = await refreshView({ ...reader, indices, signal });
   return { ...view, inPartition: (partition) => inLog(topic, partition, logs.get(partition) ?? 0n) };
 }
 
@@ -73,7 +88,11 @@ export async function areStored(
   positions: readonly Omit<LogPosition, "topic">[],
 ): Promise<readonly boolean[]> {
   if (positions.length === 0) return [];
-  const log = await openLog(reader, topic);
+  const ascending = positions.toSorted((a, b) => Number(a.offset - b.offset));
+  const log = await openLog(reader, topic, {
+    from: new Map(ascending.toReversed().map(({ partition, offset }) => [partition, offset])),
+    to: new Map(ascending.map(({ partition, offset }) => [partition, offset + 1n])),
+  });
   const stored = new Set<string>();
   for (let from = 0; from < positions.length; from += MAX_HITS) {
     const some = positions.slice(from, from + MAX_HITS).map((position) => ({ ...position, topic }));
@@ -86,7 +105,7 @@ export async function areStored(
 /** An aggregation may have 65,535 buckets. */
 const OFFSETS_PER_QUERY = 20_000n;
 
-/** Implements `StoredLog.countStored`. */
+/** Implements `StoredLog.countStored`. It asks every index, so that the audit does not rely on what storing has recorded. */
 export async function countStored(reader: Reader, range: PartitionRange): Promise<StoredOffsets> {
   const view = await openView(reader, {});
   const { hits } = await search(view, { query: inRange(range), track_total_hits: true });

@@ -34,14 +34,13 @@ export async function readLog(
   const next = new Map(from);
   const startOf = (partition: number): bigint => next.get(partition) ?? 0n;
   const unread = (): LogOffsets => new Map([...to].filter(([partition, end]) => startOf(partition) < end));
-  if (unread().size === 0) return { events: [], next };
-  const log = await openLog(reader, topic, signal);
   for (let left = unread(); left.size > 0; left = unread()) {
     // Nearly every offset has an event, so limiting the offsets limits the hits, and gives each partition its share.
     const share = Math.max(1, Math.floor(Math.min(bytes / EVENT_OVERHEAD, MAX_HITS) / left.size));
     const ends = new Map(
       [...left].map(([partition, end]) => [partition, min(end, startOf(partition) + BigInt(share))]),
     );
+    const log = await openLog(reader, topic, { from: next, to: ends }, signal);
     const listings = inSpans(log, next, ends).map((query) => ({ query, size: MAX_HITS }));
     const distance = ({ partition, offset }: Hit): number => Number(offset - startOf(partition));
     const hits = (await listHits(log, listings)).toSorted((a, b) => distance(a) - distance(b));
@@ -55,7 +54,9 @@ export async function readLog(
         throw new ClusterUnavailableError("An event disappeared from OpenSearch while it was read.");
       return { events: interleave(sources.map((source) => examine(toStoredEvent(source!)))), next };
     }
-    for (const [partition, offset] of await firstOffsets(log, next, unread(), ALL))
+    if (unread().size === 0) break;
+    const rest = await openLog(reader, topic, { from: next, to }, signal);
+    for (const [partition, offset] of await firstOffsets(rest, next, unread(), ALL))
       next.set(partition, offset);
   }
   return { events: [], next };
@@ -96,7 +97,8 @@ export async function offsetsSince(
   signal?: AbortSignal,
 ): Promise<LogOffsets> {
   const since = between("receive_time", { from: BigInt(Math.floor(time)) });
-  return firstOffsets(await openLog(reader, topic, signal), new Map(), to, since);
+  const from: LogOffsets = new Map();
+  return firstOffsets(await openLog(reader, topic, { from, to }, signal), from, to, since);
 }
 
 const LAST_OFFSET_FIRST: Order = { sort: [{ offset: "desc" }], valuesOf: ({ offset }) => [String(offset)] };
@@ -108,7 +110,8 @@ export async function offsetsOfNewest(
   { filter, visibility, now, count, to, lookBack }: NewestQuery,
   signal?: AbortSignal,
 ): Promise<LogOffsets> {
-  const log = await openLog(reader, topic, signal);
+  const from = new Map([...to].map(([partition, end]) => [partition, end - min(end, lookBack)]));
+  const log = await openLog(reader, topic, { from, to }, signal);
   const request = { filter: restrictFilter(filter, visibility), now, order: LAST_OFFSET_FIRST };
   const matches: Hit[] = [];
   for (const [partition, before] of [...to].toSorted(([a], [b]) => b - a)) {

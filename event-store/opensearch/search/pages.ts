@@ -2,13 +2,14 @@ import { type EventSummary, type StoredEvent } from "#core/event.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import { timeBounds, type TimeBounds } from "#core/filter/time-bounds.ts";
 import { type Continuation, type Page, type ScanQuery, type SearchQuery } from "#core/store/search.ts";
-import { listIndices } from "../catalog/indices.ts";
 
+import { type IndexRow } from "../catalog/indices.ts";
 import { keyOf, payloadOf, toRecord, toStoredEvent } from "../document.ts";
 import { visibleTo } from "../filter/compile.ts";
+import { spanOf } from "../index-ranges.ts";
 import { type Hit, inBatches, listHits, loadSources, ORDERS } from "./hits.ts";
 import { scan, startTimeout } from "./scan.ts";
-import { narrow, openView, type Reader, type View } from "./view.ts";
+import { listView, narrow, type Reader, refreshView, type View } from "./view.ts";
 
 /** A query for a page, and how many events it checks before it looks at its budget. */
 export interface PageQuery extends ScanQuery {
@@ -26,7 +27,7 @@ export async function readPage(
   query: PageQuery & { readonly size: number },
   signal?: AbortSignal,
 ): Promise<Page<EventSummary>> {
-  const view = await openView(reader, boundsOf(query), signal);
+  const view = await listView(reader, boundsOf(query), signal);
   const { events: hits, next } = await findMatches(view, query, query.size);
   const sources = await loadSources(view, hits, "attributes");
   return { events: sources.flatMap((source) => (source ? [toRecord(source).event] : [])), next };
@@ -43,7 +44,7 @@ export async function* exportEvents(
 ): AsyncGenerator<Page<StoredEvent>> {
   let { after } = query;
   do {
-    const view = await openView(reader, boundsOf(query), signal);
+    const view = await listView(reader, boundsOf(query), signal);
     // The caller gets what has been found by then, instead of a timeout because the matches are far apart.
     const budgetMs = query.budgetMs ?? reader.timeoutMs;
     const { events: hits, next } = await findMatches(view, { ...query, after, budgetMs }, EXPORT_HITS);
@@ -60,6 +61,19 @@ export async function* exportEvents(
 /** With a budget, a step searches at most this many indices, because it cannot be cut short. */
 const INDICES_PER_STEP = 4;
 
+/** Divides indices into those to search together, in order. The first usually fill a page, and each step takes more. */
+function inSteps(indices: readonly IndexRow[], { order, now, budgetMs }: ScanQuery): readonly IndexRow[][] {
+  const left = order === "time" ? [...indices] : indices.toReversed();
+  // An index that begins in the future is empty, or nearly so.
+  const ahead = order === "time" ? 0 : left.filter((index) => spanOf(index).from > now).length;
+  const most = budgetMs === undefined ? Infinity : INDICES_PER_STEP;
+  const steps = [];
+  for (let width = 1; left.length > 0; width *= 4)
+    steps.push(left.splice(0, Math.min(most, width === 1 ? width + ahead : width)));
+  return steps;
+}
+
+/** Refreshes only the indices that it searches. */
 async function findMatches(view: View, query: PageQuery, size: number): Promise<Page<Hit>> {
   const { now, order, after, visibility, budgetMs, minEvents } = query;
   const filter = restrictFilter(query.filter, visibility);
@@ -69,10 +83,9 @@ async function findMatches(view: View, query: PageQuery, size: number): Promise<
   const endAt = (last: Hit): Page<Hit> => ({ events, next: continueAfter(last, true) });
   const start = after && (order === "time" ? { from: after.occurredAt } : { before: after.occurredAt + 1n });
   const { indices } = narrow(view, start ?? {});
-  const left = order === "time" ? [...indices] : indices.toReversed();
-  // The first index usually fills the page.
-  for (let width = 1; left.length > 0; width = budgetMs === undefined ? Infinity : INDICES_PER_STEP) {
-    const part = { ...view, indices: left.splice(0, width) };
+  const steps = inSteps(indices, query);
+  for (const step of steps) {
+    const part = await refreshView({ ...view, indices: step });
     // The extra match shows whether there is a next page.
     const sizes = [size + 1 - events.length, minEvents] as const;
     for await (const { matches, through } of scan(part, {
@@ -88,7 +101,7 @@ async function findMatches(view: View, query: PageQuery, size: number): Promise<
       if (performance.now() >= deadline) return endAt(through);
       checkTime?.();
     }
-    if (left.length > 0 && performance.now() >= deadline) {
+    if (step !== steps.at(-1) && performance.now() >= deadline) {
       // The end of an index would tell a tenant that others have events there.
       const backwards = ORDERS[order === "time" ? "time desc" : "time"];
       const [last] = await listHits(part, [{ query: visibleTo(visibility), order: backwards, size: 1 }]);
@@ -116,7 +129,7 @@ export async function payloadStarts(
   signal?: AbortSignal,
 ): Promise<readonly (Uint8Array | undefined)[]> {
   // The events were listed, so they need no refresh.
-  const view = { ...reader, indices: await listIndices(reader.db), signal };
+  const view = await listView(reader, {}, signal);
   const starts: (Uint8Array | undefined)[] = [];
   for (const batch of inBatches(events))
     for (const source of await loadSources(view, batch.map(keyOf), "payload"))

@@ -17,7 +17,7 @@ export interface Reader {
   readonly timeoutMs: number;
 }
 
-/** Indices in which one read can find every event that was committed when it began. */
+/** The indices of one read. Once they are refreshed, it finds every event that was committed when it began. */
 export interface View extends Reader {
   /** Oldest first. */
   readonly indices: readonly IndexRow[];
@@ -29,15 +29,26 @@ export type Times = TimeBounds | readonly bigint[];
 
 /** Begins a read. */
 export async function openView(reader: Reader, times: Times, signal?: AbortSignal): Promise<View> {
+  return refreshView(await listView(reader, times, signal));
+}
+
+/** Begins a read that may not need all of its indices. It calls {@link refreshView} for those that it searches. */
+export async function listView(reader: Reader, times: Times, signal?: AbortSignal): Promise<View> {
   signal?.throwIfAborted();
-  const view = narrow({ ...reader, indices: await listIndices(reader.db), signal }, times);
+  return narrow({ ...reader, indices: await listIndices(reader.db), signal }, times);
+}
+
+/** Makes every event that is committed to a view's indices searchable. */
+export async function refreshView(view: View): Promise<View> {
+  const { signal } = view;
+  signal?.throwIfAborted();
   // Other reads share the refresh, so it goes on if this one gives up.
-  const refreshed = refreshCommitted(reader.cluster, reader.db, namesOf(view));
+  const refreshed = refreshCommitted(view.cluster, view.db, view.indices);
   const { promise: stopped, reject } = Promise.withResolvers<never>();
   const abort = (): void => reject(signal!.reason);
   const timer = setTimeout(
     () => reject(new ClusterUnavailableError("OpenSearch did not refresh its indices in time.")),
-    reader.timeoutMs,
+    view.timeoutMs,
   );
   signal?.addEventListener("abort", abort);
   try {

@@ -7,7 +7,8 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { lockTimelessKeys } from "#postgres/persist/timeless-keys.ts";
 
 import { type Write } from "../bulk.ts";
-import { commitOffsets, isAnyCommitted, type PartitionLog } from "../catalog/committed-offsets.ts";
+import { isAnyCommitted, type PartitionLog } from "../catalog/committed-offsets.ts";
+import { commitLocated } from "../catalog/index-offsets.ts";
 import { type IndexRow, listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
 import { documentId, keyOf, logOf } from "../document.ts";
@@ -36,10 +37,13 @@ export async function writeEvents(
   if (isReread) await markRestored(db, originals, fromRanges);
 
   const outcomes = outcomesOf(offered, originals);
+  const located = offered
+    .flat()
+    .map(({ index, document: { stored, log } }) => ({ ...stored.position, log, index }));
   return async (tx) => {
     // From here on retention waits for the transaction, which has locked a checkpoint.
     await assertNotRemoved(tx, expirable);
-    await commitOffsets(tx, ranges);
+    await commitLocated(tx, ranges, located);
     return outcomes;
   };
 }

@@ -1,12 +1,13 @@
 import { beforeAll } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
+import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { useDatabase } from "../../postgres/fixture.ts";
 import { createTestCluster, type TestCluster } from "../../support/opensearch.ts";
 
 /** Gives the suite its own migrated database, and its own index prefix in the run's OpenSearch. */
-export function useOpenSearch(): {
+export function useOpenSearch(config: Partial<OpenSearchConfig> = {}): {
   readonly url: string;
   readonly db: Database;
   readonly cluster: TestCluster;
@@ -14,7 +15,7 @@ export function useOpenSearch(): {
   const database = useDatabase();
   let cluster: TestCluster;
   beforeAll(async () => {
-    cluster = await createTestCluster();
+    cluster = await createTestCluster(config);
     return () => cluster[Symbol.asyncDispose]();
   });
   return {

@@ -208,7 +208,7 @@ test("reads share a refresh, need none while nothing is committed, and repeat on
 
 /** Another connection to the suite's cluster. */
 function connection(request: Cluster["request"]): Cluster {
-  return { ...suite.cluster, refreshes: new Map(), request };
+  return { ...suite.cluster, refreshes: new Map(), searchable: new Map(), request };
 }
 
 function rewriting(change: (request: Request) => Request): Cluster {

@@ -1,0 +1,89 @@
+import { type LogPosition } from "#core/event.ts";
+import { type OffsetRange } from "#core/store/log.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+
+import { commitOffsets, type PartitionLog } from "./committed-offsets.ts";
+import { type IndexRow } from "./indices.ts";
+
+// An event's time chooses its index, and says nothing about its offset. So each commit records the offsets that went to
+// each index. Weir 0.3 and a move do not, and what they committed counts as being in every index.
+
+/** A record, and the index that has its event. A duplicate counts too, because it may have written the original again. */
+export interface Located extends PartitionLog, LogPosition {
+  readonly index: string;
+}
+
+const RECORD = `
+insert into events.opensearch_offsets as known (index_name, topic, partition, log, offsets, committed_at)
+select index_name, topic, partition, log, int8range(first, last, '[]'), clock_timestamp()
+from unnest($1::text[], $2::text[], $3::int4[], $4::int8[], $5::int8[], $6::int8[])
+  as batch (index_name, topic, partition, log, first, last)
+on conflict (index_name, topic, partition, log) do update
+set offsets = range_merge(known.offsets, excluded.offsets), committed_at = excluded.committed_at`;
+
+/** Like `commitOffsets`, and records where the events are. `records` must have every event of the ranges. */
+export async function commitLocated(
+  tx: Tx,
+  ranges: readonly (PartitionLog & OffsetRange)[],
+  records: readonly Located[],
+): Promise<void> {
+  // First, because its locks keep other transactions from the same partitions' rows.
+  await commitOffsets(tx, ranges, { isLocated: true });
+  if (records.length === 0) return;
+  const groups = Map.groupBy(records, (each) => `${each.index} ${each.partition} ${each.log} ${each.topic}`);
+  const rows = [...groups.values()].map((group) => {
+    const offsets = group.map(({ offset }) => offset);
+    const first = offsets.reduce((a, b) => (a < b ? a : b));
+    return { ...group[0]!, first, last: offsets.reduce((a, b) => (a > b ? a : b)) };
+  });
+  const fields = ["index", "topic", "partition", "log", "first", "last"] as const;
+  const values = fields.map((field) => rows.map((row) => row[field]));
+  await tx.query({ name: "opensearch.locate", text: RECORD, values });
+}
+
+const WITH_OFFSETS = `
+with wanted as (
+  select partition, log, int8range(first, next) as span
+  from unnest($2::int4[], $3::int8[], $4::int8[], $5::int8[]) as wanted (partition, log, first, next) where first < next
+)
+select id, name, lower(days) as "firstDay", upper(days) as "endDay" from events.opensearch_index
+where removed_index is null and (
+  exists (
+    select from wanted where not exists (
+      select from events.committed_offsets
+      where topic = $1 and partition = wanted.partition and log = wanted.log and located @> span)
+  ) or name in (
+    select index_name from events.opensearch_offsets as known join wanted using (partition)
+    where topic = $1 and known.log >= wanted.log and offsets && span)
+) order by days`;
+
+/** Lists the indices that can have an event from these offsets of a topic, oldest first. */
+export async function listIndicesWith(
+  db: Pick<Tx, "query">,
+  topic: string,
+  ranges: readonly (Omit<PartitionLog, "topic"> & OffsetRange)[],
+): Promise<readonly IndexRow[]> {
+  const fields = ["partition", "log", "from", "to"] as const;
+  const values = [topic, ...fields.map((field) => ranges.map((range) => range[field]))];
+  return (await db.query<IndexRow>({ name: "opensearch.indices-with", text: WITH_OFFSETS, values })).rows;
+}
+
+// A count could return to an earlier value after PostgreSQL is restored. A sum of times does not.
+const VERSIONS = `
+select concat_ws(' ', id,
+  (select sum(commits - located_commits) from events.committed_offsets where commits > located_commits),
+  (select sum(extract(epoch from committed_at)) from events.opensearch_offsets where index_name = name)) as version
+from unnest($1::int4[], $2::text[]) with ordinality as wanted (id, name, nth) order by nth`;
+
+/** Returns a value for each index that changes whenever events may have been committed to it. */
+export async function readVersions(
+  db: Pick<Tx, "query">,
+  indices: readonly IndexRow[],
+): Promise<readonly string[]> {
+  const { rows } = await db.query<{ version: string }>({
+    name: "opensearch.versions",
+    text: VERSIONS,
+    values: [indices.map(({ id }) => id), indices.map(({ name }) => name)],
+  });
+  return rows.map(({ version }) => version);
+}
