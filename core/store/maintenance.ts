@@ -48,8 +48,13 @@ export interface Removal<Tx> {
   /**
    * Saves what must outlive the events, and stops storing until the transaction ends. The store calls it while they can
    * still be read, in the transaction that raises the log floor. If it fails, nothing is removed.
+   *
+   * @param isCaughtUp the store has stopped storing, and no event of the period was committed since `catchUp` began. Then
+   *   {@link StoreMaintenance.listOffsets} is not called.
    */
-  readonly preserve: (tx: Tx) => Promise<void>;
+  readonly preserve: (tx: Tx, isCaughtUp?: boolean) => Promise<void>;
+  /** Saves the same for what is stored so far, while storing continues. For a store whose reads can be slow. */
+  readonly catchUp: () => Promise<void>;
 }
 
 /** A periodic task. If it fails, it is retried in the next round. */

@@ -31,6 +31,8 @@ interface Pass {
   readonly period: TimeSpan;
   /** Where the previous pass ended. Without it, this one reads everything. */
   readonly since?: StoringProgress;
+  /** No event of the period was stored since then, though one may have a new delivery. */
+  readonly isCaughtUp?: boolean;
   /** Runs one step, in a transaction of its own or in that of the removal. */
   readonly step: <T>(work: (tx: Tx) => Promise<T>) => Promise<T>;
 }
@@ -68,13 +70,14 @@ async function expirePeriod(expiry: Expiry, period: TimeSpan): Promise<void> {
     signal.throwIfAborted();
     return transaction(db, work, { lockTimeoutMs: LOCK_TIMEOUT_MS });
   };
-  const first = await runPass(expiry, { period, step });
-  const second = await runPass(expiry, { period, step, since: first });
+  let since = await runPass(expiry, { period, step });
+  const catchUp = async (): Promise<void> => void (since = await runPass(expiry, { period, step, since }));
+  await catchUp();
   let last: StoringProgress | undefined;
-  const preserve = async (tx: Tx): Promise<void> => {
-    last = await runPass(expiry, { period, step: (work) => work(tx), since: second });
+  const preserve = async (tx: Tx, isCaughtUp = false): Promise<void> => {
+    last = await runPass(expiry, { period, step: (work) => work(tx), since, isCaughtUp });
   };
-  await store.remove(period, { drop, preserve }, signal);
+  await store.remove(period, { drop, preserve, catchUp }, signal);
   // Another process has removed the period.
   if (last === undefined) return;
   // deleteLeftovers stops at the oldest event, which may be one that has just arrived late.
@@ -85,7 +88,7 @@ async function expirePeriod(expiry: Expiry, period: TimeSpan): Promise<void> {
 /** Returns the progress that the pass has covered. */
 async function runPass(expiry: Expiry, pass: Pass): Promise<StoringProgress> {
   const progress = await pass.step(pauseStoring);
-  for (const partition of progress.partitions)
+  for (const partition of pass.isCaughtUp ? [] : progress.partitions)
     await recordOffsets(expiry, pass, storedSince(partition, pass.since, expiry.log));
   await holdNeededEvents(expiry, pass);
   return progress;

@@ -10,8 +10,8 @@ import { listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
 import { spanOf } from "../index-ranges.ts";
 import { finishRemovals } from "../indices.ts";
+import { expunge } from "./expunge.ts";
 import { listOffsets, removePeriod, retentionTime } from "./retention.ts";
-import { readSizes } from "./usage.ts";
 
 /** Options for {@link createOpenSearchMaintenance}. */
 export interface MaintenanceOptions {
@@ -57,20 +57,9 @@ export function createOpenSearchMaintenance({
     tasks: [
       { name: "counting indices", everyMs: 0, run: countIndices },
       { name: "finishing the removal of indices", everyMs: 0, run: () => finishRemovals(cluster, db) },
-      { name: "expunging erased events", everyMs: HOUR_MS, run: (_, signal) => expunge(cluster, signal) },
+      { name: "expunging erased events", everyMs: HOUR_MS, run: (_, signal) => expunge(cluster, db, signal) },
     ],
     upkeep: IDLE,
     indexing: IDLE,
   };
-}
-
-/** Starts merging the segments that have replaced documents. The cluster finishes that in the background. */
-async function expunge(cluster: Cluster, signal: AbortSignal): Promise<void> {
-  for (const { index, hasAlias, replaced } of await readSizes(cluster, signal)) {
-    if (!hasAlias || replaced === 0) continue;
-    // Until a flush, the transaction log has the old content, and merges keep it for recovering replicas.
-    await cluster.request({ method: "POST", path: `/${index}/_flush` }, signal);
-    const query = { only_expunge_deletes: true, wait_for_completion: false };
-    await cluster.request({ method: "POST", path: `/${index}/_forcemerge`, query }, signal);
-  }
 }

@@ -5,8 +5,10 @@ import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { deleteTimelessKeysIn } from "#postgres/persist/timeless-keys.ts";
+import { pauseStoring } from "#postgres/retention/storing.ts";
 
 import { areCommitted } from "../catalog/committed-offsets.ts";
+import { readVersions } from "../catalog/index-offsets.ts";
 import { beginRemoval, listIndices } from "../catalog/indices.ts";
 import { type LastRemoved, raiseLogFloor } from "../catalog/log-floor.ts";
 import { type Cluster } from "../cluster.ts";
@@ -19,10 +21,14 @@ import { inRange } from "../log/positions.ts";
 import { listHits, MAX_HITS, ORDERS } from "../search/hits.ts";
 import { openView, search, type View } from "../search/view.ts";
 
-/** Summing up a whole index can take long, and only happens outside a transaction. */
+/** Summing up a whole index can take long. */
 const TIMEOUT_MS = 600_000;
 /** No document is committed this long after the time that it records as stored, in microseconds. */
 const MAX_WRITE_MICROS = 600_000_000n;
+/** A steady flow of late events must not keep an index forever, so the last attempt searches while storing is stopped. */
+const MAX_ATTEMPTS = 5;
+/** If a lock or OpenSearch keeps a removal waiting this long, PostgreSQL ends its transaction, and storing continues. */
+const MAX_PAUSE_MS = 5_000;
 
 function openPeriod(
   cluster: Cluster,
@@ -82,7 +88,7 @@ export async function removePeriod(
   cluster: Cluster,
   db: Database,
   period: TimeSpan,
-  { drop, preserve }: Removal<Tx>,
+  { drop, preserve, catchUp }: Removal<Tx>,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const began = await databaseTime(db.pool);
@@ -96,17 +102,34 @@ export async function removePeriod(
   const earlier = await findLast(view, ALL);
   // First, because the retry of an event would follow its key into the removed period.
   await deleteTimelessKeysIn(db, period, signal);
-  const isRemoved = await transaction(db, async (tx) => {
-    await preserve(tx);
-    if (!(await listIndices(tx)).some(({ id }) => id === listed.id)) return false;
-    const recent = compareLong("stored_at", ">=", began - MAX_WRITE_MICROS);
-    const last = [...earlier, ...(await findLast(await openPeriod(cluster, tx, period, signal), recent))];
-    await raiseLogFloor(tx, last);
-    await beginRemoval(tx, { ...listed, index, drop: drop || last.length === 0 });
-    return true;
-  });
-  await finishRemovals(cluster, db);
-  return isRemoved ? index : undefined;
+  const recent = compareLong("stored_at", ">=", began - MAX_WRITE_MICROS);
+  const findRecent = async (from: View["db"]): Promise<readonly LastRemoved[]> =>
+    findLast(await openPeriod(cluster, from, period, signal), recent);
+  // Searches run before storing is stopped, and still hold afterwards if nothing was committed to the index meanwhile.
+  for (let attempt = 1; ; attempt++) {
+    const [version] = await readVersions(db.pool, [listed]);
+    const later = await findRecent(db.pool);
+    await catchUp();
+    const outcome = await transaction(
+      db,
+      async (tx) => {
+        await tx.query({ text: `set local idle_in_transaction_session_timeout = ${MAX_PAUSE_MS}` });
+        await pauseStoring(tx);
+        if (!(await listIndices(tx)).some(({ id }) => id === listed.id)) return "gone";
+        const isCaughtUp = (await readVersions(tx, [listed]))[0] === version;
+        if (!isCaughtUp && attempt < MAX_ATTEMPTS) return "changed";
+        await preserve(tx, isCaughtUp);
+        const last = [...earlier, ...(isCaughtUp ? later : await findRecent(tx))];
+        await raiseLogFloor(tx, last);
+        await beginRemoval(tx, { ...listed, index, drop: drop || last.length === 0 });
+        return "removed";
+      },
+      { lockTimeoutMs: MAX_PAUSE_MS },
+    );
+    if (outcome === "changed") continue;
+    await finishRemovals(cluster, db);
+    return outcome === "removed" ? index : undefined;
+  }
 }
 
 interface LogBucket {

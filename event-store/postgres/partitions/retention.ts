@@ -29,7 +29,7 @@ export async function safeRetentionTime(db: Database, clock: Date): Promise<Date
 export function removePartition(
   db: Database,
   { from, before }: TimeSpan,
-  { drop, preserve }: Removal<Tx>,
+  { drop, preserve }: Omit<Removal<Tx>, "catchUp">,
 ): Promise<RemovedPartition | undefined> {
   return changePartitions(db, async (tx, existing) => {
     const partition = existing.find((each) => each.from === from && each.before === before);

@@ -195,7 +195,8 @@ test("a batch does not commit if retention has removed its index since it was wr
   });
   const finish = await begin(event);
   const period = (await maintenance.listExpired(new Date("2020-01-01"))).at(-1)!;
-  await maintenance.remove(period, { drop: true, preserve: async () => {} }, new AbortController().signal);
+  const removal = { drop: true, preserve: async () => {}, catchUp: async () => {} };
+  await maintenance.remove(period, removal, new AbortController().signal);
   // The same days have a new index by now.
   await commit(records({ time: "2010-01-01T00:00:00Z" })[0]);
   await expect(transaction(suite.db, finish)).rejects.toThrow("Retention removed an index");

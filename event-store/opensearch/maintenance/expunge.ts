@@ -1,0 +1,37 @@
+import { databaseTime } from "#postgres/db/clock.ts";
+import { type Database } from "#postgres/db/pool.ts";
+
+import { listIndices } from "../catalog/indices.ts";
+import { type Cluster } from "../cluster.ts";
+import { dayOf, indexOfDay, spanOf } from "../index-ranges.ts";
+import { readAliases } from "../indices.ts";
+import { readSizes } from "./usage.ts";
+
+/** Starts merging the segments that have replaced documents. The cluster finishes that in the background. */
+export async function expunge(cluster: Cluster, db: Database, signal: AbortSignal): Promise<void> {
+  const spared = await findSpared(cluster, db);
+  for (const { index, hasAlias, replaced } of await readSizes(cluster, signal)) {
+    if (!hasAlias || replaced === 0 || index === spared) continue;
+    // Until a flush, the transaction log has the old content, and merges keep it for recovering replicas.
+    await cluster.request({ method: "POST", path: `/${index}/_flush` }, signal);
+    const query = { only_expunge_deletes: true, wait_for_completion: false };
+    await cluster.request({ method: "POST", path: `/${index}/_forcemerge`, query }, signal);
+  }
+}
+
+// Several rounds, because OpenSearch keeps a replaced document for a while, and a round can fail.
+const JUST_ERASED = `
+select from admin.erasure join admin.erased_item as item on item.erasure = erasure.id
+where erasure.erased_at > now() - interval '3 hours' and item.time >= $1 and item.time < $2 limit 1`;
+
+/**
+ * Finds the index that is being written, unless an erasure has just changed it. Every retried batch replaces documents
+ * there, and merging those away would rewrite whole segments while storing needs the disks.
+ */
+async function findSpared(cluster: Cluster, db: Database): Promise<string | undefined> {
+  const current = indexOfDay(await listIndices(db.pool), dayOf(await databaseTime(db.pool)));
+  if (current === undefined) return undefined;
+  const { from, before } = spanOf(current);
+  const { rows } = await db.pool.query(JUST_ERASED, [new Date(from), new Date(before)]);
+  return rows.length > 0 ? undefined : (await readAliases(cluster)).get(current.name);
+}
