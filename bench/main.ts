@@ -5,6 +5,7 @@
 const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
   deliver: () => import("./deliveries/run.ts"),
   endpoints: () => import("./deliveries/endpoints.ts"),
+  indices: () => import("./search/indices.ts"),
   ingest: () => import("./ingest/run.ts"),
   ordinary: () => import("./pipeline/ordinary.ts"),
   outbox: () => import("./outbox/run.ts"),
