@@ -36,6 +36,12 @@ export interface EventLog extends AsyncDisposable {
   createMissingTopics(topics: readonly TopicLayout[]): Promise<ReadonlyMap<string, number>>;
 }
 
+/** What the database knows about an events topic that its workers have read. */
+export interface UsedLog {
+  /** Whether the topic with this {@link LogRange.topicId} is not the one that they read. */
+  readonly isReplacedBy: (topicId: string | undefined) => boolean;
+}
+
 /** A record header. Names may repeat and values may be null, so headers are a list. */
 export type RecordHeader = readonly [name: string, value: Uint8Array | null];
 

@@ -5,7 +5,7 @@ import { type Logger } from "#runtime/log.ts";
 
 import { diagnoseKafka, loadKafkaLibraries } from "./kafka/diagnose.ts";
 import { openKafkaLog } from "./kafka/index.ts";
-import { type EventLog } from "./log.ts";
+import { type EventLog, type UsedLog } from "./log.ts";
 
 /** The groups of settings that {@link openEventLog} reads. */
 export const LOG_SETTINGS = ["kafka", "topics"] as const;
@@ -27,6 +27,7 @@ export function loadEventLogLibraries(config: LogConfig): Promise<void> {
 /** Runs the log's checks for `weir doctor`, within a time limit. Changes nothing. */
 export function diagnoseEventLog(
   config: Pick<Config, (typeof LOG_DIAGNOSIS_SETTINGS)[number]>,
+  used?: UsedLog,
 ): Promise<readonly Finding[]> {
-  return diagnoseKafka(config);
+  return diagnoseKafka(config, used);
 }

@@ -6,6 +6,7 @@ import { type Finding } from "#runtime/finding.ts";
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
 import { certificateRemedy, isPermissionDenied } from "./db/errors.ts";
 import { maxConnections, serverPools, workerPools } from "./db/pools.ts";
+import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
 import { findOlderProcesses, listProcesses } from "./db/version-gate.ts";
 import { compareHistory, listMigrations } from "./schema/migrate.ts";
@@ -217,26 +218,21 @@ function hasTable(schema: string, table: string): string {
 }
 
 async function checkRights(client: pg.Client): Promise<Result> {
-  const { isReadOnly, canCreate, role, database, owner } = await inspect<{
-    isReadOnly: boolean;
+  const readOnly = readOnlyCause(await inspect<ReadOnlyState>(client, READ_ONLY_STATE));
+  if (readOnly !== undefined) return { status: "problem", ...readOnly };
+  const { canCreate, role, database, owner } = await inspect<{
     canCreate: boolean;
     role: string;
     database: string;
     owner: string | null;
   }>(
     client,
-    `select current_setting('transaction_read_only')::bool as "isReadOnly",
-      has_database_privilege(current_database(), 'create')
+    `select has_database_privilege(current_database(), 'create')
         and (has_database_privilege(current_database(), 'temporary') or ${hasTable("delivery", "subscription")}) as "canCreate",
       quote_ident(current_user) as role, quote_ident(current_database()) as database,
       (select quote_ident(min(tableowner)) from pg_tables
         where schemaname = any ('${SCHEMAS}') and not pg_has_role(tableowner, 'usage')) as owner`,
   );
-  if (isReadOnly)
-    return problem(
-      "The database is read-only.",
-      "Set WEIR_DATABASE_URL to the primary, and turn default_transaction_read_only off.",
-    );
   if (owner !== null)
     return problem(
       `Weir's tables belong to ${owner}, so ${role} can neither migrate nor maintain them.`,

@@ -6,12 +6,13 @@ import { ConsumerAdminService, type RestartConsumerRequestSchema } from "./gen/w
 import { DeadLetterAdminService } from "./gen/weir/admin/v1/dead_letter_pb.ts";
 import { type ErasedItem, ErasedItemSchema, ErasureService } from "./gen/weir/admin/v1/erasure_pb.ts";
 import { OutboxAdminService } from "./gen/weir/admin/v1/outbox_pb.ts";
+import { StatusService } from "./gen/weir/admin/v1/status_pb.ts";
 import { OverviewService } from "./gen/weir/v1/overview_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
 import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
 export { AccountingService, AuditService, ConsumerAdminService, DeadLetterAdminService, OverviewService };
-export { type GetStorageResponse } from "./gen/weir/admin/v1/accounting_pb.ts";
+export { type GetStorageResponse, type LossPeriod } from "./gen/weir/admin/v1/accounting_pb.ts";
 export { type AuditEntry } from "./gen/weir/admin/v1/audit_pb.ts";
 export {
   type ClearedCheckpoint,
@@ -44,6 +45,7 @@ export {
   OutboxEntryState,
   RelayState,
 } from "./gen/weir/admin/v1/outbox_pb.ts";
+export { type Problem, StatusService } from "./gen/weir/admin/v1/status_pb.ts";
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
 /** Where RestartConsumer makes a consumer group resume. */
@@ -51,7 +53,7 @@ export type RestartTarget = NonNullable<MessageInitShape<typeof RestartConsumerR
 
 /** Weir's services for operators. They have their own entry point so that a page loads only what it uses. */
 export interface WeirAdminClient {
-  /** Proves that every event is accounted for, and measures the store: auditLog, getStorage. */
+  /** Proves that every event is accounted for, and measures the store: auditLog, acknowledgeLoss, getStorage. */
   readonly accounting: Client<typeof AccountingService>;
   /** The audit trail of admin actions: listAuditEntries. */
   readonly audit: Client<typeof AuditService>;
@@ -68,6 +70,8 @@ export interface WeirAdminClient {
   readonly outboxes: Client<typeof OutboxAdminService>;
   /** A summary of recent traffic: getOverview. Requires the scope `events.read`. */
   readonly overview: Client<typeof OverviewService>;
+  /** Says whether work has stopped: listProblems. */
+  readonly status: Client<typeof StatusService>;
 }
 
 /**
@@ -93,6 +97,7 @@ export function createWeirAdminClient(options: WeirClientOptions): WeirAdminClie
     erasures: createClient(ErasureService, transport),
     outboxes: createClient(OutboxAdminService, transport),
     overview: createClient(OverviewService, transport),
+    status: createClient(StatusService, transport),
   };
 }
 

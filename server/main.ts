@@ -18,6 +18,7 @@ import { outboxFeature } from "./outbox/feature.ts";
 import { portalFeature } from "./portal/feature.ts";
 import { searchFeature } from "./search/feature.ts";
 import { createServer } from "./server.ts";
+import { statusFeature } from "./status/feature.ts";
 import { subscriptionsFeature } from "./subscriptions/feature.ts";
 import { tailFeature } from "./tail/feature.ts";
 import { tenantsFeature } from "./tenants/feature.ts";
@@ -30,6 +31,7 @@ const FEATURES: readonly Feature[] = [
   accountingFeature,
   auditFeature,
   consumersFeature,
+  statusFeature,
   deadLettersFeature,
   subscriptionsFeature,
   deliveriesFeature,

@@ -1,5 +1,6 @@
 import { createStoreWatch } from "#event-store/watch.ts";
 import { probe } from "#postgres/db/pool.ts";
+import { describeReadOnly } from "#postgres/db/read-only.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { runProcess } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";
@@ -7,6 +8,7 @@ import { type Service } from "#runtime/service.ts";
 import { createWorkerContext, SETTINGS, type WorkerContext, type WorkerProcess } from "./context.ts";
 import { redriveFeature } from "./dead-letters/feature.ts";
 import { deliverFeature } from "./deliveries/feature.ts";
+import { createFaultReporter } from "./fault-reporter.ts";
 import { maintainFeature } from "./maintain/feature.ts";
 import { relayFeature } from "./outbox/feature.ts";
 import { persistFeature } from "./persist/feature.ts";
@@ -42,7 +44,11 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
   );
   const schema = createSchemaGate(db, log.scope("schema"));
   // The roles stop concurrently, so one that is finishing a long statement does not delay the release of partitions.
-  const services = [schema, createStoreWatch(db, config.opensearch.cluster), roles];
+  const services = [
+    schema,
+    createStoreWatch(db, config.opensearch.cluster),
+    [...roles, createFaultReporter(context, roles)],
+  ];
   if (config.workers.port === undefined) return services;
   const page = createStatusPage({
     host: config.process.host,
@@ -50,7 +56,7 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
     roles,
     dependencies: {
       kafka: () => eventLog.admin.probe(eventLog.topics.map(({ name }) => name)),
-      postgresql: () => probe(db),
+      postgresql: async () => (await probe(db)) ?? (await describeReadOnly(db)),
       ...(clusterHealth && { opensearch: async () => (await clusterHealth()).reason }),
     },
     notes: () => (schema.ahead === undefined ? [] : [schema.ahead]),

@@ -10,7 +10,11 @@ export interface PeriodicTask {
   readonly wake: () => void;
   /** Why the last step failed, if it did. */
   readonly error: string | undefined;
+  /** The same, once the steps have failed for longer than a passing disturbance would explain. */
+  readonly lastingError: string | undefined;
 }
+
+const LASTING_MS = 15_000;
 
 /**
  * @param name what the step does, to start a log message: "Expiring pull leases".
@@ -27,10 +31,15 @@ export function createPeriodicTask(
   const wakeup = createWakeup();
   const listener = wakeOn?.listener.on(wakeOn.channel, wakeup.notify);
   let lastError: string | undefined;
+  let failingSince = 0;
+  let isLasting = false;
   return {
     wake: wakeup.notify,
     get error() {
       return lastError;
+    },
+    get lastingError() {
+      return isLasting ? lastError : undefined;
     },
     async run(signal) {
       listener?.open();
@@ -44,6 +53,8 @@ export function createPeriodicTask(
           if (signal.aborted) break;
           const message = `${name} failed: ${error instanceof Error ? error.message : String(error)}`;
           if (message !== lastError) log.warn(`${name} failed and will be retried`, { error });
+          if (lastError === undefined) failingSince = performance.now();
+          isLasting = performance.now() - failingSince >= LASTING_MS;
           lastError = message;
         }
         await wakeup.wait(intervalMs, signal);

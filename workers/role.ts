@@ -10,6 +10,8 @@ export interface Role extends Service {
   readonly unhealthyReason: string | undefined;
   /** Information for operators that is not an error, for example that the role is paused. */
   readonly note?: string | undefined;
+  /** Its background tasks that keep failing, each with the cause. `weir status` reports them. */
+  readonly faults?: readonly string[];
   /** True if the role needs an operator to recover and no part of it is still starting. */
   readonly failed: boolean;
 }

@@ -1,14 +1,16 @@
-import { createWeirAdminClient } from "../../sdk/admin.ts";
+import { createWeirAdminClient, type LossPeriod } from "../../sdk/admin.ts";
 import { positiveNumber } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { reportFailure } from "../command/failure.ts";
+import { toDate } from "../command/time.ts";
 import { openOutput } from "../output/output.ts";
 import { formatCount, plural } from "../output/progress.ts";
 import { toTable } from "../output/table.ts";
 
 interface Options extends ConnectionOptions {
   readonly json?: true;
+  readonly acknowledgeLoss?: true;
   readonly timeout: number;
 }
 
@@ -32,6 +34,9 @@ interface PartitionAudit {
   readonly unchecked: number;
 }
 
+/** A period whose events may have been lost with the topic. A time is null if it is unknown or has not come yet. */
+type Loss = Readonly<Record<"startTime" | "endTime" | "acknowledgeTime", string | null>>;
+
 /** `to` is exclusive. */
 interface OffsetRange {
   readonly from: number;
@@ -45,14 +50,18 @@ export function define(command: WeirCommand): void {
       "Compare the log with the store. Every offset that the workers have processed must be a stored event, an expired " +
         "event, a duplicate, a dead letter or a recorded skip.\n\n" +
         "Prints one line per partition, then any unaccounted or contradictory offset ranges, and any partitions that " +
-        "could not be audited.",
+        "could not be audited. If the topic was recreated, it gives the period whose events may be lost.",
     )
     .option("--json", "print the report as JSON")
+    .option(
+      "--acknowledge-loss",
+      "first record that you have dealt with the periods whose events may be lost",
+    )
     .option("--timeout <seconds>", "time limit for the audit", positiveNumber, 600)
-    .connectionOptions("the scope admin.read")
+    .connectionOptions("the scope admin.read, and admin.write for --acknowledge-loss")
     .exitCodes({
       0: "every offset is accounted for",
-      1: "an offset is unaccounted for, or the audit is inconclusive",
+      1: "an offset is unaccounted for, events may be lost, or the audit is inconclusive",
       2: "invalid arguments",
       3: "the audit did not finish",
     })
@@ -63,9 +72,12 @@ async function audit(options: Options): Promise<number> {
   const { url, client } = connect(options, createWeirAdminClient);
   const partitions: PartitionAudit[] = [];
   const subject = { group: "", topic: "" };
+  let lossPeriods: readonly Loss[] = [];
   try {
+    if (options.acknowledgeLoss) await client.accounting.acknowledgeLoss({});
     for await (const each of client.accounting.auditLog({}, { timeoutMs: options.timeout * 1_000 })) {
       Object.assign(subject, { group: each.group, topic: each.topic });
+      lossPeriods = each.lossPeriods.map(toLoss);
       partitions.push({
         partition: each.partition,
         logStart: Number(each.logStart),
@@ -89,16 +101,33 @@ async function audit(options: Options): Promise<number> {
     return 3;
   }
   const unaccounted = partitions.reduce((sum, each) => sum + each.unaccounted, 0);
-  const doubts = partitions.flatMap(doubtsOf);
+  const doubts = [
+    ...partitions.flatMap(doubtsOf),
+    ...lossPeriods.filter(({ acknowledgeTime }) => acknowledgeTime === null).map(describeLoss),
+  ];
   const text = options.json
-    ? `${JSON.stringify({ ...subject, unaccounted, doubts, partitions }, undefined, 2)}\n`
-    : formatReport(subject, partitions, unaccounted, doubts);
+    ? `${JSON.stringify({ ...subject, unaccounted, doubts, partitions, lossPeriods }, undefined, 2)}\n`
+    : formatReport(subject, partitions, unaccounted, doubts, lossPeriods);
   await openOutput().write(text);
   return unaccounted === 0 && doubts.length === 0 ? 0 : 1;
 }
 
 function toRange({ from, to }: { readonly from: bigint; readonly to: bigint }): OffsetRange {
   return { from: Number(from), to: Number(to) };
+}
+
+function toLoss({ startTime, endTime, acknowledgeTime }: LossPeriod): Loss {
+  const format = (time: LossPeriod["endTime"]): string | null => (time ? toDate(time).toISOString() : null);
+  return { startTime: format(startTime), endTime: format(endTime), acknowledgeTime: format(acknowledgeTime) };
+}
+
+function describeLoss({ startTime, endTime, acknowledgeTime }: Loss): string {
+  const period = `${startTime === null ? "" : `from ${startTime} `}until ${endTime ?? "now"}`;
+  const loss = `the topic was recreated or truncated: events accepted ${period} may be lost`;
+  if (acknowledgeTime !== null) return `${loss} (acknowledged at ${acknowledgeTime})`;
+  return endTime === null
+    ? loss
+    : `${loss}; have their producers send them again, then run: weir audit --acknowledge-loss`;
 }
 
 /** Returns the reasons why a partition's audit is inconclusive even if no offset is known to be missing. */
@@ -147,6 +176,7 @@ function formatReport(
   partitions: readonly PartitionAudit[],
   unaccounted: number,
   doubts: readonly string[],
+  lossPeriods: readonly Loss[],
 ): string {
   const table = toTable(
     COLUMNS.map(([title]) => title),
@@ -164,12 +194,13 @@ function formatReport(
       (each) =>
         `partition ${each.partition}: ${plural(each.unchecked, "skipped offset was", "skipped offsets were")} not checked against the log`,
     );
+  const acknowledged = lossPeriods.filter(({ acknowledgeTime }) => acknowledgeTime !== null);
   const verdict =
     unaccounted > 0
       ? `${plural(unaccounted, "offset is", "offsets are")} unaccounted for: events may be missing.`
       : doubts.length > 0
         ? "The audit is inconclusive: some offsets could not be verified."
-        : "Every offset is accounted for.";
-  const lines = [...table, "", ...gaps, ...doubts, ...unchecked, verdict];
+        : `Every offset ${acknowledged.length > 0 ? "of the current log " : ""}is accounted for.`;
+  const lines = [...table, "", ...gaps, ...doubts, ...unchecked, ...acknowledged.map(describeLoss), verdict];
   return `${topic}, stored by ${group}\n\n${lines.join("\n")}\n`;
 }

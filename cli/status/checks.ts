@@ -3,6 +3,7 @@ import {
   ConsumerState,
   type GetStorageResponse,
   type Outbox,
+  type Problem,
   RelayState,
 } from "../../sdk/admin.ts";
 import { type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
@@ -23,7 +24,9 @@ export interface Check {
 /** The parts of /readyz that are shown. */
 export interface Readiness {
   readonly status: string;
-  readonly dependencies: Readonly<Record<string, { ready: boolean; reason?: string; note?: string }>>;
+  readonly dependencies: Readonly<
+    Record<string, { ready: boolean; reason?: string; note?: string; problem?: string }>
+  >;
   readonly notes?: readonly string[];
 }
 
@@ -32,10 +35,20 @@ export function checkServer({ status, dependencies, notes = [] }: Readiness): Ch
   const problems = status === "ready" ? notes : [status.replace("_", " "), ...notes];
   return [
     check("server", problems.length === 0, problems.join(". ") || "ready"),
-    ...Object.entries(dependencies).map(([name, { ready, reason, note }]) =>
-      check(name, ready, [reason ?? "available", note ?? []].flat().join(". ")),
+    ...Object.entries(dependencies).map(([name, { ready, reason, note, problem }]) =>
+      check(
+        name,
+        ready && problem === undefined,
+        [reason ?? problem ?? "available", note ?? []].flat().join(". "),
+      ),
     ),
   ];
+}
+
+/** Shows the server's judgement of whether work has stopped. */
+export function checkProgress(problems: readonly Problem[]): Check[] {
+  if (problems.length === 0) return [check("progress", true, "no work has stopped")];
+  return problems.map(({ part, title, detail }) => check(part, false, `${title}. ${detail}`));
 }
 
 /** Describes the size of the event store. No size is a problem in itself. */

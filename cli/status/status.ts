@@ -13,6 +13,7 @@ import {
   checkConsumers,
   checkDeadLetters,
   checkOutboxes,
+  checkProgress,
   checkServer,
   checkStorage,
   checkSubscriptions,
@@ -29,7 +30,7 @@ const TIMEOUT_MS = 10_000;
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Check the server, its dependencies, storage, consumer groups, dead letters, outboxes and subscriptions. Parts that the token may not read are skipped.",
+      "Check the server, its dependencies, whether work has stopped, storage, consumer groups, dead letters, outboxes and subscriptions. Parts that the token may not read are skipped.",
     )
     .option("--json", "print the checks as JSON")
     .connectionOptions("the scopes admin.read and subscriptions.read")
@@ -57,6 +58,7 @@ async function status(options: Options): Promise<number> {
   }
   const admin = await client.admin();
   const parts = await Promise.all([
+    admin.status.listProblems({}).then(({ problems }) => checkProgress(problems), failedCheck("progress")),
     admin.accounting.getStorage({}).then(checkStorage, failedCheck("storage")),
     admin.consumers
       .listConsumers({})
@@ -65,7 +67,10 @@ async function status(options: Options): Promise<number> {
     admin.outboxes.listOutboxes({}).then(({ outboxes }) => checkOutboxes(outboxes), failedCheck("outboxes")),
     readSubscriptions(client).catch(failedCheck("subscriptions")),
   ]);
-  const checks = [...checkServer(readiness), ...parts.flat()];
+  const others = parts.flat();
+  // Both can report a read-only database.
+  const own = checkServer(readiness).filter(({ name }) => !others.some((other) => other.name === name));
+  const checks = [...own, ...others];
   const ok = checks.every((check) => check.status !== "problem");
   const rows = checks.map((check) => [check.name, check.status, check.detail]);
   await openOutput().write(

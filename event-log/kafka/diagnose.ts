@@ -1,6 +1,7 @@
 import { isUntrustedCertificate } from "#runtime/certificates.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
+import { weirCommand } from "#runtime/installation.ts";
 import { silentLogger } from "#runtime/log.ts";
 
 import { describeDeviation, type Deviation, essentialConfig } from "./admin/topic-config.ts";
@@ -9,6 +10,7 @@ import { loadKafkaClient } from "./client.ts";
 import { errorText } from "./errors.ts";
 import { bearerToken } from "./login/bearer.ts";
 import type { Inspector, Right } from "./platformatic/inspector.ts";
+import { type UsedLog } from "../log.ts";
 import { deliveryTopicLayouts, type TopicLayout, topicTable } from "../topics.ts";
 import { type KafkaAdmin } from "./admin/kafka-admin.ts";
 import { within } from "./waiting.ts";
@@ -22,6 +24,7 @@ export type KafkaDiagnosisSettings = Pick<
 interface Context extends KafkaDiagnosisSettings {
   readonly admin: KafkaAdmin;
   readonly inspector: Inspector;
+  readonly used: UsedLog | undefined;
 }
 
 /** A topic and the rights that the server and workers need on it, if they share a login. */
@@ -50,7 +53,7 @@ export async function loadKafkaLibraries({ kafka }: Pick<Config, "kafka">): Prom
  * Checks the connection and login, the brokers' version, rights, and the topics' settings and replication. Changes
  * nothing, never rejects, and ends within four times the request timeout.
  */
-export async function diagnoseKafka(settings: KafkaDiagnosisSettings): Promise<Finding[]> {
+export async function diagnoseKafka(settings: KafkaDiagnosisSettings, used?: UsedLog): Promise<Finding[]> {
   const { kafka: connection } = settings;
   const client = await loadKafkaClient(connection.client);
   await using admin = client.createAdmin({ connection, log: silentLogger });
@@ -59,7 +62,7 @@ export async function diagnoseKafka(settings: KafkaDiagnosisSettings): Promise<F
 
   const { openInspector } = await import("./platformatic/inspector.ts");
   using inspector = openInspector(connection);
-  const context = { ...settings, admin, inspector };
+  const context = { ...settings, admin, inspector, used };
   const run = (check: string, work: Promise<readonly Finding[]>): Promise<readonly Finding[]> =>
     within(2 * connection.requestTimeoutMs, "The check", work).catch((error: unknown) => [
       {
@@ -164,8 +167,37 @@ function usedTopics(settings: KafkaDiagnosisSettings): readonly UsedTopic[] {
 async function checkAccess(context: Context, { layout, needs }: UsedTopic): Promise<readonly Finding[]> {
   const check = `Kafka topic ${layout.name}`;
   const rights = await context.inspector.topicRights(layout.name);
-  if (rights === "missing") return [await checkCreation(context, check, layout)];
-  return [judgeRights(context.kafka, check, `--topic ${layout.name}`, needs, rights)];
+  const loss = await checkLoss(context, check, layout.name, rights !== "missing");
+  if (rights === "missing") return [loss ?? (await checkCreation(context, check, layout))];
+  return [loss ?? judgeRights(context.kafka, check, `--topic ${layout.name}`, needs, rights)];
+}
+
+/** Returns a problem if the workers have read the events topic, and it has since been deleted or replaced. */
+async function checkLoss(
+  { admin, topics, workers, used }: Context,
+  check: string,
+  name: string,
+  exists: boolean,
+): Promise<Finding | undefined> {
+  if (used === undefined || name !== topics.events) return undefined;
+  const restart = `\`${weirCommand(`consumers restart ${workers.persistGroup} --to earliest`)}\``;
+  const audit = `\`${weirCommand("audit")}\` gives the period whose events may be lost.`;
+  if (!exists)
+    return {
+      check,
+      status: "problem",
+      message: "It was deleted: this database has read it, and the brokers do not have it.",
+      remedy: `Check WEIR_KAFKA_BROKERS. If it is right, create the topic with \`${weirCommand("migrate")}\`, and run ${restart}. ${audit}`,
+    };
+  // The check of the rights explains why it cannot be read.
+  const [range] = (await admin.logRanges(name).catch(() => undefined))?.values() ?? [];
+  if (range === undefined || !used.isReplacedBy(range.topicId)) return undefined;
+  return {
+    check,
+    status: "problem",
+    message: "It was recreated or truncated since this database read it.",
+    remedy: `Check WEIR_KAFKA_BROKERS. If it is right, run ${restart}. ${audit}`,
+  };
 }
 
 async function checkCreation(

@@ -1,6 +1,6 @@
 import { type EventWriter } from "#core/store/writer.ts";
 
-import { eq, sql } from "../db/drizzle.ts";
+import { and, eq, sql } from "../db/drizzle.ts";
 import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "./claims.ts";
 import { type Database } from "../db/pool.ts";
 import { type Orm, orm, ormRead } from "../db/orm.ts";
@@ -28,6 +28,20 @@ export interface Checkpoint {
 export async function listCheckpoints(db: Database, group: string): Promise<readonly Checkpoint[]> {
   const rows = await selectCheckpoints(ormRead(db), group);
   return rows.map(toCheckpoint);
+}
+
+/** Lists where a group is in each partition of a topic, and how many milliseconds ago its checkpoint was last written. */
+export function listCheckpointTimes(
+  db: Database,
+  { group, topic }: { readonly group: string; readonly topic: string },
+  signal: AbortSignal,
+): Promise<readonly { partition: number; generation: bigint; nextOffset: bigint | null; ageMs: number }[]> {
+  const { partition, generation, nextOffset, updatedAt } = checkpoints;
+  const ageMs = sql<number>`date_part('epoch', now() - ${updatedAt}) * 1000`;
+  return ormRead(db, signal)
+    .select({ partition, generation, nextOffset, ageMs })
+    .from(checkpoints)
+    .where(and(eq(checkpoints.group, group), eq(checkpoints.topic, topic)));
 }
 
 /** Lists the groups that have checkpoints, sorted by name. */

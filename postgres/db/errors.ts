@@ -146,6 +146,12 @@ export function isReadOnly(error: unknown): boolean {
   return codeOf(error) === "25006";
 }
 
+/** What keeps an object from being dropped, such as a view (2BP01, dependent_objects_still_exist). Undefined for other errors. */
+export function dependentObjectsOf(error: unknown): string | undefined {
+  if (codeOf(error) !== "2BP01") return undefined;
+  return (error as { readonly detail?: string }).detail?.replaceAll("\n", ", ") ?? "";
+}
+
 /** Whether a row with the same key already exists (23505, unique_violation). */
 export function isUniqueViolation(error: unknown): boolean {
   return codeOf(error) === "23505";

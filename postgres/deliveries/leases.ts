@@ -39,7 +39,8 @@ export function leaseParameters(leases: readonly QueueLease[]): [number[], bigin
   return [leases.map(({ id }) => id), leases.map(({ epoch }) => epoch)];
 }
 
-const IS_SENDABLE = `deleted_at is null and state = 'ACTIVE' and ${IS_PUSH}
+/** SQL: whether Weir sends the deliveries of a row of `subscription`. */
+export const IS_SENDABLE = `deleted_at is null and state = 'ACTIVE' and ${IS_PUSH}
   and destination -> 'missingCredentials' is null`;
 
 // $1 is the worker, $2 the length of a lease, and $3 the worker's time, by which holds are measured. A lease that
@@ -55,9 +56,11 @@ const SUBSCRIPTION_COLUMNS =
 
 type StateRow = PushSubscription & Omit<DispatchState, "subscription">;
 
-// Each step of the recursion jumps to the next subscription in delivery_due_idx, so idle subscriptions cost nothing.
-const SWEEP = `
-with recursive front as (
+/**
+ * SQL: the recursive query `front`, with the first delivery of each queue. Each step jumps to the next subscription in
+ * delivery_due_idx, so idle subscriptions cost nothing.
+ */
+export const QUEUE_FRONTS = `front as (
   (select subscription, due_at, position from delivery.delivery where due_at is not null
     order by subscription, due_at, position limit 1)
   union all
@@ -65,7 +68,10 @@ with recursive front as (
     select subscription, due_at, position from delivery.delivery where due_at is not null and subscription > front.subscription
     order by subscription, due_at, position limit 1
   ) as next
-)
+)`;
+
+const SWEEP = `
+with recursive ${QUEUE_FRONTS}
 select
   array(select name from delivery.worker where alive_until > now()) as workers,
   coalesce(json_agg(json_build_array(

@@ -8,6 +8,8 @@ export function accountingFeature(context: ServerContext): FeatureParts {
   const service = createAccountingService({
     ...context.persist,
     database: context.readDatabase,
+    adminDatabase: context.adminDatabase,
+    withPermit: context.adminLimiter,
     store: context.storeOn(context.readDatabase),
     schema: context.schema,
     admin: context.eventLog.admin,

@@ -4,12 +4,25 @@ import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { type EventReader } from "#core/store/store.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { type Admin } from "#event-log/log.ts";
-import { type AccountingService, type AuditLogResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
+import {
+  type AccountingService,
+  type AuditLogResponseSchema,
+  type LossPeriodSchema,
+} from "#gen/weir/admin/v1/accounting_pb.ts";
+import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
+import {
+  acknowledgeLossPeriods,
+  listLossPeriods,
+  type LossPeriod,
+} from "#postgres/accounting/loss-periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { weirCommand } from "#runtime/installation.ts";
 
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError } from "../rpc/errors.ts";
+import { fromMicros } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { checkEmpty } from "./empty-ranges.ts";
@@ -19,9 +32,12 @@ import { readStorage } from "./storage.ts";
 export interface AccountingServiceOptions {
   /** A read-only pool with a statement timeout. */
   readonly database: Database;
+  /** The primary, for the one method that writes. */
+  readonly adminDatabase: Database;
+  readonly withPermit: AdminLimiter;
   readonly store: EventReader;
   readonly schema: ReadSource;
-  readonly admin: Pick<Admin, "logRanges" | "readFrom">;
+  readonly admin: Pick<Admin, "logRanges" | "readFrom" | "hasTopic">;
   /** The consumer group that stores events, and the topic that it consumes. */
   readonly group: string;
   readonly topic: string;
@@ -47,6 +63,10 @@ export function createAccountingService(
         running -= 1;
       }
     },
+    acknowledgeLoss: (_request, context) =>
+      options.withPermit(context, async () => ({
+        lossPeriods: (await acknowledgeLossPeriods(options.adminDatabase, options.topic)).map(toLossMessage),
+      })),
     getStorage: (_request, { signal }) =>
       readStorage(options, signal).catch((error: unknown) => {
         throw toReadError(error, options.schema) ?? error;
@@ -60,10 +80,16 @@ async function* auditLog(
 ): AsyncGenerator<MessageInitShape<typeof AuditLogResponseSchema>> {
   // Read the group's progress first, so that it cannot be ahead of the log end offsets.
   const passed = await readConsumedPartitions(database, { group, topic });
+  if (!(await admin.hasTopic(topic))) throw topicMissing(topic);
   const log = await admin.logRanges(topic);
+  // A partition that was never read counts too, because its first events may have been lost.
+  const isLogGone = (await listCheckpoints(database, group)).some(
+    (each) => each.topic === topic && isDifferentLog(each.logId, log.get(each.partition)?.topicId),
+  );
+  const lossPeriods = (await listLossPeriods(database, { topic, isLogGone }, signal)).map(toLossMessage);
   for (const [partition, { start, end, topicId }] of [...log].toSorted(([a], [b]) => a - b)) {
     const known = passed.get(partition);
-    const bounds = { group, topic, partition, logStart: start, logEnd: end };
+    const bounds = { group, topic, partition, logStart: start, logEnd: end, lossPeriods };
     if (known === undefined || isDifferentLog(known.logId, topicId)) {
       yield { ...bounds, anotherLog: known !== undefined };
       continue;
@@ -83,6 +109,26 @@ async function* auditLog(
     const checked = await checkEmpty({ database, admin }, range, accounts, signal);
     yield { ...bounds, logStart: range.from, highWater, ...accounts, ...checked };
   }
+}
+
+function toLossMessage({
+  since,
+  until,
+  acknowledgedAt,
+}: LossPeriod): MessageInitShape<typeof LossPeriodSchema> {
+  return {
+    ...(since !== undefined && { startTime: fromMicros(since) }),
+    ...(until !== undefined && { endTime: fromMicros(until) }),
+    ...(acknowledgedAt !== undefined && { acknowledgeTime: fromMicros(acknowledgedAt) }),
+  };
+}
+
+function topicMissing(topic: string): ConnectError {
+  return toConnectError({
+    code: Code.Unavailable,
+    reason: "KAFKA_UNAVAILABLE",
+    message: `The topic ${topic} does not exist. If it was deleted, \`${weirCommand("status")}\` says which events may be lost, and what to do.`,
+  });
 }
 
 function capacityReached(): ConnectError {

@@ -99,7 +99,10 @@ export function toConsumerMessage(snapshot: GroupSnapshot): MessageInitShape<typ
     (sum, each) => (sum === undefined || each === undefined ? undefined : sum + each),
     0n,
   );
-  const ageMs = log?.oldest === undefined ? undefined : Math.max(0, Date.now() - log.oldest);
+  const isAgeKnown = log !== undefined && log.oldestByPartition.size === log.ranges.size;
+  const ageMs = isAgeKnown
+    ? Math.max(0, Date.now() - Math.min(...log.oldestByPartition.values()))
+    : undefined;
   return {
     name: formatConsumerName(group),
     desiredState: DESIRED[desired],

@@ -48,8 +48,11 @@ export interface GroupLog {
   readonly ranges: ReadonlyMap<number, Omit<LogRange, "committed">>;
   readonly committed: ReadonlyMap<number, bigint>;
   readonly joined: readonly JoinedMember[];
-  /** The accept time of the oldest unprocessed record, in milliseconds since 1970; Infinity if there is none. */
-  readonly oldest: number | undefined;
+  /**
+   * The accept time of each partition's oldest unprocessed record, in milliseconds since 1970. It is Infinity if there is
+   * none, and absent if it is unknown.
+   */
+  readonly oldestByPartition: ReadonlyMap<number, number>;
 }
 
 /** After this, the snapshot is returned without Kafka's part. */
@@ -118,18 +121,15 @@ async function readOffsets(
   const committed = await admin.committedOffsets(group, topic);
   const checkpoints = await listCheckpoints(database, group);
   const [ranges, joined] = await Promise.all([admin.logRanges(topic), admin.groupMembers(group)]);
-  const times = await Promise.all(
+  const oldestByPartition = new Map<number, number>();
+  await Promise.all(
     Array.from(ranges, async ([partition, range]) => {
       const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
       const from = resumeOffset(checkpoint, range, committed.get(partition));
-      return from === undefined
-        ? undefined
-        : firstTimestamp(admin, { topic, partition }, { from, end: range.end });
+      if (from === undefined) return;
+      const time = await firstTimestamp(admin, { topic, partition }, { from, end: range.end });
+      if (time !== undefined) oldestByPartition.set(partition, time);
     }),
   );
-  const isKnown = times.every((time) => time !== undefined);
-  return {
-    checkpoints,
-    log: { ranges, committed, joined, oldest: isKnown ? Math.min(...times) : undefined },
-  };
+  return { checkpoints, log: { ranges, committed, joined, oldestByPartition } };
 }

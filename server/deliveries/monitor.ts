@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { describeReadOnly } from "#postgres/db/read-only.ts";
 import { countDeliveryWorkers } from "#postgres/deliveries/leases.ts";
 import {
   hasTenantSubscriptions,
@@ -20,6 +21,7 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   // Unknown values are left out rather than reported stale.
   let workers: number | undefined;
   let hasTenants = false;
+  let isWorkerMissing = false;
   let states: readonly StateStatistics[] = [];
 
   for (const [gauge, field] of [
@@ -46,10 +48,15 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
       try {
         hasTenants = await hasTenantSubscriptions(database, signal);
         [workers, states] = [await countDeliveryWorkers(database), await readStatistics(database, signal)];
+        isWorkerMissing =
+          workers === 0 &&
+          (hasTenants || states.some(({ subscriptions }) => subscriptions > 0)) &&
+          // Workers cannot announce themselves in a read-only database.
+          (await describeReadOnly(context.adminDatabase)) === undefined;
       } catch (error) {
         if (workers !== undefined && !signal.aborted)
           log.warn("Failed to read the delivery statistics", { error });
-        [workers, states] = [undefined, []];
+        [workers, states, isWorkerMissing] = [undefined, [], false];
       }
       await sleep(INTERVAL_MS, undefined, { signal }).catch(() => undefined);
     }
@@ -57,9 +64,6 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
 
   return {
     tasks: [{ name: "delivery monitor", ready: Promise.resolve(), run }],
-    note: () =>
-      workers === 0 && (hasTenants || states.some(({ subscriptions }) => subscriptions > 0))
-        ? NO_WORKER
-        : undefined,
+    note: () => (isWorkerMissing ? NO_WORKER : undefined),
   };
 }

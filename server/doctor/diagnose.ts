@@ -13,6 +13,7 @@ import { checkIssuerClock } from "./issuer-clock.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
 import { checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
 import { checkTokens } from "./tokens.ts";
+import { findUsedLog } from "./used-log.ts";
 
 /** Runs every check whose settings are valid, concurrently, and returns the findings in a fixed order. Changes nothing. */
 export async function diagnose(sampleToken: string | undefined): Promise<readonly Finding[]> {
@@ -26,7 +27,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     ),
     run("Event store", ["database", "opensearch"], checkStore),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
-    run("Kafka", LOG_DIAGNOSIS_SETTINGS, diagnoseEventLog),
+    run("Kafka", LOG_DIAGNOSIS_SETTINGS, async (config) => diagnoseEventLog(config, await findUsedLog())),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),
   ]);

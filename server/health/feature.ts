@@ -1,5 +1,6 @@
 import { type ConnectRouter } from "@connectrpc/connect";
 import { Health } from "#gen/health/v1/health_pb.ts";
+import { describeReadOnly } from "#postgres/db/read-only.ts";
 import { type TokenKeys } from "../auth/token-keys.ts";
 import { type ServerContext } from "../context.ts";
 import { type Dependency, type RpcService } from "../feature.ts";
@@ -40,6 +41,8 @@ export function createHealth(
   const { eventLog, producer, eventsTopic, schema } = context;
   const opensearch = context.clusterHealth && watchCluster(context.clusterHealth, context);
   const isUsed = (name: Dependency): boolean => name !== "opensearch" || opensearch !== undefined;
+  // A read-only database leaves every service ready, because searches and other reads still work.
+  let readOnly: string | undefined;
   const readiness = createReadiness({
     dependencies: {
       // Until the first topic check has finished, the other probes give a more useful reason.
@@ -48,7 +51,11 @@ export function createHealth(
         producer.unhealthyReason ??
         (await eventLog.admin.probe([eventsTopic.name])) ??
         topics.unhealthyReason,
-      postgresql: () => schema.probe(),
+      postgresql() {
+        // Not awaited, because reads from a replica must stay ready while the primary does not respond.
+        void describeReadOnly(context.adminDatabase).then((cause) => (readOnly = cause));
+        return schema.probe();
+      },
       ...(opensearch && { opensearch: opensearch.probe }),
       ...(keys?.probe && { issuer: keys.probe }),
     },
@@ -57,6 +64,7 @@ export function createHealth(
       rpcServices.map(({ name, dependencies }) => [name, dependencies.filter(isUsed)]),
     ),
     notes: { kafka: () => topics.note, opensearch: () => opensearch?.note() },
+    problems: { postgresql: () => readOnly },
     generalNotes: notes,
     stopping: context.stopping,
     log: context.log.scope("readiness"),

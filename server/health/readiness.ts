@@ -12,7 +12,9 @@ export interface ReadinessOptions {
   readonly everywhere?: readonly string[];
   /** By dependency: a warning for operators that does not affect readiness, or undefined. */
   readonly notes?: Readonly<Record<string, () => string | undefined>>;
-  /** Such warnings that concern no single dependency. */
+  /** By dependency: why it stops the workers although this server can use it, or undefined. */
+  readonly problems?: Readonly<Record<string, () => string | undefined>>;
+  /** Warnings that concern no single dependency. */
   readonly generalNotes?: () => readonly string[];
   /** Aborted when the process begins to stop. Nothing is ready after that. */
   readonly stopping: AbortSignal;
@@ -32,6 +34,8 @@ export interface DependencyState {
   /** Why it is unavailable. */
   readonly reason?: string;
   readonly note?: string;
+  /** Why it stops the workers, even if this server can use it. */
+  readonly problem?: string;
 }
 
 /** The body of /readyz. */
@@ -128,7 +132,10 @@ export function createReadiness(options: ReadinessOptions): Readiness {
         status: stopping.aborted ? "stopping" : statusOf(readyOnes, each.length),
         services: Object.fromEntries(each),
         dependencies: Object.fromEntries(
-          [...reasonsByName].map(([name, reason]) => [name, stateOf(reason, options.notes?.[name]?.())]),
+          [...reasonsByName].map(([name, reason]) => [
+            name,
+            stateOf(reason, options.notes?.[name]?.(), options.problems?.[name]?.()),
+          ]),
         ),
         ...(notes.length > 0 && { notes }),
       };
@@ -151,11 +158,16 @@ function statusOf(ready: number, all: number): ReadinessReport["status"] {
   return ready > 0 ? "partial" : "not_ready";
 }
 
-function stateOf(reason: string | undefined, note: string | undefined): DependencyState {
+function stateOf(
+  reason: string | undefined,
+  note: string | undefined,
+  problem: string | undefined,
+): DependencyState {
   return {
     ready: reason === undefined,
     ...(reason !== undefined && { reason }),
     ...(note !== undefined && { note }),
+    ...(problem !== undefined && { problem }),
   };
 }
 

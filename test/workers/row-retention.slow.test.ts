@@ -110,10 +110,13 @@ test("retention removes only expired rows that nothing needs, so the audit and t
   const service = createAccountingService({
     ...owner,
     database: db,
+    adminDatabase: db,
+    withPermit: ({ signal }, work) => work(signal),
     store: createEventStore(db),
     schema: { behind: undefined },
     admin: {
       logRanges: async (topic) => stale.pop() ?? admin.logRanges(topic),
+      hasTopic: (topic) => admin.hasTopic(topic),
       readFrom: (...args) => admin.readFrom(...args),
     },
   });

@@ -25,6 +25,9 @@ export function createDeliverRole({ scheduler, tasks, notifications }: DeliverRo
     get unhealthyReason() {
       return scheduler.error;
     },
+    get faults() {
+      return [...scheduler.faults, ...tasks.flatMap(({ lastingError }) => lastingError ?? [])];
+    },
     get note() {
       const notes = [...scheduler.problems.slice(0, 3), ...tasks.flatMap(({ error }) => error ?? [])];
       return notes.length === 0 ? undefined : notes.join(" ");

@@ -37,6 +37,8 @@ export interface Scheduler extends LocalScheduler {
   readonly sweep: () => void;
   /** Why it cannot deliver, if it cannot. */
   readonly error: string | undefined;
+  /** Why it has not been able to find, read or record deliveries for a while. */
+  readonly faults: readonly string[];
   /** What an operator must fix before some of the webhooks can be sent. */
   readonly problems: readonly string[];
 }
@@ -152,6 +154,9 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     },
     get error() {
       return sweeping.error ?? reader.task.error;
+    },
+    get faults() {
+      return [sweeping, reader.task, ...recorder.tasks].flatMap(({ lastingError }) => lastingError ?? []);
     },
     get problems() {
       return [

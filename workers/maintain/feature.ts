@@ -5,6 +5,7 @@ import { createErasureTask } from "../erasures/task.ts";
 import { type Role } from "../role.ts";
 import { createMaintain } from "./role.ts";
 import { rowRetentionTasks } from "./row-retention.ts";
+import { watermarkTask } from "./watermark.ts";
 
 /** The maintain role: the event store's upkeep, retention, erasures, and reconciliation of the dead-letter index. */
 export function maintainFeature(context: WorkerContext): Role {
@@ -36,6 +37,7 @@ export function maintainFeature(context: WorkerContext): Role {
         accounting: config.maintenance.accountingRetention,
         auditLog: config.maintenance.auditLogRetention,
       }),
+      watermarkTask(context),
     ],
     erasures: createErasureTask(context),
     reconcile: createReconcile({

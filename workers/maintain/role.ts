@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Task } from "#core/store/maintenance.ts";
+import { dependentObjectsOf, isLockTimeout } from "#postgres/db/errors.ts";
 
 import { type Reconcile } from "../dead-letters/reconcile.ts";
 import { type PeriodicTask } from "../periodic.ts";
@@ -39,6 +40,8 @@ export function createMaintain(options: MaintainOptions): Role {
     ...(reconcile === undefined ? [] : [{ name: "reconciling dead letters", everyMs: 0, run: reconcile }]),
   ];
   const doneAt = new Map<Task, number>();
+  /** A first failure may pass by itself, so it has no message here yet. */
+  const failing = new Map<Task, string | undefined>();
 
   /** Runs every task that is due, even if an earlier one fails. Returns the failures. */
   async function round(signal: AbortSignal): Promise<string | undefined> {
@@ -52,8 +55,14 @@ export function createMaintain(options: MaintainOptions): Role {
       try {
         await task.run(time, signal);
         doneAt.set(task, time.getTime());
+        failing.delete(task);
       } catch (error) {
-        failures.push(`${task.name}: ${error instanceof Error ? error.message : String(error)}`);
+        const dependents = dependentObjectsOf(error);
+        const failure = `${task.name}: ${error instanceof Error ? error.message : String(error)}`;
+        failures.push(dependents === undefined ? failure : `${failure} (${dependents})`);
+        if (failing.has(task) || dependents !== undefined)
+          failing.set(task, `${failures.at(-1)!.replace(/\.$/, "")}. ${remedyFor(error)}`);
+        else failing.set(task, undefined);
         log.warn("A maintenance task failed and will be retried", {
           what: task.name,
           error,
@@ -81,10 +90,21 @@ export function createMaintain(options: MaintainOptions): Role {
         [lastError, store.upkeep.unhealthyReason].filter((each) => each !== undefined).join("; ") || undefined
       );
     },
+    get faults() {
+      return [...failing.values()].filter((message) => message !== undefined);
+    },
     // Every failure is retried.
     failed: false,
     async run(signal) {
       await Promise.all([store.upkeep.run(signal), runRounds(signal), options.erasures?.run(signal)]);
     },
   };
+}
+
+function remedyFor(error: unknown): string {
+  if (dependentObjectsOf(error) !== undefined)
+    return "Drop what depends on it, or define that on events.event instead. Weir tries again every minute.";
+  if (isLockTimeout(error))
+    return "End the long transaction that holds the lock, which pg_stat_activity shows. Weir tries again every minute.";
+  return "Fix the cause. Weir tries again every minute.";
 }

@@ -6,6 +6,7 @@ import {
   type GetDeadLetterDepthResponse,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { type ListOutboxesResponse, OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
+import { StatusService } from "#gen/weir/admin/v1/status_pb.ts";
 import { type ListSubscriptionsResponse, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { idOf } from "../admin/values.tsx";
 import { messageOf } from "../api/errors.ts";
@@ -65,6 +66,18 @@ export function useHealth(): readonly Figure[] {
   ];
 }
 
+/** The work that has stopped, as the server judges it. Undefined while that is loading, or if the token may not read it. */
+export function useStoppedWork(): readonly Pick<Problem, "title" | "detail">[] | undefined {
+  const enabled = useMissingScope("admin.read") === undefined;
+  const { data, error } = useQuery(
+    StatusService.method.listProblems,
+    {},
+    { enabled, refetchInterval: 10_000 },
+  );
+  if (error) return [{ title: "Progress could not be checked", detail: messageOf(error) }];
+  return data?.problems;
+}
+
 function figureOf<T>(
   label: string,
   path: string,
@@ -98,16 +111,14 @@ function readConsumers({ consumers }: ListConsumersResponse): Reading {
       return [
         { ...problem, tone: tone === "danger" ? tone : "warning", title: `${group}: ${label.toLowerCase()}` },
       ];
-    if (lag === undefined) return [{ ...problem, title: `${group}: lag unknown` }];
-    return isBehind(consumer)
-      ? [{ ...problem, title: `${group} is ${formatOldestAge(consumer)} behind` }]
-      : [];
+    return lag === undefined ? [{ ...problem, title: `${group}: lag unknown` }] : [];
   });
   const total = consumers.reduce((sum, { lag = 0n }) => sum + lag, 0n);
   const halted = consumers.map(consumerStatus).find(({ tone }) => tone !== "success");
+  const behind = consumers.find(isBehind);
   return {
     value: isKnown ? formatCount(total) : "Unknown",
-    note: halted?.label ?? "Records not yet stored",
+    note: halted?.label ?? (behind ? `${formatOldestAge(behind)} behind` : "Records not yet stored"),
     problems,
   };
 }

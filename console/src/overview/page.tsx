@@ -11,7 +11,7 @@ import { Badge, ErrorNotice, Notice } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
-import { useHealth } from "./health.ts";
+import { useHealth, useStoppedWork } from "./health.ts";
 import { Attention, LatestErrors, TopValues, TrafficChart } from "./panels.tsx";
 import { Storage } from "./storage.tsx";
 import { ERRORS, RANGES, type Traffic, useTraffic } from "./traffic.ts";
@@ -24,8 +24,13 @@ export default function OverviewPage() {
   const range = RANGES.find(({ value }) => value === chosen) ?? RANGES[1];
   const query = useTraffic(range.hours);
   const figures = useHealth();
+  const stopped = useStoppedWork();
   const problems = figures.flatMap((figure) => figure.problems);
-  const isHealthy = !query.isError && problems.length === 0 && figures.every(({ value }) => value !== "—");
+  const isHealthy =
+    !query.isError &&
+    stopped?.length === 0 &&
+    problems.length === 0 &&
+    figures.every(({ value }) => value !== "—");
   const newest = useQuery(
     SearchService.method.searchEvents,
     { pageSize: 1, summaries: [Summary.NONE] },
@@ -38,6 +43,11 @@ export default function OverviewPage() {
       status={isHealthy && <Badge tone="success">No problems found</Badge>}
       actions={<Segmented label="Time range" options={RANGES} value={range.value} onChange={setRange} />}
     >
+      {stopped?.map(({ title, detail }) => (
+        <Notice key={title + detail} tone="danger">
+          <strong>{title}.</strong> {detail}
+        </Notice>
+      ))}
       <div className="overview-stats">
         <TrafficStats traffic={query.data} isFailed={query.isError} period={range.label} />
         {figures.map(({ problems: own, ...figure }) => (

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/accounting.proto.
  */
 export const file_weir_admin_v1_accounting: GenFile = /*@__PURE__*/
-  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEwoRR2V0U3RvcmFnZVJlcXVlc3QiuwEKEkdldFN0b3JhZ2VSZXNwb25zZRINCgVieXRlcxgBIAEoAxIVCg1ieXRlc19wZXJfZGF5GAIgASgDEjUKEW9sZGVzdF9ldmVudF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAQgASgFEhYKDmRldGFjaGVkX2J5dGVzGAUgASgDEhMKC2hlbGRfZXZlbnRzGAYgASgDIhEKD0F1ZGl0TG9nUmVxdWVzdCKvAwoQQXVkaXRMb2dSZXNwb25zZRINCgVncm91cBgBIAEoCRINCgV0b3BpYxgCIAEoCRIRCglwYXJ0aXRpb24YAyABKAUSEQoJbG9nX3N0YXJ0GAQgASgDEg8KB2xvZ19lbmQYBSABKAMSFwoKaGlnaF93YXRlchgGIAEoA0gAiAEBEg4KBnN0b3JlZBgHIAEoAxISCgpkdXBsaWNhdGVzGAggASgDEhQKDGRlYWRfbGV0dGVycxgJIAEoAxIPCgdza2lwcGVkGAogASgDEhMKC3VuYWNjb3VudGVkGAsgASgDEjYKEnVuYWNjb3VudGVkX3JhbmdlcxgMIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEwoLYW5vdGhlcl9sb2cYDSABKAgSFAoMY29udHJhZGljdGVkGA4gASgDEjcKE2NvbnRyYWRpY3RlZF9yYW5nZXMYDyADKAsyGi53ZWlyLmFkbWluLnYxLk9mZnNldFJhbmdlEhEKCXVuY2hlY2tlZBgQIAEoAxIPCgdleHBpcmVkGBEgASgDQg0KC19oaWdoX3dhdGVyIicKC09mZnNldFJhbmdlEgwKBGZyb20YASABKAMSCgoCdG8YAiABKAMy2wEKEUFjY291bnRpbmdTZXJ2aWNlEmAKCEF1ZGl0TG9nEh4ud2Vpci5hZG1pbi52MS5BdWRpdExvZ1JlcXVlc3QaHy53ZWlyLmFkbWluLnYxLkF1ZGl0TG9nUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkMAESZAoKR2V0U3RvcmFnZRIgLndlaXIuYWRtaW4udjEuR2V0U3RvcmFnZVJlcXVlc3QaIS53ZWlyLmFkbWluLnYxLkdldFN0b3JhZ2VSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWRiBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_v1_options]);
+  fileDesc("Ch53ZWlyL2FkbWluL3YxL2FjY291bnRpbmcucHJvdG8SDXdlaXIuYWRtaW4udjEiEwoRR2V0U3RvcmFnZVJlcXVlc3QiuwEKEkdldFN0b3JhZ2VSZXNwb25zZRINCgVieXRlcxgBIAEoAxIVCg1ieXRlc19wZXJfZGF5GAIgASgDEjUKEW9sZGVzdF9ldmVudF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIbChNkZXRhY2hlZF9wYXJ0aXRpb25zGAQgASgFEhYKDmRldGFjaGVkX2J5dGVzGAUgASgDEhMKC2hlbGRfZXZlbnRzGAYgASgDIhEKD0F1ZGl0TG9nUmVxdWVzdCLgAwoQQXVkaXRMb2dSZXNwb25zZRINCgVncm91cBgBIAEoCRINCgV0b3BpYxgCIAEoCRIRCglwYXJ0aXRpb24YAyABKAUSEQoJbG9nX3N0YXJ0GAQgASgDEg8KB2xvZ19lbmQYBSABKAMSFwoKaGlnaF93YXRlchgGIAEoA0gAiAEBEg4KBnN0b3JlZBgHIAEoAxISCgpkdXBsaWNhdGVzGAggASgDEhQKDGRlYWRfbGV0dGVycxgJIAEoAxIPCgdza2lwcGVkGAogASgDEhMKC3VuYWNjb3VudGVkGAsgASgDEjYKEnVuYWNjb3VudGVkX3JhbmdlcxgMIAMoCzIaLndlaXIuYWRtaW4udjEuT2Zmc2V0UmFuZ2USEwoLYW5vdGhlcl9sb2cYDSABKAgSFAoMY29udHJhZGljdGVkGA4gASgDEjcKE2NvbnRyYWRpY3RlZF9yYW5nZXMYDyADKAsyGi53ZWlyLmFkbWluLnYxLk9mZnNldFJhbmdlEhEKCXVuY2hlY2tlZBgQIAEoAxIPCgdleHBpcmVkGBEgASgDEi8KDGxvc3NfcGVyaW9kcxgSIAMoCzIZLndlaXIuYWRtaW4udjEuTG9zc1BlcmlvZEINCgtfaGlnaF93YXRlciKgAQoKTG9zc1BlcmlvZBIuCgpzdGFydF90aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNAoQYWNrbm93bGVkZ2VfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiGAoWQWNrbm93bGVkZ2VMb3NzUmVxdWVzdCJKChdBY2tub3dsZWRnZUxvc3NSZXNwb25zZRIvCgxsb3NzX3BlcmlvZHMYASADKAsyGS53ZWlyLmFkbWluLnYxLkxvc3NQZXJpb2QiJwoLT2Zmc2V0UmFuZ2USDAoEZnJvbRgBIAEoAxIKCgJ0bxgCIAEoAzLOAgoRQWNjb3VudGluZ1NlcnZpY2USYAoIQXVkaXRMb2cSHi53ZWlyLmFkbWluLnYxLkF1ZGl0TG9nUmVxdWVzdBofLndlaXIuYWRtaW4udjEuQXVkaXRMb2dSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWQwARJxCg9BY2tub3dsZWRnZUxvc3MSJS53ZWlyLmFkbWluLnYxLkFja25vd2xlZGdlTG9zc1JlcXVlc3QaJi53ZWlyLmFkbWluLnYxLkFja25vd2xlZGdlTG9zc1Jlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUSZAoKR2V0U3RvcmFnZRIgLndlaXIuYWRtaW4udjEuR2V0U3RvcmFnZVJlcXVlc3QaIS53ZWlyLmFkbWluLnYxLkdldFN0b3JhZ2VSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWRiBnByb3RvMw", [file_google_protobuf_timestamp, file_weir_v1_options]);
 
 /**
  * The request of GetStorage.
@@ -231,6 +231,13 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
    * @generated from field: int64 expired = 17;
    */
   expired: bigint;
+
+  /**
+   * The periods of the whole topic, oldest first. Every response of a stream has the same.
+   *
+   * @generated from field: repeated weir.admin.v1.LossPeriod loss_periods = 18;
+   */
+  lossPeriods: LossPeriod[];
 };
 
 /**
@@ -239,6 +246,77 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
  */
 export const AuditLogResponseSchema: GenMessage<AuditLogResponse> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_accounting, 3);
+
+/**
+ * The events topic was deleted, recreated or truncated, so events that were accepted in this period may be lost.
+ *
+ * @generated from message weir.admin.v1.LossPeriod
+ */
+export type LossPeriod = Message<"weir.admin.v1.LossPeriod"> & {
+  /**
+   * Every event that was accepted earlier had been stored. Unset if no such time is known.
+   *
+   * @generated from field: google.protobuf.Timestamp start_time = 1;
+   */
+  startTime?: Timestamp | undefined;
+
+  /**
+   * When the consumer group began to read the new log. Unset if it has not yet.
+   *
+   * @generated from field: google.protobuf.Timestamp end_time = 2;
+   */
+  endTime?: Timestamp | undefined;
+
+  /**
+   * When AcknowledgeLoss was called for it. Unset if it was not.
+   *
+   * @generated from field: google.protobuf.Timestamp acknowledge_time = 3;
+   */
+  acknowledgeTime?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message weir.admin.v1.LossPeriod.
+ * Use `create(LossPeriodSchema)` to create a new message.
+ */
+export const LossPeriodSchema: GenMessage<LossPeriod> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_accounting, 4);
+
+/**
+ * The request of AcknowledgeLoss.
+ *
+ * @generated from message weir.admin.v1.AcknowledgeLossRequest
+ */
+export type AcknowledgeLossRequest = Message<"weir.admin.v1.AcknowledgeLossRequest"> & {
+};
+
+/**
+ * Describes the message weir.admin.v1.AcknowledgeLossRequest.
+ * Use `create(AcknowledgeLossRequestSchema)` to create a new message.
+ */
+export const AcknowledgeLossRequestSchema: GenMessage<AcknowledgeLossRequest> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_accounting, 5);
+
+/**
+ * The response of AcknowledgeLoss.
+ *
+ * @generated from message weir.admin.v1.AcknowledgeLossResponse
+ */
+export type AcknowledgeLossResponse = Message<"weir.admin.v1.AcknowledgeLossResponse"> & {
+  /**
+   * The periods that this call has acknowledged.
+   *
+   * @generated from field: repeated weir.admin.v1.LossPeriod loss_periods = 1;
+   */
+  lossPeriods: LossPeriod[];
+};
+
+/**
+ * Describes the message weir.admin.v1.AcknowledgeLossResponse.
+ * Use `create(AcknowledgeLossResponseSchema)` to create a new message.
+ */
+export const AcknowledgeLossResponseSchema: GenMessage<AcknowledgeLossResponse> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_accounting, 6);
 
 /**
  * A range of offsets.
@@ -266,7 +344,7 @@ export type OffsetRange = Message<"weir.admin.v1.OffsetRange"> & {
  * Use `create(OffsetRangeSchema)` to create a new message.
  */
 export const OffsetRangeSchema: GenMessage<OffsetRange> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_accounting, 4);
+  messageDesc(file_weir_admin_v1_accounting, 7);
 
 /**
  * Proves that every event is accounted for.
@@ -282,7 +360,7 @@ export const AccountingService: GenService<{
    *
    * Everything is accounted for if each non-empty partition has a high_water between log_start and log_end, and no
    * unaccounted or contradicted offsets. A high_water below log_start means that records left the log before the group
-   * read them.
+   * read them. If the topic was ever recreated or truncated, loss_periods says which events may be lost with it.
    *
    * The audit reads PostgreSQL in small steps, so it is safe to run in production. It can take minutes on a long log,
    * within the caller's deadline.
@@ -290,6 +368,7 @@ export const AccountingService: GenService<{
    * Errors:
    * - UNAVAILABLE with RetryInfo if PostgreSQL (DATABASE_UNAVAILABLE) or Kafka (KAFKA_UNAVAILABLE) is unavailable, or
    *   if too many audits or streams are open (STREAM_CAPACITY).
+   * - UNAVAILABLE (KAFKA_UNAVAILABLE) without RetryInfo if the topic does not exist.
    * - UNAVAILABLE (SHUTTING_DOWN) if the server stops.
    * - DEADLINE_EXCEEDED if a step times out (QUERY_TIMEOUT), after WEIR_MAX_STREAM_DURATION (one hour by default), or
    *   when the token expires.
@@ -300,6 +379,21 @@ export const AccountingService: GenService<{
     methodKind: "server_streaming";
     input: typeof AuditLogRequestSchema;
     output: typeof AuditLogResponseSchema;
+  },
+  /**
+   * Records that an operator has dealt with the periods whose events may be lost, so that they no longer count as a
+   * problem. AuditLog keeps listing them. A period that has not ended stays a problem: restart the consumer group first.
+   *
+   * Errors:
+   * - UNAVAILABLE with RetryInfo if PostgreSQL is unavailable (DATABASE_UNAVAILABLE) or there are too many concurrent
+   *   calls (ADMIN_CAPACITY).
+   *
+   * @generated from rpc weir.admin.v1.AccountingService.AcknowledgeLoss
+   */
+  acknowledgeLoss: {
+    methodKind: "unary";
+    input: typeof AcknowledgeLossRequestSchema;
+    output: typeof AcknowledgeLossResponseSchema;
   },
   /**
    * Returns how much space the stored events take, how fast it grows, and what retention has set aside.

@@ -1,0 +1,36 @@
+import { timestampMicros } from "../../db/columns.ts";
+import { jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
+
+/** A background task that keeps failing. */
+export interface Fault {
+  readonly role: string;
+  /** Names the task and the cause. */
+  readonly message: string;
+}
+
+/** The current faults of each worker that has any. */
+export const workerFaults = pgSchema("admin").table("worker_fault", {
+  worker: text().primaryKey(),
+  faults: jsonb().$type<readonly Fault[]>().notNull(),
+  reportedAt: timestampMicros("reported_at")
+    .notNull()
+    .default(sql`now()`),
+});
+
+/** The time before which every record of a topic has been processed. */
+export const watermarks = pgSchema("consumer").table("watermark", {
+  topic: text().primaryKey(),
+  storedUntil: timestampMicros("stored_until").notNull(),
+});
+
+/** The periods whose events may have been lost with a topic. A trigger on the checkpoints adds them. */
+export const lossPeriods = pgSchema("consumer").table(
+  "loss_period",
+  {
+    topic: text().notNull(),
+    since: timestampMicros().notNull(),
+    until: timestampMicros().notNull(),
+    acknowledgedAt: timestampMicros("acknowledged_at"),
+  },
+  (table) => [primaryKey({ columns: [table.topic, table.since] })],
+);

@@ -1,0 +1,33 @@
+import { type UsedLog } from "#event-log/log.ts";
+import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { isDifferentLog } from "#postgres/consumers/claims.ts";
+import { createDatabase } from "#postgres/db/pool.ts";
+import { ConfigError, loadConfig } from "#runtime/config.ts";
+import { silentLogger } from "#runtime/log.ts";
+
+const TIMEOUT_MS = 5_000;
+
+/**
+ * What the database knows about the events topic. Undefined if no worker has read it, or if that cannot be told: the
+ * other checks report invalid settings, and a database that is unavailable or not migrated.
+ */
+export async function findUsedLog(): Promise<UsedLog | undefined> {
+  try {
+    const { database, topics, workers } = loadConfig(["database", "topics", "workers"]);
+    await using db = createDatabase({
+      url: database.url,
+      poolSize: 1,
+      applicationName: "weir doctor",
+      statementTimeoutMs: TIMEOUT_MS,
+      connectTimeoutMs: TIMEOUT_MS,
+      logger: silentLogger,
+    });
+    const all = await listCheckpoints(db, workers.persistGroup).catch(() => []);
+    const own = all.filter(({ topic }) => topic === topics.events);
+    if (own.length === 0) return undefined;
+    return { isReplacedBy: (topicId) => own.some(({ logId }) => isDifferentLog(logId, topicId)) };
+  } catch (error) {
+    if (error instanceof ConfigError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,15 @@
+/** Something that needs an operator. weir.admin.v1.Problem describes the fields. */
+export interface Problem {
+  readonly part: string;
+  readonly title: string;
+  readonly detail: string;
+}
+
+/** Work that has waited this long, with no progress meanwhile, has stopped. It outlasts a rebalance and a lease. */
+export const STOPPED_AFTER_MS = 60_000;
+
+/** Such as "90 s", "5 min" or "3 h". */
+export function formatWait(ms: number): string {
+  if (ms < 120_000) return `${Math.floor(ms / 1_000)} s`;
+  return ms < 7_200_000 ? `${Math.floor(ms / 60_000)} min` : `${Math.floor(ms / 3_600_000)} h`;
+}

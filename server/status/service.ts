@@ -1,0 +1,50 @@
+import { type ServiceImpl } from "@connectrpc/connect";
+
+import { type StatusService } from "#gen/weir/admin/v1/status_pb.ts";
+import { listFaults } from "#postgres/consumers/worker-faults.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { findReadOnlyCause } from "#postgres/db/read-only.ts";
+
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type Problem } from "./problem.ts";
+import { checkStoring, type StoringSources } from "./storing.ts";
+import { checkWebhooks } from "./webhooks.ts";
+
+/** Options for {@link createStatusService}. */
+export interface StatusServiceOptions extends StoringSources {
+  readonly withPermit: AdminLimiter;
+}
+
+/** Implements weir.admin.v1.StatusService, the one place that judges whether work has stopped. */
+export function createStatusService(options: StatusServiceOptions): ServiceImpl<typeof StatusService> {
+  return {
+    listProblems: (_request, context) =>
+      options.withPermit(context, async (signal) => ({ problems: await listProblems(options, signal) })),
+  };
+}
+
+async function listProblems(sources: StoringSources, signal: AbortSignal): Promise<Problem[]> {
+  const { database } = sources;
+  const readOnly = await findReadOnlyCause(database);
+  // It stops all work, so the other checks would only name false causes.
+  if (readOnly !== undefined) {
+    const effect = "Workers can neither store nor deliver, and they are shown as missing.";
+    const detail = `${readOnly.message} ${effect} ${readOnly.remedy}`;
+    return [{ part: "postgresql", title: "PostgreSQL rejects writes", detail }];
+  }
+  const found = await Promise.all([
+    checkStoring(sources, signal),
+    checkWebhooks(database, signal),
+    checkFaults(database, signal),
+  ]);
+  return found.flat();
+}
+
+async function checkFaults(database: Database, signal: AbortSignal): Promise<Problem[]> {
+  const byRole = Map.groupBy(await listFaults(database, signal), ({ role }) => role);
+  return Array.from(byRole, ([role, faults]) => ({
+    part: `${role} role`,
+    title: `A task of the ${role} role keeps failing`,
+    detail: [...new Set(faults.map(({ message }) => message.replace(/\.?$/, ".")))].join(" "),
+  }));
+}

@@ -1,0 +1,105 @@
+import { type Admin } from "#event-log/log.ts";
+import { listLossPeriods, type LossPeriod } from "#postgres/accounting/loss-periods.ts";
+import { isDifferentLog } from "#postgres/consumers/claims.ts";
+import { weirCommand } from "#runtime/installation.ts";
+
+import { type GroupSnapshot, type SnapshotSources, takeSnapshot } from "../consumers/snapshot.ts";
+import { abortable } from "../http/deadlines.ts";
+import { type CheckpointAges } from "./checkpoint-ages.ts";
+import { formatWait, type Problem, STOPPED_AFTER_MS } from "./problem.ts";
+
+/** What {@link checkStoring} reads. */
+export interface StoringSources extends SnapshotSources {
+  readonly admin: SnapshotSources["admin"] & Pick<Admin, "hasTopic">;
+  readonly checkpointAges: CheckpointAges;
+}
+
+const KAFKA_TIMEOUT_MS = 1_000;
+
+/** Finds a deleted or replaced events topic, and partitions that store nothing although events wait. */
+export async function checkStoring(sources: StoringSources, signal: AbortSignal): Promise<Problem[]> {
+  const { database, group, topic } = sources;
+  const snapshot = await takeSnapshot(sources, group, signal);
+  const state = await stateOfLog(sources, snapshot);
+  const periods = await listLossPeriods(database, { topic, isLogGone: state !== "same" }, signal);
+  return [
+    ...periods
+      .filter(({ acknowledgedAt }) => acknowledgedAt === undefined)
+      .map((period) => describeLoss(sources, period, state === "deleted")),
+    ...findStalls(snapshot, await sources.checkpointAges(signal)),
+  ];
+}
+
+/** A log that cannot be read counts as the same. /readyz reports that Kafka is unavailable. */
+async function stateOfLog(
+  { admin, topic }: StoringSources,
+  { log, checkpoints }: GroupSnapshot,
+): Promise<"same" | "replaced" | "deleted"> {
+  const own = checkpoints.filter((each) => each.topic === topic);
+  if (log !== undefined) {
+    const isReplaced = own.some(({ partition, logId }) =>
+      isDifferentLog(logId, log.ranges.get(partition)?.topicId),
+    );
+    return isReplaced ? "replaced" : "same";
+  }
+  if (own.length === 0) return "same";
+  const exists = abortable(admin.hasTopic(topic), AbortSignal.timeout(KAFKA_TIMEOUT_MS));
+  return (await exists.catch(() => true)) ? "same" : "deleted";
+}
+
+function describeLoss(
+  { group, topic }: StoringSources,
+  { since, until }: LossPeriod,
+  isDeleted: boolean,
+): Problem {
+  const part = "events topic";
+  const from = since === undefined ? "" : ` after ${formatTime(since)}`;
+  if (until !== undefined)
+    return {
+      part,
+      title: "Events may be lost",
+      detail:
+        `${topic} was recreated or truncated. Events that were accepted${from}${from && " and"} before ${formatTime(until)} may be lost. ` +
+        `Have their producers send them again, then run: ${weirCommand("audit --acknowledge-loss")}`,
+    };
+  const loss = `Events that were accepted${from} may be lost.`;
+  const restart = weirCommand(`consumers restart ${group} --to earliest`);
+  return isDeleted
+    ? {
+        part,
+        title: "The events topic was deleted",
+        detail: `${loss} Create ${topic} with \`${weirCommand("migrate")}\`, then run: ${restart}`,
+      }
+    : {
+        part,
+        title: "The events topic was recreated or truncated",
+        detail: `${loss} To read ${topic} from its start, run: ${restart}`,
+      };
+}
+
+function findStalls({ group, control, log }: GroupSnapshot, ages: ReadonlyMap<number, number>): Problem[] {
+  if (control.desired !== "RUNNING" || log === undefined) return [];
+  const now = Date.now();
+  const runningMs = now - Number((control.changedAt ?? 0n) / 1_000n);
+  // An old event alone shows only a backlog, and an old checkpoint alone a quiet partition.
+  const stalled = [...log.oldestByPartition].filter(
+    ([partition, oldest]) =>
+      Math.min(now - oldest, ages.get(partition) ?? Infinity, runningMs) >= STOPPED_AFTER_MS,
+  );
+  if (stalled.length === 0) return [];
+  const partitions = stalled.map(([partition]) => partition).toSorted((a, b) => a - b);
+  const waitMs = now - Math.min(...stalled.map(([, oldest]) => oldest));
+  return [
+    {
+      part: "storing",
+      title: "Events are not being stored",
+      detail:
+        `The oldest has waited ${formatWait(waitMs)}, and no progress is made in ${partitions.length === 1 ? "partition" : "partitions"} ${partitions.join(", ")}. ` +
+        `Read the workers' /readyz, and run: ${weirCommand(`consumers show ${group}`)}`,
+    },
+  ];
+}
+
+function formatTime(micros: bigint): string {
+  return new Date(Number(micros / 1_000n)).toISOString();
+}

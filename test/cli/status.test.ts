@@ -1,0 +1,119 @@
+import pg from "pg";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { encodeRecord } from "#event-log/record.ts";
+
+import { createWeirAdminClient, type WeirAdminClient } from "../../sdk/admin.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { openBroker } from "../kafka/broker.ts";
+import { sketchEvent } from "../postgres/fixture.ts";
+import { untilConsuming } from "../sdk/running-consumer.ts";
+import { readStatus } from "./status.ts";
+
+// The tests set times back in the database instead of waiting for a minute.
+
+const soon = { timeout: 30_000, interval: 100 };
+const LONG_AGO = "now() - interval '10 minutes'";
+
+let fixture: DeliveryFixture;
+let admin: WeirAdminClient;
+let db: pg.Client;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture({ workers: false });
+  admin = createWeirAdminClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
+  db = new pg.Client({ connectionString: fixture.weir.databaseUrl });
+  await db.connect();
+});
+afterAll(async () => {
+  await db.end();
+  await fixture[Symbol.asyncDispose]();
+});
+
+const parts = async (): Promise<string[]> =>
+  (await admin.status.listProblems({})).problems.map(({ part }) => part);
+
+test("due webhooks are a problem only if they are the operator's, healthy, and held by no worker", async () => {
+  const worker = await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "persist" });
+  await untilConsuming(fixture.weir);
+  const url = "http://127.0.0.1:1/";
+  const hour = Date.now() + 3_600_000;
+  const excuses = [
+    "update delivery.subscription set state = 'PAUSED' where id = $1",
+    "update delivery.subscription set id = 'acme/' || id where id = $1",
+    ...[
+      "owner = 'throttled', lease_until = now() + interval '1 hour'",
+      "failing_since = now()",
+      `circuit = '{"state": "OPEN"}'`,
+      `circuit = '{"state": "CLOSED", "holdUntil": ${hour}}'`,
+    ].map(
+      (change) => `update delivery.queue set ${change} from delivery.subscription as s
+        where subscription = key and s.id = $1`,
+    ),
+  ];
+  const excused = await Promise.all(excuses.map(() => fixture.webhook({ url })));
+  const [pulled, ordered] = [await fixture.pull(), await fixture.webhook({ url }, { ordered: true })];
+  await Promise.all([...excused, pulled].map((each) => each.publish("1")));
+  await ordered.publish({ id: "head", subject: "key" }, { id: "next", subject: "key" });
+  for (const [index, text] of excuses.entries()) await db.query(text, [excused[index]!.source.slice(1)]);
+  await db.query(`update delivery.delivery
+    set due_at = case event_id when 'head' then now() + interval '1 hour' else ${LONG_AGO} end`);
+  const waiting = await fixture.webhook({ url });
+  await waiting.publish("waiting");
+  await db.query(
+    "update delivery.delivery set due_at = now() + interval '1 hour' where event_id = 'waiting'",
+  );
+  expect(await parts()).toEqual([]);
+
+  await db.query(`update delivery.delivery set due_at = ${LONG_AGO} where event_id = 'waiting'`);
+  const { code, problems } = await readStatus(fixture.weir);
+  expect(problems["webhooks"]).toMatch(
+    new RegExp(
+      `${waiting.name} has waited 1\\d min. Waiting subscriptions: 1. No worker with the deliver role`,
+    ),
+  );
+  expect(code).toBe(1);
+  await db.query("delete from delivery.delivery");
+  await worker.stop();
+}, 90_000);
+
+test("an old event is a problem only while its partition stands still and the group should run", async () => {
+  const { topic } = fixture.weir;
+  await using broker = await openBroker();
+  await using producer = broker.eventLog.createProducer({
+    topics: [{ name: topic, maxMessageBytes: 1_000_000 }],
+    telemetry: broker.telemetry,
+  });
+  await producer.ready;
+  await db.query(`update consumer.checkpoint set updated_at = ${LONG_AGO}`);
+  expect(await parts()).toEqual([]);
+
+  const record = encodeRecord({ ...sketchEvent({ offset: 0n }), acceptTime: Date.now() - 600_000 }, topic, 3);
+  expect(await producer.publish({ ...record, partition: 1 })).toMatchObject({ outcome: "acknowledged" });
+  expect((await readStatus(fixture.weir)).problems["storing"]).toMatch(
+    /^Events are not being stored. The oldest has waited 1\d min, and no progress is made in partition 1\./,
+  );
+  // A takeover is no progress, but a new position is.
+  await db.query("update consumer.checkpoint set updated_at = now(), epoch = epoch + 1");
+  expect(await parts()).toEqual(["storing"]);
+  await db.query("update consumer.checkpoint set updated_at = now(), generation = generation + 1");
+  expect(await parts()).toEqual([]);
+
+  const { name } = (await admin.consumers.listConsumers({})).consumers[0]!;
+  await admin.consumers.pauseConsumer({ name });
+  await db.query(`update consumer.control set changed_at = ${LONG_AGO};
+    update consumer.checkpoint set updated_at = ${LONG_AGO}`);
+  expect(await parts()).toEqual([]);
+}, 60_000);
+
+test("a view that blocks retention is reported with its name, until the worker stops", async () => {
+  await db.query(`
+    create table events.event_2020_01 partition of events.event for values from ('2020-01-01Z') to ('2020-02-01Z');
+    create view public.january as table events.event_2020_01`);
+  const worker = await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "maintain", WEIR_RETENTION: "13mo" });
+  await expect.poll(parts, soon).toEqual(["maintain role"]);
+  expect((await readStatus(fixture.weir)).problems["maintain role"]).toMatch(
+    /retention: .*view january depends on table events.event_2020_01.* Drop what depends on it/,
+  );
+  await worker.stop();
+  expect(await parts()).toEqual([]);
+}, 60_000);

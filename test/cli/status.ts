@@ -1,0 +1,20 @@
+import { tmpdir } from "node:os";
+
+import { type Weir } from "../support/weir.ts";
+import { type Run, startCommand } from "./command.ts";
+
+/** Runs a command against a Weir, with a token that has every scope. */
+export async function runCli(weir: Weir, ...args: readonly string[]): Promise<Run> {
+  const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
+  return startCommand(args, { cwd: tmpdir(), env }).ended;
+}
+
+/** The exit code of `weir status`, and the detail of each problem by its part. */
+export async function readStatus(
+  weir: Weir,
+): Promise<{ readonly code: number | null; readonly problems: Readonly<Record<string, string>> }> {
+  const { code, stdout } = await runCli(weir, "status", "--json");
+  const { checks } = JSON.parse(stdout) as { checks: Record<"name" | "status" | "detail", string>[] };
+  const problems = checks.filter(({ status }) => status === "problem");
+  return { code, problems: Object.fromEntries(problems.map(({ name, detail }) => [name, detail])) };
+}
