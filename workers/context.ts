@@ -28,6 +28,7 @@ export const SETTINGS = [
   "deliveryTopics",
   "limits",
   "outbox",
+  "tenants",
 ] as const;
 
 /** The configuration, logger and telemetry of a worker process. */

@@ -52,7 +52,11 @@ export function describeAttempts(attempts: readonly Attempt[]): string {
     nameOf(AttemptOutcome, attempt.outcome) + (attempt.probe ? " (probe)" : ""),
     attempt.httpStatus === 0 ? "" : String(attempt.httpStatus),
     formatDuration(attempt.duration),
-    excerpt(attempt.location ? `Location: ${attempt.location}` : attempt.error || attempt.responsePreview),
+    attempt.textRemoved
+      ? "(no longer kept)"
+      : excerpt(
+          attempt.location ? `Location: ${attempt.location}` : attempt.error || attempt.responsePreview,
+        ),
   ]);
   return table(["ATTEMPT ", "OUTCOME ", "STATUS", "TOOK", "RESPONSE OR ERROR "], rows, "No attempts yet.");
 }

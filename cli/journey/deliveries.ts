@@ -41,6 +41,7 @@ export function deliveryAsJson(delivery: Delivery): object {
       responsePreview: attempt.responsePreview,
       error: attempt.error,
       probe: attempt.probe,
+      ...(attempt.textRemoved && { textRemoved: true }),
     })),
   };
 }
@@ -51,6 +52,7 @@ function attemptLine(attempt: Attempt): string {
     `${probe ? "probe" : "attempt"} ${nameIn(AttemptOutcome, outcome).toLowerCase()}`,
     ...(httpStatus === 0 ? [] : [`HTTP ${httpStatus}`]),
     `${Math.round(durationMs(attempt))} ms`,
+    ...(attempt.textRemoved ? ["text no longer kept"] : []),
   ];
   const text = withoutControls(`${error} ${responsePreview}`.replaceAll(/\s+/g, " ").trim());
   return `${styleText("dim", formatTime(time) ?? "")}    ${parts.join(", ")}${text === "" ? "" : `: ${text}`}`;

@@ -41,6 +41,8 @@ export interface Attempt {
   readonly error?: string | undefined;
   /** It was sent to test an open circuit. */
   readonly probe: boolean;
+  /** It had a response, location or error, which was removed to save space. */
+  readonly textRemoved?: boolean;
 }
 
 /** The parts of an unfinished delivery that decide what follows an attempt. */

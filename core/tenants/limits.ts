@@ -29,5 +29,5 @@ export function limitName(limit: string): string {
 /** The most requests in flight to one endpoint of a tenant, and to all of them together in one lane of a worker. */
 export const MAX_TENANT_IN_FLIGHT = 100;
 
-/** For each of its `requests_per_second`, a tenant's calls may write this much to PostgreSQL in a second. */
+/** For each of its `requests_per_second`, a tenant's calls may write this much in a second. So may its recoveries and retries. */
 export const BYTES_PER_REQUEST = 512;

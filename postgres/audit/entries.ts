@@ -39,17 +39,36 @@ export async function startEntry(db: Database, entry: StartedEntry): Promise<big
   return row!.id;
 }
 
-/** Records the result of a call and merges `detail` into the entry's detail. */
+/** How many entries are kept of each tenant's calls that changed nothing. */
+const MAX_UNCHANGED = 1_000;
+
+// Each new entry removes more than one old one, so that those that concurrent calls skip do not add up.
+const REMOVE_UNCHANGED = `delete from admin.audit_entry where id = any(array(
+  select id from admin.audit_entry where unchanged_tenant = $1 and id <= (
+    select id from admin.audit_entry where unchanged_tenant = $1 order by id desc offset ${MAX_UNCHANGED} limit 1)
+  order by id desc limit 20 for update skip locked))`;
+
+/**
+ * Records the result of a call and merges `detail` into the entry's detail.
+ *
+ * @param unchangedTenant the tenant that made the call, if it changed nothing. Only its latest such entries are kept.
+ */
 export async function endEntry(
   db: Database,
   id: bigint,
   result: string,
   detail: AuditEntry["detail"],
+  unchangedTenant?: string,
 ): Promise<void> {
   await orm(db.pool)
     .update(auditEntries)
-    .set({ result, detail: sql`${auditEntries.detail} || ${toJsonb(detail)}` })
+    .set({
+      result,
+      unchangedTenant: unchangedTenant ?? null,
+      detail: sql`${auditEntries.detail} || ${toJsonb(detail)}`,
+    })
     .where(eq(auditEntries.id, id));
+  if (unchangedTenant !== undefined) await db.pool.query(REMOVE_UNCHANGED, [unchangedTenant]);
 }
 
 /**

@@ -1,10 +1,12 @@
 import { type Circuit } from "#core/deliveries/circuit.ts";
 import { withDelay } from "#core/deliveries/delivery.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
+import { type TenantLimits } from "#core/tenants/limits.ts";
 
 import { type Tx } from "../db/tx.ts";
 import { IS_LEASED, leaseEnd, leaseParameters, type QueueLease } from "./leases.ts";
 import { parkBlocked } from "./ordering.ts";
+import { paceRetries } from "./pacing.ts";
 import { type QueuePosition } from "./position.ts";
 import { applyToQueues, type DeliveryUpdate } from "./transitions.ts";
 
@@ -40,6 +42,8 @@ export interface RecordOptions {
   readonly leaseMs: number;
   /** Waits for queue locks instead of skipping locked queues. Use it for one report at a time, or it can deadlock. */
   readonly wait: boolean;
+  /** The limits of a tenant that has none of its own. */
+  readonly tenantLimits: TenantLimits;
 }
 
 /** A queue whose lock the transaction holds. */
@@ -79,7 +83,7 @@ where subscription = new.key`;
 export async function recordDispatches(
   tx: Tx,
   reports: readonly DispatchReport[],
-  { leaseMs, wait }: RecordOptions,
+  { leaseMs, wait, tenantLimits }: RecordOptions,
 ): Promise<readonly RecordedDispatch[]> {
   const locked = await lockLeased(tx, reports, wait);
   const leased = reports.flatMap((report) => {
@@ -91,7 +95,7 @@ export async function recordDispatches(
   });
   if (leased.length === 0) return [];
 
-  await applyToQueues(tx, leased);
+  await applyToQueues(tx, await paceRetries(tx, leased, tenantLimits));
   await parkBlocked(
     tx,
     leased.flatMap(({ lease, parkFrom }) => (parkFrom ? { key: lease.id, from: parkFrom } : [])),

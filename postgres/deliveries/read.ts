@@ -21,6 +21,7 @@ import {
   type SubscriptionSet,
 } from "../subscriptions/restriction.ts";
 import { eventHash } from "../schema/keys.ts";
+import { MAX_ATTEMPTS_KEPT } from "./attempt-history.ts";
 
 /** A delivery, with what is shown of its subscription. */
 export type DeliveryView = typeof deliveries.$inferSelect & {
@@ -43,8 +44,6 @@ export interface DeliveryQuery extends SubscriptionSet {
   readonly before?: Pick<DeliveryView, "createdAt" | "id"> | undefined;
   readonly limit: number;
 }
-
-const MAX_ATTEMPTS_SHOWN = 100;
 
 // As webhookId in destinations/webhook-id.ts. An index of this value would slow down every delivery, for a rare search.
 const WEBHOOK_ID = sql.raw(`'msg_' || encode(substr(sha256(
@@ -164,7 +163,7 @@ export async function findDeliveryOf(
 export async function readAttempts(
   db: Database,
   ids: readonly bigint[],
-  { limit = MAX_ATTEMPTS_SHOWN, signal }: { readonly limit?: number; readonly signal?: AbortSignal } = {},
+  { limit = MAX_ATTEMPTS_KEPT, signal }: { readonly limit?: number; readonly signal?: AbortSignal } = {},
 ): Promise<ReadonlyMap<bigint, readonly Attempt[]>> {
   const reader = ormRead(db, signal);
   const latest = reader

@@ -13,6 +13,7 @@ import { replaceNul, truncateText } from "../db/text.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { addChanges } from "../subscriptions/notices.ts";
+import { trimAttempts } from "./attempt-history.ts";
 import { recordFailures } from "./failures.ts";
 import { releaseKeys } from "./ordering.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
@@ -47,7 +48,8 @@ export interface DeliveryUpdate {
   readonly isUserEvent?: boolean;
 }
 
-const MAX_TEXT_BYTES = 4_096;
+/** How much of each text of an attempt is stored. */
+export const MAX_TEXT_BYTES = 4_096;
 
 // The CASE hides the test of finished_at from the planner. Statistics from a quiet moment say that no delivery is
 // unfinished, and it would then compare every unfinished one with every update.
@@ -113,6 +115,7 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
   const applied = all.filter(({ update }) => changed.has(update.delivery.id));
   const recorded = await withoutErasedText(tx, queues, changed);
   await recordAttempts(tx, recorded);
+  await trimAttempts(tx, recorded);
   await recordFailures(tx, recorded, changed);
   await releaseKeys(
     tx,

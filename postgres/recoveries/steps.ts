@@ -1,5 +1,7 @@
 import { withinStep } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
+import { type TenantLimits } from "#core/tenants/limits.ts";
+import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { and, eq, inArray, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
@@ -11,6 +13,7 @@ import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
+import { isOverBudget, spendBudgets } from "../tenants/budget.ts";
 import { loadRecoverable, STEP_ROWS } from "./events.ts";
 import { addToCounts, type PlanItem, planPage } from "./plan.ts";
 import { IS_RUNNING, type RecoveryRow } from "./store.ts";
@@ -23,8 +26,20 @@ import { IS_RUNNING, type RecoveryRow } from "./store.ts";
 
 type Progress = PgUpdateSetSource<typeof recoveries>;
 
-const CANCELLED: Progress = { state: "CANCELLED", endedAt: sql`now()` };
-const COMPLETED: Progress = { state: "COMPLETED", endedAt: sql`now()` };
+/** What a step did, and how much that writes. */
+interface Step {
+  readonly progress: Progress;
+  readonly bytes: number;
+}
+
+const CANCELLED: Step = { progress: { state: "CANCELLED", endedAt: sql`now()` }, bytes: 0 };
+const COMPLETED: Step = { progress: { state: "COMPLETED", endedAt: sql`now()` }, bytes: 0 };
+
+/** A queued delivery will be leased and attempted. That is paid for now, so that pulling and acknowledging it is free. */
+const QUEUED_BYTES = 2 * WRITTEN_BYTES.delivery + WRITTEN_BYTES.attempt;
+
+/** Small enough that one step overspends a tenant's budget by much less than a minute. */
+const TENANT_STEP_ROWS = 250;
 
 /** The ids of the running recoveries. */
 export async function listRunning(db: Database): Promise<readonly bigint[]> {
@@ -32,8 +47,16 @@ export async function listRunning(db: Database): Promise<readonly bigint[]> {
   return rows.map(({ id }) => id);
 }
 
-/** Takes one step of a recovery. Returns false if it has ended or another worker is taking a step. */
-export async function takeStep(db: Database, store: EventStore<Tx>, id: bigint): Promise<boolean> {
+/**
+ * Takes one step of a recovery. Returns false if it has ended, if another worker is taking a step, or if it must wait for
+ * its tenant's budget.
+ */
+export async function takeStep(
+  db: Database,
+  store: EventStore<Tx>,
+  id: bigint,
+  tenantLimits: TenantLimits,
+): Promise<boolean> {
   const before = await transaction(db, async (tx) => {
     const [found] = await orm(tx)
       .select()
@@ -41,10 +64,12 @@ export async function takeStep(db: Database, store: EventStore<Tx>, id: bigint):
       .where(and(eq(recoveries.id, id), IS_RUNNING))
       .for("no key update", { skipLocked: true });
     if (found === undefined) return undefined;
+    const step = await advance(tx, store, found, tenantLimits);
+    if (step === undefined) return undefined;
     await orm(tx)
       .update(recoveries)
       .set({
-        ...(await advance(tx, store, found)),
+        ...step.progress,
         error: null,
         steps: found.steps + 1n,
         updatedAt: sql`now()`,
@@ -75,15 +100,25 @@ export async function discardCancelledItems(db: Database): Promise<boolean> {
   return rowCount !== 0;
 }
 
-async function advance(tx: Tx, store: EventStore<Tx>, recovery: RecoveryRow): Promise<Progress> {
-  const [subscription] = await orm(tx)
-    .select()
+async function advance(
+  tx: Tx,
+  store: EventStore<Tx>,
+  recovery: RecoveryRow,
+  tenantLimits: TenantLimits,
+): Promise<Step | undefined> {
+  const [row] = await orm(tx)
+    .select({ subscription: subscriptions, mustWait: isOverBudget(sql`subscription.tenant`) })
     .from(subscriptions)
     .where(eq(subscriptions.key, recovery.subscription));
-  if (subscription?.deletedAt !== null) return CANCELLED;
-  if (!recovery.planned) return plan(tx, store, subscription, recovery);
-  const locked = await lockQueue(tx, recovery.subscription);
-  return locked?.subscription.deletedAt === null ? queue(locked, store, recovery) : CANCELLED;
+  if (row?.subscription.deletedAt !== null) return CANCELLED;
+  const { subscription, mustWait } = row;
+  if (mustWait) return undefined;
+  const step = await (recovery.planned
+    ? queue(tx, store, recovery)
+    : plan(tx, store, subscription, recovery));
+  if (subscription.tenant !== null)
+    await spendBudgets(tx, new Map([[subscription.tenant, WRITTEN_BYTES.row + step.bytes]]), tenantLimits);
+  return step;
 }
 
 async function plan(
@@ -91,16 +126,21 @@ async function plan(
   store: EventStore<Tx>,
   subscription: SubscriptionRow,
   recovery: RecoveryRow,
-): Promise<Progress> {
+): Promise<Step> {
   const { items, next } = await planPage(tx, store, subscription, recovery, recovery.cursor);
   if (items.length > 0)
     await orm(tx)
       .insert(recoveryItems)
       .values(items.map((item) => ({ ...item, recovery: recovery.id })));
-  return { cursor: next ?? null, planned: next === undefined };
+  return {
+    progress: { cursor: next ?? null, planned: next === undefined },
+    bytes: items.length * WRITTEN_BYTES.planItem,
+  };
 }
 
-async function queue(locked: LockedQueue, store: EventStore<Tx>, recovery: RecoveryRow): Promise<Progress> {
+async function queue(tx: Tx, store: EventStore<Tx>, recovery: RecoveryRow): Promise<Step> {
+  const locked = await lockQueue(tx, recovery.subscription);
+  if (locked?.subscription.deletedAt !== null) return CANCELLED;
   const { storedAt, sequence, id } = recoveryItems;
   const isOwn = eq(recoveryItems.recovery, recovery.id);
   const front = await orm(locked.tx)
@@ -108,13 +148,16 @@ async function queue(locked: LockedQueue, store: EventStore<Tx>, recovery: Recov
     .from(recoveryItems)
     .where(isOwn)
     .orderBy(storedAt, sequence, id)
-    .limit(STEP_ROWS);
+    .limit(locked.subscription.tenant === null ? STEP_ROWS : TENANT_STEP_ROWS);
   const items = recovery.mode === "FAILED" ? front : withinStep(front);
   const last = items.at(-1);
   if (last === undefined) return COMPLETED;
   const isTaken = sql`(${storedAt}, ${sequence}, ${id}) <= (${sql.param(last.storedAt, storedAt)}, ${last.sequence}, ${last.id})`;
   await orm(locked.tx).delete(recoveryItems).where(and(isOwn, isTaken));
-  return recovery.mode === "FAILED" ? retry(locked, recovery, items) : send(locked, store, recovery, items);
+  const progress = await (recovery.mode === "FAILED"
+    ? retry(locked, recovery, items)
+    : send(locked, store, recovery, items));
+  return { progress, bytes: items.length * QUEUED_BYTES };
 }
 
 async function retry(

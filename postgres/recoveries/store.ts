@@ -6,6 +6,7 @@ import { type Tx } from "../db/tx.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries } from "../schema/tables/recoveries.ts";
+import { isOverBudget } from "../tenants/budget.ts";
 import { type ChildRef, isIn, isParentOf, type SubscriptionSet } from "../subscriptions/restriction.ts";
 
 export type RecoveryRow = typeof recoveries.$inferSelect;
@@ -17,7 +18,11 @@ export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until" | "byFa
 export type RecoveryCounts = Pick<RecoveryRow, "retried" | "replayed" | "created" | "mayRepeat">;
 
 /** A recovery, with the id of its subscription. */
-export type RecoveryView = RecoveryRow & { readonly subscriptionId: string };
+export type RecoveryView = RecoveryRow & {
+  readonly subscriptionId: string;
+  /** Its tenant has overspent, so it takes no step now. */
+  readonly mustWait?: boolean;
+};
 
 /** SQL: a recovery that has not ended. */
 export const IS_RUNNING: SQL = sql`${recoveries.state} = 'RUNNING'`;
@@ -106,13 +111,17 @@ async function selectViews(
   signal: AbortSignal | undefined,
 ): Promise<readonly RecoveryView[]> {
   const rows = await ormRead(db, signal)
-    .select({ recovery: recoveries, subscriptionId: subscriptions.id })
+    .select({
+      recovery: recoveries,
+      subscriptionId: subscriptions.id,
+      mustWait: isOverBudget(sql`${subscriptions.tenant}`),
+    })
     .from(recoveries)
     .innerJoin(subscriptions, eq(subscriptions.key, recoveries.subscription))
     .where(condition)
     .orderBy(desc(recoveries.id))
     .limit(limit);
-  return rows.map(({ recovery, subscriptionId }) => ({ ...recovery, subscriptionId }));
+  return rows.map(({ recovery, ...rest }) => ({ ...recovery, ...rest }));
 }
 
 /** Whether a time is in a recovery's range. */

@@ -49,12 +49,17 @@ export function withQueue<T>(
 /** Keeps the statement well below its timeout. The others keep their schedule. */
 const MAX_RETRIED_AT_ONCE = 50_000;
 
+const EARLIEST = "greatest(now(), (select spent_until from admin.tenant_budget where tenant = $2))";
+
 const RETRY_ALL = `
-update delivery.delivery set due_at = now() where id = any(array(
-  select id from delivery.delivery where subscription = $1 and due_at > now() and leased_at is null and state = 'RETRYING'
+update delivery.delivery set due_at = ${EARLIEST} where id = any(array(
+  select id from delivery.delivery where subscription = $1 and due_at > ${EARLIEST} and leased_at is null and state = 'RETRYING'
   order by due_at desc limit ${MAX_RETRIED_AT_ONCE}))`;
 
-/** Makes the deliveries that wait for a retry due now, up to {@link MAX_RETRIED_AT_ONCE} of them. */
+/**
+ * Makes the deliveries that wait for a retry due now, up to {@link MAX_RETRIED_AT_ONCE} of them. Those of a tenant that
+ * has overspent become due when its budget allows.
+ */
 export async function retryAllNow({ tx, subscription }: LockedQueue): Promise<void> {
-  await tx.query({ text: RETRY_ALL, values: [subscription.key] });
+  await tx.query({ text: RETRY_ALL, values: [subscription.key, subscription.tenant] });
 }

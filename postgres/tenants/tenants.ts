@@ -5,6 +5,7 @@ import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { tenants } from "../schema/tables/tenants.ts";
+import { resetBudget } from "./budget.ts";
 
 /** A tenant with its own limits and its counts. */
 export interface TenantView extends Readonly<typeof tenants.$inferSelect> {
@@ -73,11 +74,14 @@ export async function updateTenant(db: Database, id: string, changes: TenantChan
       target: tenants.id,
       set: { ...changes, limits: sql`jsonb_strip_nulls(${tenants.limits} || ${limits})` },
     });
+  // The wait was worked out at the old rate.
+  if (changes.limits.requestsPerSecond !== undefined) await resetBudget(db.pool, id);
 }
 
-/** Deletes a tenant's row and its tokens. */
+/** Deletes a tenant's row, its tokens and its budget. */
 export async function deleteTenant(db: Database, id: string): Promise<void> {
   await orm(db.pool).delete(tenants).where(eq(tenants.id, id));
+  await resetBudget(db.pool, id);
 }
 
 /** Returns the ids of all of a tenant's subscriptions. */

@@ -9,7 +9,7 @@ import {
 import { flag, listOf, text, url } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** How the server treats tenants. */
+/** How Weir treats tenants. */
 export interface TenantsConfig {
   readonly tenantsOnly: boolean;
   /** Without a slash at the end. */
@@ -30,7 +30,7 @@ const limitEntry = text.transform((entry, context) => {
 
 /** The settings behind {@link TenantsConfig}. */
 export const TENANTS: Group<TenantsConfig> = {
-  title: "Server: tenants",
+  title: "Tenants",
   settings: {
     tenantsOnly: {
       name: "WEIR_TENANTS_ONLY",
@@ -57,7 +57,8 @@ export const TENANTS: Group<TenantsConfig> = {
       })),
       default: TENANT_LIMITS.map((limit) => `${limitName(limit)}=${DEFAULT_TENANT_LIMITS[limit]}`).join(", "),
       unit: "list of NAME=NUMBER",
-      description: "The limits of a tenant that has none of its own. List only those that you change.",
+      description:
+        "The limits of a tenant that has none of its own. List only those that you change. Give servers and workers the same value.",
     },
   },
   build: (values) => values,

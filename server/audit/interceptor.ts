@@ -19,6 +19,7 @@ import {
 } from "@connectrpc/connect";
 import { type Reason } from "#core/reason.ts";
 import { formatTenantName } from "#core/tenants/name.ts";
+import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
 import { endEntry, startEntry } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -28,6 +29,7 @@ import { causeOf, abortErrorOf } from "../http/deadlines.ts";
 import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { methodName } from "../rpc/call.ts";
 import { type Scope } from "../auth/scopes.ts";
+import { workOf } from "../tenants/work.ts";
 
 /** What the handler of an audited method adds to its audit entry. */
 export interface AuditNote {
@@ -62,6 +64,17 @@ const AUDITED: readonly string[] = [
 const MAX_REQUEST_CHARACTERS = 64 * 1024;
 /** Of a longer request, and of any name or tenant's request: the log may be kept forever, and customers write to it. */
 const SHOWN_CHARACTERS = 4 * 1024;
+
+/** The errors with which a call is turned away. After any other, it may have made its change. */
+const REJECTIONS: readonly Code[] = [
+  Code.InvalidArgument,
+  Code.NotFound,
+  Code.AlreadyExists,
+  Code.PermissionDenied,
+  Code.ResourceExhausted,
+  Code.FailedPrecondition,
+  Code.Aborted,
+];
 
 type Handler = (request: Message, context: HandlerContext) => unknown;
 
@@ -108,11 +121,14 @@ function isAudited(method: DescMethod): boolean {
 function audit(method: DescMethod, handler: Handler, { database, log }: AuditOptions): Handler {
   return async (request, context) => {
     const arrivedAt = performance.now();
+    const tenant = tenantIdOf(context);
     const entry = {
       principal: callerOf(context).principal,
       method: methodName(method),
-      ...describe(method, request, tenantIdOf(context)),
+      ...describe(method, request, tenant),
     };
+    // The entry is written twice.
+    workOf(context).charge({ bytes: 2 * (WRITTEN_BYTES.row + Buffer.byteLength(JSON.stringify(entry))) });
     let id: bigint;
     try {
       id = await startEntry(database, entry);
@@ -122,6 +138,7 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
     const note: AuditNote = { entry: entryName(id), arrivedAt };
     context.values.set(auditKey, note);
     let result = "OK";
+    let isUnchanged = entry.dryRun;
     try {
       // Do not make a change after the caller has stopped waiting for it.
       if (context.signal.aborted) throw abortErrorOf(context.signal);
@@ -129,10 +146,17 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
     } catch (error) {
       const cause = causeOf(error, context.signal);
       result = (cause instanceof ConnectError && reasonOf(cause)) || "INTERNAL";
+      isUnchanged ||= cause instanceof ConnectError && REJECTIONS.includes(cause.code);
       throw error;
     } finally {
       const outcome = note.outcome && { outcome: note.outcome };
-      await endEntry(database, id, note.result ?? result, outcome ?? {}).catch((error: unknown) =>
+      await endEntry(
+        database,
+        id,
+        note.result ?? result,
+        outcome ?? {},
+        isUnchanged ? tenant : undefined,
+      ).catch((error: unknown) =>
         log.error("Could not save the result of an audited call; its entry remains STARTED", {
           entry: String(id),
           method: entry.method,

@@ -63,5 +63,6 @@ export function toAttemptMessage(attempt: Attempt): AttemptMessage {
     location: attempt.location ?? "",
     error: attempt.error ?? "",
     probe: attempt.probe,
+    textRemoved: attempt.textRemoved ?? false,
   });
 }

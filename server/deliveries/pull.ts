@@ -1,17 +1,20 @@
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { formatChildName, ownerOf } from "#core/subscriptions/name.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
+import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { truncateText } from "#postgres/db/text.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import { acknowledge, extend, pull, type Pulled, type PullLease } from "#postgres/deliveries/pull.ts";
+import { MAX_TEXT_BYTES } from "#postgres/deliveries/transitions.ts";
 import { type LockedQueue } from "#postgres/subscriptions/queue.ts";
 import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
-import { requireScope } from "../auth/auth.ts";
+import { requireScope, tenantIdOf } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
@@ -21,6 +24,7 @@ import { found, wrongDestination } from "../subscriptions/errors.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
 import { RETRY_DELAY_RANGE } from "../subscriptions/retry-policy.ts";
 import { LEASE_RANGE } from "../subscriptions/validation.ts";
+import { workOf } from "../tenants/work.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
 
 export interface PullOptions {
@@ -41,6 +45,10 @@ const MAX_WAIT_MS = 30_000;
 const DEADLINE_MARGIN_MS = 500;
 /** How long a pull that does not wait may spend on parking and coalescing before it finds something. */
 const MAX_CLEARING_MS = 2_000;
+/** What a tenant's nack may store as errors, in all. Each of its deliveries gets a copy. */
+const MAX_TENANT_NACK_BYTES = 128 * 1_024;
+/** The failed attempt before a delivery is pulled again, and its new lease. */
+const REDELIVERY_BYTES = WRITTEN_BYTES.attempt + WRITTEN_BYTES.delivery;
 
 /** The error for a pull or acknowledgement that gets no permit. */
 export function pullCapacityReached(): ConnectError {
@@ -74,8 +82,11 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
   ): Promise<Pulled & { key: number; leaseMs: number }> {
     return withPullQueue(ref, context, async (locked, { leaseMs }) => {
       const { key, state } = locked.subscription;
+      workOf(context).charge();
       const pulled =
         state === "ACTIVE" ? await pull(locked, store, count, leaseMs) : { leased: [], nextDueMs: undefined };
+      const redeliveries = pulled.leased.filter((each) => each.state === "RETRYING").length;
+      workOf(context).record({ bytes: redeliveries * REDELIVERY_BYTES });
       // A lease that reaches nobody would cost the delivery an attempt.
       context.signal.throwIfAborted();
       return { ...pulled, key, leaseMs };
@@ -161,17 +172,22 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
     nackDeliveries(request, context) {
       const violations = createViolationCollector();
       const delayMs = readDuration(request.delay, "delay", RETRY_DELAY_RANGE, violations);
-      return withLeases(request, violations, context, (locked, leases) =>
-        acknowledge(locked, store, leases, { outcome: "RETRYABLE", error: request.error, delayMs }),
-      );
+      return withLeases(request, violations, context, (locked, leases) => {
+        const error =
+          tenantIdOf(context) === undefined ? request.error : limitError(request.error, leases.length);
+        // It is stored with each attempt, and as JSON in each notice.
+        workOf(context).charge({ bytes: leases.length * 2 * Buffer.byteLength(JSON.stringify(error)) });
+        return acknowledge(locked, store, leases, { outcome: "RETRYABLE", error, delayMs });
+      });
     },
 
     extendLeases(request, context) {
       const violations = createViolationCollector();
       const requestedMs = readDuration(request.lease, "lease", LEASE_RANGE, violations);
-      return withLeases(request, violations, context, (locked, leases, leaseMs) =>
-        extend(locked, leases, requestedMs ?? leaseMs),
-      );
+      return withLeases(request, violations, context, (locked, leases, leaseMs) => {
+        workOf(context).charge({ bytes: leases.length * WRITTEN_BYTES.delivery });
+        return extend(locked, leases, requestedMs ?? leaseMs);
+      });
     },
   };
 }
@@ -181,6 +197,10 @@ function allowedRef(name: string, context: HandlerContext): SubscriptionRef {
   const ref = valueOf(readSubscriptionName(context, name, "subscription"));
   requireScope(context, ownerOf(ref.id) === undefined ? `deliveries.pull:${ref.id}` : "deliveries.pull");
   return ref;
+}
+
+function limitError(error: string, copies: number): string {
+  return truncateText(error, Math.min(MAX_TEXT_BYTES, Math.floor(MAX_TENANT_NACK_BYTES / copies)));
 }
 
 function formatAckId({ id, leasedAt }: PullLease): string {

@@ -1,6 +1,7 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { type EventLookup } from "#core/store/lookup.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import {
   type Delivery,
   type DeliveryService,
@@ -21,6 +22,7 @@ import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { failedPrecondition, found, subscriptionNotFound } from "../subscriptions/errors.ts";
 import { readChildName } from "../subscriptions/names.ts";
+import { workOf } from "../tenants/work.ts";
 import { explain, readQuestion } from "./explain.ts";
 import { readListRequest } from "./list-request.ts";
 import { toDeliveryMessage, visibleTo } from "./mappers.ts";
@@ -88,6 +90,7 @@ export function createRecordMethods(
         if (locked.subscription.deletedAt !== null) throw subscriptionNotFound(name.subscription);
         await change(locked, delivery);
       });
+      workOf(context).record({ bytes: WRITTEN_BYTES.delivery + WRITTEN_BYTES.attempt });
       wakeQueues(database, [key]);
       return show(name, context);
     });

@@ -48,6 +48,8 @@ const MAX_DRY_RUN_MS = 10_000;
 /** It holds one of the few permits that all admin calls share. */
 const MAX_TENANT_DRY_RUN_MS = 2_000;
 
+const PACED = "It is slowed down by the limit requests_per_second, and continues by itself.";
+
 /** The methods of DeliveryService for recoveries. */
 export function createRecoveryMethods(
   { adminDatabase: database, adminLimiter: withPermit, tenantLimits, viewerOf }: ServerContext,
@@ -205,7 +207,9 @@ function toRangeFields(subscriptionId: string, { mode, since, until, byFailureTi
 function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Recovery {
   const { id, subscriptionId, retried, replayed, created, mayRepeat, startedBy, error } = recovery;
   const job = { ...recovery, role: "deliver", isLeased: undefined, hasError: Boolean(error) };
-  const stall = recovery.state === "RUNNING" ? describeStall(job, Date.now()) : "";
+  const isRunning = recovery.state === "RUNNING";
+  const stall = isRunning ? describeStall(job, Date.now()) : "";
+  const shownStall = tenant === undefined ? stall : stall && "The service is busy, and will continue it.";
   return create(RecoverySchema, {
     ...toRangeFields(subscriptionId, recovery),
     name: formatChildName("recoveries", subscriptionId, id),
@@ -217,6 +221,6 @@ function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Rec
     endTime: fromOptionalMicros(recovery.endedAt),
     // The text can come from the database or the event store.
     error: (tenant === undefined ? error : error && "A step failed, and will be retried.") ?? "",
-    waitingFor: tenant === undefined ? stall : stall && "The service is busy, and will continue it.",
+    waitingFor: isRunning && recovery.mustWait ? PACED : shownStall,
   });
 }

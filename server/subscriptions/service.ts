@@ -3,6 +3,7 @@ import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect
 
 import { formatSubscriptionName, isSubscriptionId, qualifiedId } from "#core/subscriptions/name.ts";
 import { type PushDestination } from "#core/subscriptions/subscription.ts";
+import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { originOf } from "#destinations/address-policy.ts";
 import { type Destinations, driverOf } from "#destinations/index.ts";
@@ -22,6 +23,7 @@ import {
   MAX_SUBSCRIPTIONS,
   pauseSubscription,
   resumeSubscription,
+  type SubscriptionValues,
   updateSubscription,
 } from "#postgres/subscriptions/store.ts";
 
@@ -35,6 +37,7 @@ import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { type TenantGate } from "../tenants/version-gate.ts";
+import { workOf } from "../tenants/work.ts";
 import { type DestinationSetup, type Prepared, type PrepareRequest } from "./destination-setup.ts";
 import { found } from "./errors.ts";
 import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
@@ -129,6 +132,7 @@ export function createSubscriptionService(
         if (created === "exists") throw alreadyExists(id);
         if (created === "limit")
           throw owner === undefined ? limitReached() : tenantLimitReached("subscriptions", limit);
+        recordWrite(context, { ...spec, ...stored });
         return { subscription: toSubscriptionMessage(created, context), secret };
       });
     },
@@ -161,6 +165,7 @@ export function createSubscriptionService(
         const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {
           if (etagOf(locked.subscription) !== etagOf(current)) return false;
           await updateSubscription(locked, { ...spec, destination, secrets });
+          recordWrite(context, { ...spec, destination, secrets });
           return true;
         });
         if (isUpdated) return { subscription };
@@ -195,6 +200,7 @@ export function createSubscriptionService(
         const expiresAt = valueOf(violations.result(() => Date.now() + overlapMs));
         const { secret, ...stored } = setup.rotate(locked.subscription, given, expiresAt);
         await updateSubscription(locked, stored);
+        recordWrite(context, stored);
         return { secret, oldKeyExpireTime: fromMillis(expiresAt) };
       });
       return { ...result, subscription };
@@ -223,6 +229,12 @@ function auditOrigins(context: HandlerContext, destination: PushDestination, bef
     ...driverOf(destination.kind).otherOrigins?.(destination),
     missingCredentials: destination.missingCredentials,
   };
+}
+
+/** A template, headers and certificates can make a subscription a hundred times the size of its audit entry. */
+function recordWrite(context: HandlerContext, { secrets, ...rest }: Partial<SubscriptionValues>): void {
+  const bytes = WRITTEN_BYTES.row + Buffer.byteLength(JSON.stringify(rest)) + (secrets?.length ?? 0);
+  workOf(context).record({ bytes });
 }
 
 function alreadyExists(id: string): Error {

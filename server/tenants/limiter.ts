@@ -70,7 +70,7 @@ interface Bucket {
 interface Usage {
   readonly requestsPerSecond: Bucket;
   readonly testsPerMinute: Bucket;
-  /** Fills at `requests_per_second`, and holds a minute of it. */
+  /** Fills at `requests_per_second`, and holds a minute of it, and another for changes. */
   readonly work: Bucket;
   readonly semaphores: Map<Limit, { readonly concurrency: number; readonly semaphore: Semaphore }>;
   openCalls: number;
@@ -136,7 +136,7 @@ export function createTenantLimiter(
     usage[limit].fullAt = time + debtMs;
   }
 
-  function meterOf(tenant: string, { requestsPerSecond }: TenantLimits): WorkMeter {
+  function meterOf(tenant: string, { requestsPerSecond }: TenantLimits, burstMs: number): WorkMeter {
     const record: WorkMeter["record"] = ({ bytes = 0, ms = 0 }) => {
       const { work } = usageOf(tenant);
       const requests = bytes / BYTES_PER_REQUEST + ms;
@@ -145,7 +145,7 @@ export function createTenantLimiter(
     return {
       record,
       charge(work = {}) {
-        const overdrawnMs = usageOf(tenant).work.fullAt - now() - MINUTE_MS;
+        const overdrawnMs = usageOf(tenant).work.fullAt - now() - burstMs;
         if (overdrawnMs > 0) throw tooMuchWork(requestsPerSecond, Math.ceil(overdrawnMs));
         record(work);
       },
@@ -173,7 +173,8 @@ export function createTenantLimiter(
       const permit = await semaphoreOf(usage, limit, concurrency, queue).acquire(signal);
       if (permit === undefined) throw tenantLimitReached(limit, concurrency, 1_000);
       onAbort(signal, () => permit[Symbol.dispose]());
-      return meterOf(id, limits);
+      // A consumer that uses up every refill must not keep its owner from pausing or repairing the subscription.
+      return meterOf(id, limits, needed === "subscriptions.write" ? 2 * MINUTE_MS : MINUTE_MS);
     },
     get size() {
       return usages.size;

@@ -1,13 +1,14 @@
-import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 
-import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { weirErrorOf } from "../../sdk/rpc/error.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { openPool } from "../faults/query.ts";
 import { type Clients, rejectionOf } from "../server/clients.ts";
-import { createSubscriber, type Subscriber } from "./subscriber.ts";
+import { createSubscriber, PULL, type Subscriber } from "./subscriber.ts";
 
 const TYPE = "com.example.public";
 const SINCE = timestampFromMs(Date.now() - 3_600_000);
@@ -97,3 +98,135 @@ test("what a deleted tenant left is hidden from the next token at once, and then
   expect((await neighbour.list())[0]!.lastAttempt!.responsePreview).toBe("confidential");
   expect((await operator.tenants.getTenant({ name: old.parent })).tenant!.subscriptionCount).toBe(1);
 }, 120_000);
+
+/** A tenant with a limit of its own, in place of the test run's high default. */
+async function limitedTenant(requestsPerSecond: number): Promise<Subscriber> {
+  const tenant = await createSubscriber(fixture);
+  await operator.tenants.updateTenant({ tenant: { name: tenant.parent, limits: { requestsPerSecond } } });
+  return tenant;
+}
+
+async function overspend({ id }: Subscriber): Promise<void> {
+  const text = `insert into admin.tenant_budget values ($1, now() + interval '1 hour')
+    on conflict (tenant) do update set spent_until = excluded.spent_until`;
+  await pool.query(text, [id]);
+}
+
+test("a delivery keeps 100 attempts, and a tenant's keeps the text of the first and the latest five", async () => {
+  const retry = { delays: Array.from({ length: 20 }, () => millis(0)) };
+  const tenant = await createSubscriber(fixture);
+  await tenant.subscribe({ ...PULL, retry });
+  const [event] = (await tenant.publish(TYPE)) as [string];
+  const own = await fixture.pull({}, { retry });
+  await own.publish("1");
+  const numbers = Array.from({ length: 104 }, (_, index) => String(index + 1));
+
+  async function fail({ deliveries }: Clients, subscription: string) {
+    let name = "";
+    for (const error of numbers) {
+      const [pulled] = (await deliveries.pullDeliveries({ subscription, wait: millis(20_000) })).deliveries;
+      name = pulled!.name;
+      await deliveries.nackDeliveries({ subscription, ackIds: [pulled!.ackId], error });
+      if (Number(error) % 21 === 0) await deliveries.retryDelivery({ name });
+    }
+    expect(await count("delivery.attempt where delivery = $1", name.split("/").at(-1))).toBe(100);
+    return (await deliveries.getDelivery({ name })).delivery!;
+  }
+  const [tenants, operators] = await Promise.all([fail(tenant, tenant.main), fail(operator, own.name)]);
+
+  expect([tenants.attemptCount, operators.attemptCount]).toEqual([104, 104]);
+  expect(operators.attempts).toMatchObject(numbers.slice(4).map((error) => ({ error, textRemoved: false })));
+  expect(tenants.attempts).toMatchObject([
+    { error: "1", textRemoved: false },
+    ...Array.from({ length: 94 }, () => ({ error: "", textRemoved: true })),
+    ...numbers.slice(-5).map((error) => ({ error, textRemoved: false })),
+  ]);
+  const { stations, truncated } = await tenant.search.getEventJourney({ name: event });
+  expect([stations.at(-1)!.station.value, truncated]).toMatchObject([
+    { attemptCount: 104, attempts: tenants.attempts.slice(-20) },
+    true,
+  ]);
+  const counted = `delivery.attempt_count join delivery.subscription on key = subscription, generate_series(1, failed)
+    where tenant = $1`;
+  await expect.poll(() => count(counted, tenant.id), SLOWLY).toBe(104);
+}, 120_000);
+
+test("a tenant whose nacks wrote too much must wait to pull, but can still acknowledge, read and pause", async () => {
+  const tenant = await limitedTenant(5);
+  const { deliveries, main: subscription } = tenant;
+  await tenant.subscribe();
+  await tenant.publish(...Array.from({ length: 101 }, () => TYPE));
+  const pulled = await deliveries.pullDeliveries({ subscription, maxCount: 500 });
+  const [last, ...ackIds] = pulled.deliveries.map(({ ackId }) => ackId);
+
+  await deliveries.nackDeliveries({ subscription, ackIds, error: "e".repeat(4_096) });
+
+  for (const call of [
+    () => deliveries.pullDeliveries({ subscription }),
+    () => deliveries.extendLeases({ subscription, ackIds: [last!] }),
+    () => deliveries.nackDeliveries({ subscription, ackIds: [last!] }),
+  ])
+    expect(await call().catch(weirErrorOf)).toMatchObject({
+      reason: "TENANT_LIMIT",
+      retryAfterMs: expect.any(Number) as number,
+    });
+  expect((await deliveries.ackDeliveries({ subscription, ackIds: [last!] })).expiredAckIds).toEqual([]);
+  expect((await tenant.list(DeliveryState.RETRYING))[0]!.lastAttempt!.error).toBe(`${"e".repeat(1_310)}…`);
+  await tenant.subscriptions.pauseSubscription({ name: subscription });
+});
+
+test("a tenant that has overspent gets new events, while its retries and recoveries wait", async () => {
+  await using receiver = await startReceiver(
+    (_, response) => void response.writeHead(500).end("e".repeat(4_096)),
+  );
+  const tenant = await createSubscriber(fixture);
+  const retry = { delays: [millis(0), millis(0), millis(0)] };
+  await tenant.subscribe({ destination: { case: "webhook", value: { url: receiver.url } }, retry });
+  await overspend(tenant);
+  const { recovery } = await recover(tenant, RecoveryMode.FAILED);
+  const getRecovery = async () => (await tenant.deliveries.getRecovery({ name: recovery!.name })).recovery!;
+  const waitsLong = async () =>
+    timestampMs((await tenant.list())[0]!.nextAttemptTime!) > Date.now() + 1_800_000;
+
+  await tenant.publish(TYPE);
+
+  await expect
+    .poll(() => tenant.list(), SLOWLY)
+    .toMatchObject([{ attemptCount: 2, state: DeliveryState.RETRYING }]);
+  expect(await waitsLong()).toBe(true);
+  await tenant.subscriptions.resumeSubscription({ name: tenant.main });
+  expect(await waitsLong()).toBe(true);
+  expect(await getRecovery()).toMatchObject({
+    state: RecoveryState.RUNNING,
+    waitingFor: expect.stringContaining("requests_per_second") as string,
+  });
+
+  receiver.respond = () => 200;
+  await operator.tenants.updateTenant({
+    tenant: { name: tenant.parent, limits: { requestsPerSecond: 500 } },
+  });
+  await tenant.subscriptions.resumeSubscription({ name: tenant.main });
+  await expect.poll(() => tenant.list(DeliveryState.DELIVERED), SLOWLY).toHaveLength(1);
+  await expect.poll(getRecovery, SLOWLY).toMatchObject({ state: RecoveryState.COMPLETED });
+}, 120_000);
+
+test("the audit log keeps a tenant's latest 1,000 calls that changed nothing, and all its changes", async () => {
+  const tenant = await createSubscriber(fixture);
+  await tenant.subscribe();
+  const invalid = () => rejectionOf(tenant.subscriptions.pauseSubscription({ name: "subscriptions/none" }));
+  await invalid();
+  await pool.query(
+    `insert into admin.audit_entry (principal, method, resource, dry_run, result, unchanged_tenant)
+     select principal, method, 'copy', dry_run, result, unchanged_tenant from admin.audit_entry, generate_series(1, 1000)
+     where unchanged_tenant = $1`,
+    [tenant.id],
+  );
+
+  await invalid();
+  await tenant.subscriptions.deleteSubscription({ name: tenant.main, validateOnly: true });
+
+  const own = "admin.audit_entry where principal = $1";
+  expect(await count(own, tenant.tokenName)).toBe(1_001);
+  expect(await count(`${own} and resource = 'copy'`, tenant.tokenName)).toBe(998);
+  expect(await count(`${own} and method like '%/CreateSubscription'`, tenant.tokenName)).toBe(1);
+});

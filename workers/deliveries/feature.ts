@@ -54,6 +54,7 @@ export function deliverFeature(context: WorkerContext): {
     workerId,
     leaseMs,
     drainMs,
+    tenantLimits: config.tenants.limits,
     telemetry,
     log,
   });

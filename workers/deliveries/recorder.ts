@@ -1,7 +1,7 @@
 import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { type DispatchReport, recordDispatches } from "#postgres/deliveries/dispatch.ts";
+import { type DispatchReport, recordDispatches, type RecordOptions } from "#postgres/deliveries/dispatch.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { reactToHealth } from "../notices/failures.ts";
@@ -28,7 +28,7 @@ const COLLECT_COUNT = 500;
 const MAX_UPDATES = 2_000;
 const MAX_QUEUES = 1_000;
 
-export function createRecorder(db: Database, leaseMs: number, log: Logger): Recorder {
+export function createRecorder(db: Database, options: Omit<RecordOptions, "wait">, log: Logger): Recorder {
   const waiting = new Set<Dispatcher>();
   // A queue that stays locked, or whose report fails, gets a transaction of its own, so that it holds up no other.
   const troubled = new Set<Dispatcher>();
@@ -40,7 +40,7 @@ export function createRecorder(db: Database, leaseMs: number, log: Logger): Reco
   function write(reports: readonly DispatchReport[], wait: boolean): Promise<ReadonlyMap<number, number>> {
     return transaction(db, async (tx) => {
       const revisions = new Map<number, number>();
-      for (const recorded of await recordDispatches(tx, reports, { leaseMs, wait }))
+      for (const recorded of await recordDispatches(tx, reports, { ...options, wait }))
         revisions.set(recorded.subscription.key, await reactToHealth(tx, recorded));
       return revisions;
     });

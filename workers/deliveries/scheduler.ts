@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { type TenantLimits } from "#core/tenants/limits.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type CreatedDelivery } from "#postgres/deliveries/create.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
@@ -21,6 +22,8 @@ export interface SchedulerOptions extends SenderOptions, Claimant {
   readonly store: EventSource;
   /** How long requests in flight may take to finish when the worker stops. */
   readonly drainMs: number;
+  /** The limits of a tenant that has none of its own. */
+  readonly tenantLimits: TenantLimits;
   readonly log: Logger;
 }
 
@@ -58,7 +61,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   const isOwn = (key: number): boolean => !isStopping && workers[key % workers.length] === workerId;
 
   const budget = createMemoryBudget(() => reader.task.wake());
-  const recorder = createRecorder(db, leaseMs, log);
+  const recorder = createRecorder(db, { leaseMs, tenantLimits: options.tenantLimits }, log);
   const reader = createReader({
     ...options,
     budget,

@@ -6,13 +6,13 @@ import { type Logger } from "#runtime/log.ts";
 import { type WorkerContext } from "../context.ts";
 import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 
-/** A new recovery is announced, so this paces only retries and covers lost notifications. */
+/** A new recovery is announced, so this paces only retries and tenants that have overspent, and covers lost notifications. */
 const POLL_MS = 5_000;
 const DISCARD_INTERVAL_MS = 10_000;
 
 /** The tasks that run recoveries, one step of each in turn. Any number of workers can run them. */
 export function createRecoveryTasks(
-  { store, db: { listener } }: Pick<WorkerContext, "store" | "db">,
+  { config, store, db: { listener } }: Pick<WorkerContext, "config" | "store" | "db">,
   db: Database,
   log: Logger,
 ): readonly PeriodicTask[] {
@@ -22,7 +22,7 @@ export function createRecoveryTasks(
     for (const id of await listRunning(db)) {
       if (signal.aborted) break;
       try {
-        hasMore = (await takeStep(db, store, id)) || hasMore;
+        hasMore = (await takeStep(db, store, id, config.tenants.limits)) || hasMore;
       } catch (cause) {
         const error = cause instanceof Error ? cause : new Error(String(cause));
         failures.push(error);

@@ -96,24 +96,27 @@ function Attempts({ attempts, since }: AttemptsProps) {
   if (attempts.length === 0) return null;
   return (
     <ol className="attempts" aria-label="Attempts">
-      {attempts.map(({ outcome, httpStatus, duration, time, error, responsePreview, probe }, index) => {
-        const hasSucceeded = outcome === AttemptOutcome.SUCCEEDED;
-        const label = hasSucceeded ? "Acknowledged" : "Failed";
-        return (
-          <li key={index}>
-            <div className="row muted">
-              <Badge tone={hasSucceeded ? "success" : "danger"}>
-                {httpStatus === 0 ? label : `HTTP ${httpStatus}`}
-              </Badge>
-              <span className="grow">
-                {probe ? "Probe" : "Attempt"} took {formatDuration(duration ? durationMs(duration) : 0)}
-              </span>
-              {since(time)}
-            </div>
-            {(error || responsePreview) && <pre>{error || responsePreview}</pre>}
-          </li>
-        );
-      })}
+      {attempts.map(
+        ({ outcome, httpStatus, duration, time, error, responsePreview, probe, textRemoved }, index) => {
+          const hasSucceeded = outcome === AttemptOutcome.SUCCEEDED;
+          const label = hasSucceeded ? "Acknowledged" : "Failed";
+          return (
+            <li key={index}>
+              <div className="row muted">
+                <Badge tone={hasSucceeded ? "success" : "danger"}>
+                  {httpStatus === 0 ? label : `HTTP ${httpStatus}`}
+                </Badge>
+                <span className="grow">
+                  {probe ? "Probe" : "Attempt"} took {formatDuration(duration ? durationMs(duration) : 0)}
+                </span>
+                {since(time)}
+              </div>
+              {(error || responsePreview) && <pre>{error || responsePreview}</pre>}
+              {textRemoved && <p className="muted">The response or error is no longer kept.</p>}
+            </li>
+          );
+        },
+      )}
     </ol>
   );
 }

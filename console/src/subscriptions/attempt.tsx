@@ -46,6 +46,11 @@ export function AttemptView({ attempt }: { readonly attempt: Attempt }) {
       {error !== "" && <CodeBlock label="Error" text={error} />}
       {location !== "" && <CodeBlock label="Redirect target, which is not followed" text={location} />}
       {responsePreview !== "" && <CodeBlock label="Response body" text={responsePreview} />}
+      {attempt.textRemoved && (
+        <p className="muted">
+          The response or error is no longer kept. Only the first attempt and the latest five keep theirs.
+        </p>
+      )}
     </div>
   );
 }

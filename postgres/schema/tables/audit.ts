@@ -13,4 +13,5 @@ export const auditEntries = pgSchema("admin").table("audit_entry", {
   dryRun: boolean("dry_run").notNull(),
   result: text().notNull(),
   detail: jsonb().$type<Readonly<Record<string, unknown>>>().notNull().default({}),
+  unchangedTenant: text("unchanged_tenant"),
 });

@@ -108,6 +108,7 @@ export const attempts = schema.table(
     location: text(),
     error: text(),
     probe: boolean().notNull(),
+    textRemoved: boolean("text_removed").notNull().default(false),
   },
   (table) => [primaryKey({ columns: [table.delivery, table.time] })],
 );

@@ -12,6 +12,12 @@ export const tenants = admin.table("tenant", {
   limits: jsonb().$type<Partial<TenantLimits>>().notNull().default({}),
 });
 
+/** One row per tenant that has had a recovery or a repeated failure. */
+export const tenantBudgets = admin.table("tenant_budget", {
+  tenant: text().primaryKey(),
+  spentUntil: timestampMicros("spent_until").notNull(),
+});
+
 /** One row per tenant token. */
 export const tenantTokens = admin.table(
   "tenant_token",

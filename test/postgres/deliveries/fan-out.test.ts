@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { applyRetention, cancelDeleted } from "#postgres/deliveries/cleanup.ts";
+import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { readDue } from "#postgres/deliveries/due.ts";
@@ -187,7 +188,11 @@ describe("recording attempts", () => {
     const record = async (time: bigint, attemptCount: number) =>
       (
         await transaction(suite.db, (tx) =>
-          recordDispatches(tx, [report(time, attemptCount)], { leaseMs: 0, wait: true }),
+          recordDispatches(tx, [report(time, attemptCount)], {
+            leaseMs: 0,
+            wait: true,
+            tenantLimits: DEFAULT_TENANT_LIMITS,
+          }),
         )
       ).some(({ subscription }) => subscription.key === key);
 
