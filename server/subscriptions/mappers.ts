@@ -78,7 +78,7 @@ function toHealthMessage(
         : describeFailure(visibleTo(context, lastError, !isPush(subscription.destination))),
     lastErrorTime: fromOptionalMicros(lastErrorAt),
     oldestPendingTime: fromOptionalMicros(view.oldestPending),
-    failingSince: fromOptionalMicros(queue.failingSince),
+    failingSince: fromOptionalMicros(failingSinceOf(queue)),
     lastSuccessTime: fromOptionalMicros(queue.lastSuccessAt),
     ...(isPush(subscription.destination) && {
       circuit: CircuitState[queue.circuit?.state ?? "CLOSED"],
@@ -87,4 +87,10 @@ function toHealthMessage(
       worker: tenantIdOf(context) === undefined ? (view.worker ?? "") : "",
     }),
   };
+}
+
+/** The queue has the time at which the first failed attempt began, and other requests can succeed while that one waits. */
+function failingSinceOf({ failingSince, lastSuccessAt }: SubscriptionView["queue"]): bigint | null {
+  if (failingSince === null || lastSuccessAt === null) return failingSince;
+  return failingSince > lastSuccessAt ? failingSince : lastSuccessAt;
 }

@@ -133,10 +133,11 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
     <Notice tone={health.failingSince ? "danger" : "warning"}>
       {health.failingSince && (
         <strong>
-          Every attempt has failed since <Time value={health.failingSince} />.{" "}
+          Every delivery attempt has failed since <Time value={health.failingSince} />.{" "}
         </strong>
       )}
       {health.failingSince && health.lastError && `Last error: ${health.lastError.replace(/\.?$/, ".")} `}
+      {health.failingSince && destinationOf(subscription).isPush && "Tests do not count. "}
       {health.holdTime ? (
         <>
           Nothing is sent before <Time value={health.holdTime} />.

@@ -438,7 +438,8 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   oldestPendingTime?: Timestamp | undefined;
 
   /**
-   * When the current run of failed attempts began. Absent if the last attempt succeeded.
+   * Every attempt that ended after this time has failed. It is never before last_success_time, and is absent if the last
+   * attempt succeeded. Requests of TestSubscription do not count.
    *
    * @generated from field: google.protobuf.Timestamp failing_since = 5;
    */
