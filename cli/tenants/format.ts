@@ -8,18 +8,20 @@ export const LIMITS: ReadonlyMap<string, Exclude<keyof TenantLimits, `$${string}
 
 /** Formats tenants as a table. */
 export function describeTenants(tenants: readonly Tenant[]): string {
-  const rows = tenants.map(({ name, displayName, subscriptionCount, tokenCount }) => [
-    name,
-    displayName,
-    String(subscriptionCount),
-    String(tokenCount),
+  const rows = tenants.map((tenant) => [
+    tenant.name,
+    tenant.displayName,
+    healthOf(tenant),
+    String(tenant.subscriptionCount),
+    String(tenant.tokenCount),
   ]);
-  return table(["TENANT ", "NAME ", "SUBSCRIPTIONS", "TOKENS"], rows, "No tenants found.");
+  return table(["TENANT ", "NAME ", "HEALTH ", "SUBSCRIPTIONS", "TOKENS"], rows, "No tenants found.");
 }
 
 /** Formats a tenant as the operator sees it. */
 export function describeTenant(tenant: Tenant): string {
   return describe(tenant, [
+    ["Health", healthOf(tenant)],
     ["Subscriptions", String(tenant.subscriptionCount)],
     ["Tokens", String(tenant.tokenCount)],
   ]);
@@ -54,6 +56,14 @@ function describe({ name, displayName, limits, effectiveLimits }: Tenant, detail
   ]);
   const summary = fields([["Tenant", name], ["Name", displayName], ...details]);
   return `${summary}\n${table(["LIMIT ", "VALUE", " "], rows, "")}`;
+}
+
+function healthOf({ subscriptionCount, failingSubscriptionCount, pausedSubscriptionCount }: Tenant): string {
+  const problems = [
+    ...(failingSubscriptionCount > 0 ? [`${failingSubscriptionCount} failing`] : []),
+    ...(pausedSubscriptionCount > 0 ? [`${pausedSubscriptionCount} paused`] : []),
+  ];
+  return problems.join(", ") || (subscriptionCount > 0 ? "healthy" : "");
 }
 
 function accessOf(readOnly: boolean): string {

@@ -59,18 +59,18 @@ const lastFailureOf = (key: SQL, restriction: Restriction): SQL =>
     where subscription = ${key} and ${isFailed(restriction)} order by finished_at desc limit 1)`;
 
 // Each list is built once. Testing every subscription's deliveries would take an index lookup for each.
-function needsAttention(set: SubscriptionSet): SQL {
+function needsAttention(among: SQL | undefined, restriction: Restriction): SQL {
   const isInSet =
-    set.owner === EVERY_TENANT
+    among === undefined
       ? sql`true`
-      : sql`subscription = any(array(select key from ${subscriptions} where ${isIn(set)} and deleted_at is null))`;
+      : sql`subscription = any(array(select key from ${subscriptions} where ${among} and deleted_at is null))`;
   return sql`(${subscriptions.state} = 'DISABLED' or ${subscriptions.state} = 'ACTIVE' and (
     ${subscriptions.destination} -> 'missingCredentials' is not null or ${subscriptions.key} in (
     select subscription from delivery.queue
     where ${isInSet} and (failing_since is not null or lane = 'SLOW' or circuit ->> 'state' <> 'CLOSED')
     union all
     select subscription from delivery.failure_summary where ${isInSet}
-      and ${lastFailureOf(sql`failure_summary.subscription`, set.restriction)} > ${sql.raw(RECENT_FAILURES_SINCE)})))`;
+      and ${lastFailureOf(sql`failure_summary.subscription`, restriction)} > ${sql.raw(RECENT_FAILURES_SINCE)})))`;
 }
 
 /** The view of a subscription that was just created. */
@@ -146,6 +146,32 @@ export async function countSubscriptions(
   return row!.count;
 }
 
+/** How many of a tenant's subscriptions need attention, and how many are paused. */
+export interface TenantHealth {
+  readonly failingSubscriptionCount: number;
+  readonly pausedSubscriptionCount: number;
+}
+
+/** Returns the health of those of these tenants that have a subscription, as the operator sees it. It reads no other's rows. */
+export async function readTenantHealth(
+  db: Database,
+  tenants: readonly string[],
+  signal?: AbortSignal,
+): Promise<ReadonlyMap<string, TenantHealth>> {
+  const isTheirs = sql`${subscriptions.tenant} = any(${sql.param(tenants)}::text[])`;
+  const countIf = (condition: SQL) => sql<number>`(count(*) filter (where ${condition}))::int4`;
+  const rows = await ormRead(db, signal)
+    .select({
+      tenant: subscriptions.tenant,
+      failingSubscriptionCount: countIf(needsAttention(isTheirs, { tenant: undefined })),
+      pausedSubscriptionCount: countIf(eq(subscriptions.state, "PAUSED")),
+    })
+    .from(subscriptions)
+    .where(and(isTheirs, isNull(subscriptions.deletedAt)))
+    .groupBy(subscriptions.tenant);
+  return new Map(rows.map(({ tenant, ...health }) => [tenant!, health]));
+}
+
 function matching({ text, state, isFailing, ...set }: SubscriptionQuery): SQL | undefined {
   const pattern = `%${text.replaceAll(/[\\%_]/g, "\\$&")}%`;
   const { description, destination } = subscriptions;
@@ -154,7 +180,9 @@ function matching({ text, state, isFailing, ...set }: SubscriptionQuery): SQL | 
     isIn(set),
     isNull(subscriptions.deletedAt),
     state && eq(subscriptions.state, state),
-    isFailing ? needsAttention(set) : undefined,
+    isFailing
+      ? needsAttention(set.owner === EVERY_TENANT ? undefined : isIn(set), set.restriction)
+      : undefined,
     text === ""
       ? undefined
       : sql`(${id} ilike ${pattern} or ${description} ilike ${pattern} or ${destination} ->> 'url' ilike ${pattern})`,

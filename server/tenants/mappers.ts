@@ -2,6 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { limitName, MAX_TENANT_LIMIT, TENANT_LIMITS, type TenantLimits } from "#core/tenants/limits.ts";
 import { createViolationCollector, quote, type ViolationCollector } from "#core/violations.ts";
 import { type Tenant, TenantSchema, type TenantToken, TenantTokenSchema } from "#gen/weir/v1/tenant_pb.ts";
+import { type TenantHealth } from "#postgres/subscriptions/read.ts";
 import { type TenantChanges, type TenantView } from "#postgres/tenants/tenants.ts";
 import { type TokenRow } from "#postgres/tenants/tokens.ts";
 import { valueOf } from "../rpc/errors.ts";
@@ -11,9 +12,13 @@ import { formatTenantName, formatTokenName } from "#core/tenants/name.ts";
 const MAX_LABEL_LENGTH = 200;
 const PATHS = ["display_name", "limits", ...TENANT_LIMITS.map((limit) => `limits.${limitName(limit)}`), "*"];
 
-export function toTenantMessage({ id, ...view }: TenantView, defaults: TenantLimits): Tenant {
+export function toTenantMessage(
+  { id, ...view }: TenantView,
+  health: TenantHealth | undefined,
+  defaults: TenantLimits,
+): Tenant {
   const effectiveLimits = { ...defaults, ...view.limits };
-  return create(TenantSchema, { ...view, name: formatTenantName(id), effectiveLimits });
+  return create(TenantSchema, { ...view, ...health, name: formatTenantName(id), effectiveLimits });
 }
 
 export function toTokenMessage(row: TokenRow): TenantToken {

@@ -3,8 +3,9 @@ import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { formatTenantName, parseTenantName, parseTokenName } from "#core/tenants/name.ts";
 import { isTenantId } from "#core/tenants/tenant.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
-import { TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { type Tenant, TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { readTenantHealth } from "#postgres/subscriptions/read.ts";
 import { markForRemoval } from "#postgres/subscriptions/removals.ts";
 import { changeSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
 import {
@@ -12,6 +13,7 @@ import {
   getTenant,
   listSubscriptionIds,
   listTenants,
+  type TenantView,
   updateTenant,
 } from "#postgres/tenants/tenants.ts";
 import { createToken, deleteToken, deleteTokens, listTokens } from "#postgres/tenants/tokens.ts";
@@ -42,6 +44,17 @@ const TTL_RANGE = { min: 1_000, max: 366 * 24 * HOUR_MS };
 /** Implements weir.v1.TenantService. */
 export function createTenantService(options: TenantServiceOptions): ServiceImpl<typeof TenantService> {
   const { database, withPermit, tokens, passGate, config } = options;
+
+  async function describe(views: readonly TenantView[], signal?: AbortSignal): Promise<Tenant[]> {
+    const ids = views.map(({ id }) => id);
+    const health = await readTenantHealth(database, ids, signal);
+    return views.map((view) => toTenantMessage(view, health.get(view.id), config.limits));
+  }
+
+  async function show(id: string, signal?: AbortSignal): Promise<{ tenant: Tenant }> {
+    const [tenant] = await describe([await getTenant(database, id, signal)], signal);
+    return { tenant: tenant! };
+  }
 
   return {
     async createTenantToken({ parent, ttl, readOnly, description }, context) {
@@ -92,22 +105,23 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       return { count };
     },
 
-    async listTenants(request, context) {
+    listTenants(request, context) {
       const violations = createViolationCollector();
       checkLabel(request.query, "query", violations);
       const { size, after } = readPage(request, isTenantId, violations);
       const page = { after, containing: request.query, limit: size + 1 };
-      const views = await withPermit(context, (signal) => listTenants(database, page, signal));
-      return {
-        tenants: views.slice(0, size).map((view) => toTenantMessage(view, config.limits)),
-        nextPageToken: nextPageToken(views, size),
-      };
+      return withPermit(context, async (signal) => {
+        const views = await listTenants(database, page, signal);
+        return {
+          tenants: await describe(views.slice(0, size), signal),
+          nextPageToken: nextPageToken(views, size),
+        };
+      });
     },
 
-    async getTenant({ name }, context) {
+    getTenant({ name }, context) {
       const id = valueOf(parseTenantName(name));
-      const view = await withPermit(context, (signal) => getTenant(database, id, signal));
-      return { tenant: toTenantMessage(view, config.limits) };
+      return withPermit(context, (signal) => show(id, signal));
     },
 
     getCurrentTenant(_, context) {
@@ -130,7 +144,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       return withPermit(context, async () => {
         await updateTenant(database, id, changes);
         tokens.refresh(id);
-        return { tenant: toTenantMessage(await getTenant(database, id), config.limits) };
+        return show(id);
       });
     },
 

@@ -13,12 +13,14 @@ import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { TenantDetail } from "./detail.tsx";
+import { TenantHealth } from "./health.tsx";
 import { tenantLabel } from "./names.ts";
 import { OpenPortalButton } from "./open-portal.tsx";
 
 const COLUMNS: readonly Column<Tenant>[] = [
   { header: "Tenant", cell: ({ name }) => tenantLabel(name) },
   { header: "Display name", cell: ({ displayName }) => <Text>{displayName}</Text> },
+  { header: "Health", width: 200, cell: (tenant) => <TenantHealth tenant={tenant} /> },
   {
     header: "Subscriptions",
     width: 120,
