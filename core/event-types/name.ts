@@ -7,7 +7,7 @@ import { reject } from "../violations.ts";
 const PREFIX = "eventTypes/";
 const ENCODED = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
 /** The longest type that ingest accepts. */
-const MAX_TYPE_BYTES = 1_024;
+export const MAX_TYPE_BYTES: number = 1_024;
 
 /** Formats the resource name of an event type, `eventTypes/{type}`, percent-encoded as in event names. */
 export function formatEventTypeName(type: string): string {

@@ -37,6 +37,8 @@ export interface DeliveryQuery extends SubscriptionSet {
   readonly state?: DeliveryState | undefined;
   readonly event?: EventIdentity | undefined;
   readonly webhookId?: string | undefined;
+  /** Only tenants' deliveries have a type. */
+  readonly eventType?: string | undefined;
   /** The range of creation times. `until` is exclusive. */
   readonly since?: bigint | undefined;
   readonly until?: bigint | undefined;
@@ -57,10 +59,12 @@ export async function listDeliveries(
   query: DeliveryQuery,
   signal?: AbortSignal,
 ): Promise<readonly DeliveryView[]> {
-  const { owner, restriction, subscription, state, event, webhookId, since, until, before, limit } = query;
+  const { owner, restriction, subscription, before, limit } = query;
+  const { state, event, webhookId, eventType, since, until } = query;
   const { createdAt } = deliveries;
   const isListed = and(
     shownBy(restriction),
+    eventType === undefined ? undefined : eq(deliveries.eventType, eventType),
     since === undefined ? undefined : sql`${createdAt} >= ${sql.param(since, createdAt)}`,
     until === undefined ? undefined : lt(createdAt, until),
     before &&
@@ -100,7 +104,7 @@ export async function listDeliveries(
   }
   if (
     owner === EVERY_TENANT &&
-    [subscription, state, webhookId, since, until].every((each) => each === undefined)
+    [subscription, state, webhookId, eventType, since, until].every((each) => each === undefined)
   ) {
     // Ids follow creation closely enough, and their index saves a lookup in every subscription.
     const condition = and(

@@ -1,9 +1,10 @@
 import { type HandlerContext } from "@connectrpc/connect";
 import { DELIVERY_STATES } from "#core/deliveries/delivery.ts";
 import { parseEventName } from "#core/event-name.ts";
+import { MAX_TYPE_BYTES } from "#core/event-types/name.ts";
 import { type Result } from "#core/reason.ts";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
-import { createViolationCollector } from "#core/violations.ts";
+import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { DeliveryState, type ListDeliveriesRequest } from "#gen/weir/v1/delivery_pb.ts";
 import { type DeliveryQuery, type DeliveryView } from "#postgres/deliveries/read.ts";
 import { valueOf } from "../rpc/errors.ts";
@@ -37,9 +38,10 @@ export function readListRequest(
   const size = readPageSize(request.pageSize);
   for (const { field, reason, description, metadata } of size.violations)
     violations.add(field, reason, description, metadata);
+  const eventType = request.eventType || undefined;
   // Without the range, which a client may compute afresh for each page.
   const tokenQuery = {
-    filter: JSON.stringify([request.parent, request.state, request.event]),
+    filter: JSON.stringify([request.parent, request.state, request.event, ...(eventType ? [eventType] : [])]),
     order: "deliveries",
   };
   const parents = read("parent", readParents(context, request.parent));
@@ -58,15 +60,26 @@ export function readListRequest(
       "INVALID_REQUEST",
       'Must be the value of a webhook-id header: "msg_" and 32 hex digits.',
     );
+  if (eventType !== undefined) checkEventType(eventType, parents, violations);
   const range = readTimeRange(request, violations);
   const before = cursor && { createdAt: cursor.time, id: cursor.offset };
   return valueOf(
     violations.result(() => ({
       parents: parents!,
-      query: { state, event, webhookId, ...range, before },
+      query: { state, event, webhookId, eventType, ...range, before },
       size: size.value,
       tokenAfter: (last: DeliveryView) =>
         encrypt(encodePageToken({ time: last.createdAt, partition: 0, offset: last.id }, tokenQuery)),
     })),
   );
+}
+
+function checkEventType(type: string, parents: Parents | undefined, violations: ViolationCollector): void {
+  const invalid = (description: string): void => violations.add("event_type", "INVALID_REQUEST", description);
+  if (Buffer.byteLength(type) > MAX_TYPE_BYTES || type.includes("\0"))
+    invalid(`Must be an event type: text of at most ${MAX_TYPE_BYTES} bytes.`);
+  if (parents !== undefined && parents.owner === undefined)
+    invalid(
+      "Only tenants' deliveries can be listed by type. Search for the events, and list the deliveries of one.",
+    );
 }
