@@ -1,6 +1,6 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { ArrowLeft, Clock, Link2Off } from "lucide-react";
-import { lazy, type ReactNode, Suspense, useEffect } from "react";
+import { lazy, type ReactNode, Suspense, useEffect, useLayoutEffect } from "react";
 import { Redirect, Route, Switch, useLocation } from "wouter";
 
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
@@ -14,7 +14,7 @@ import { EmptyState, ErrorNotice } from "../ui/feedback.tsx";
 import { type Account, AccountContext } from "./account.tsx";
 import { Brand, RETURN_URL } from "./brand.tsx";
 import { Header } from "./header.tsx";
-import { IS_EMBEDDED } from "./link.ts";
+import { IS_EMBEDDED, rememberPage, returnToPage } from "./link.ts";
 
 const Endpoints = lazy(() => import("./endpoints/list.tsx"));
 const Endpoint = lazy(() => import("./endpoints/detail.tsx"));
@@ -34,11 +34,14 @@ export function Portal() {
     {},
     { enabled: current !== undefined, staleTime: "static" },
   );
-  // A link that never worked is not reported, because a page that renews it would do so for ever.
-  const hasRunOut = isRejected && data !== undefined;
-  useEffect(() => {
-    if (hasRunOut && IS_EMBEDDED) parent.postMessage({ type: "weir.portal.expired" }, "*");
-  }, [hasRunOut]);
+  const tenant = data?.tenant?.name;
+  useLayoutEffect(() => {
+    // A link that never worked is not reported, because a page that renews it would do so for ever.
+    if (tenant === undefined) return;
+    if (!isRejected) return returnToPage(tenant);
+    rememberPage(tenant);
+    if (IS_EMBEDDED) parent.postMessage({ type: "weir.portal.expired" }, "*");
+  }, [tenant, isRejected]);
 
   if (current === undefined || isRejected) return <NoAccess isExpired={isRejected} />;
   if (data?.tenant === undefined) {
