@@ -4,6 +4,7 @@ import { MutationCache, QueryClient } from "@tanstack/react-query";
 import { createTransport } from "#sdk/rpc/transport.ts";
 import { expireSession, session } from "../auth/session.ts";
 import { API_URL } from "./environment.ts";
+import { limitDelayOf } from "./errors.ts";
 
 const currentToken = (): string => session.get()?.token ?? "";
 const sdkTransport = createTransport({ baseUrl: API_URL, token: currentToken, timeoutMs: 30_000 });
@@ -25,6 +26,9 @@ async function watchForExpiry<T>(call: () => Promise<T>): Promise<T> {
   }
 }
 
+/** A read that exceeded a limit waits this long at most. A longer delay is shown instead. */
+const MAX_SILENT_WAIT_MS = 3000;
+
 /** The cache of all queries. Every successful mutation refreshes what is on screen. */
 export const queryClient: QueryClient = new QueryClient({
   mutationCache: new MutationCache({ onSuccess: () => void queryClient.invalidateQueries() }),
@@ -34,7 +38,11 @@ export const queryClient: QueryClient = new QueryClient({
       networkMode: "always",
       refetchOnWindowFocus: false,
       gcTime: 60_000,
-      retry: (failures, error) => failures < 1 && ConnectError.from(error).code === Code.Unavailable,
+      retry: (failures, error) =>
+        failures < 1 &&
+        (ConnectError.from(error).code === Code.Unavailable ||
+          (limitDelayOf(error) ?? Infinity) <= MAX_SILENT_WAIT_MS),
+      retryDelay: (_, error) => Math.max(1000, limitDelayOf(error) ?? 0),
     },
     mutations: { networkMode: "always" },
   },

@@ -71,7 +71,10 @@ function SignInForm({ method }: { readonly method: "signInByRedirect" | "signInB
         required
         mono
         value={token}
-        onChange={setToken}
+        onChange={(text) => {
+          setToken(text);
+          signInError.set(undefined);
+        }}
         hint={
           <>
             For a local installation, <code>weir token</code> prints one (in a clone,{" "}

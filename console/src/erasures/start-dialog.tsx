@@ -7,8 +7,9 @@ import { OptionsDialog, PlanTable } from "../admin/plan.tsx";
 import { EventName } from "../admin/values.tsx";
 import { setParams } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
-import { ErrorNotice, Notice } from "../ui/feedback.tsx";
+import { Notice } from "../ui/feedback.tsx";
 import { TextField } from "../ui/fields.tsx";
+import { FormError } from "../ui/form-error.tsx";
 import { DryRunDialog, useErasure } from "./progress.tsx";
 import { ErasureSummary } from "./summary.tsx";
 
@@ -64,7 +65,7 @@ export function StartErasureDialog({ onClose }: { readonly onClose: () => void }
           value={reason}
           onChange={setReason}
         />
-        <ErrorNotice error={job.error} />
+        <FormError error={job.error} values={request} />
       </OptionsDialog>
     );
   }

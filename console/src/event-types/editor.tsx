@@ -14,6 +14,7 @@ import { href, setParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { ErrorNotice, Notice } from "../ui/feedback.tsx";
 import { Checkbox, TextArea } from "../ui/fields.tsx";
+import { FormError } from "../ui/form-error.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { toast } from "../ui/toast.tsx";
@@ -61,7 +62,7 @@ export function TypeEditor({ current }: { readonly current: EventType }) {
   );
   return (
     <Page title="Edit" parent={{ label: type, href: typeHref(type) }} actions={actions}>
-      <ErrorNotice error={save.error} />
+      <FormError error={save.error} values={draft} />
       <div className="admin-split">
         <SchemaEditor name={name} schema={draft.schema} onChange={(schema) => change({ schema })} />
         <Panel title="About">

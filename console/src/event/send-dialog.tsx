@@ -8,8 +8,8 @@ import { transport } from "../api/client.ts";
 import { href } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
-import { ErrorNotice } from "../ui/feedback.tsx";
 import { Select, TextArea, TextField } from "../ui/fields.tsx";
+import { FormError } from "../ui/form-error.tsx";
 
 const SEVERITIES = ["", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"].map((value) => ({
   value,
@@ -86,7 +86,7 @@ export default function SendDialog({ onClose }: { readonly onClose: () => void }
         <Select label="Severity" options={SEVERITIES} value={severity} onChange={setSeverity} />
       </div>
       <TextArea label="Payload (JSON)" rows={7} mono value={data} onChange={setData} error={dataError} />
-      <ErrorNotice error={error} />
+      <FormError error={error} values={[type, source, subject, severity, data]} />
     </Dialog>
   );
 }

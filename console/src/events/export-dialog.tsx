@@ -7,8 +7,9 @@ import { formatBytes, type Instant, plural } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
 import { CodeBlock } from "../ui/details.tsx";
 import { Dialog } from "../ui/dialog.tsx";
-import { ErrorNotice, Notice } from "../ui/feedback.tsx";
+import { Notice } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
+import { FormError } from "../ui/form-error.tsx";
 import { Time } from "../ui/time.tsx";
 import { toast } from "../ui/toast.tsx";
 import { csvRecord } from "./csv.ts";
@@ -96,7 +97,7 @@ export default function ExportDialog({
           {formatBytes(MAX_BYTES)}. Narrow the filter, or use the command line.
         </Notice>
       )}
-      <ErrorNotice error={error} />
+      <FormError error={error} values={format} />
     </Dialog>
   );
 }

@@ -1,8 +1,9 @@
 import { createClient } from "@connectrpc/connect";
-import { useQuery } from "@tanstack/react-query";
+import { skipToken, useQuery } from "@tanstack/react-query";
 
+import { type Recovery, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { EventTypeService } from "#sdk/event-types.ts";
-import { allPages, listAllSubscriptions } from "../admin/clients.ts";
+import { allPages, api, listAllSubscriptions } from "../admin/clients.ts";
 import { transport } from "../api/client.ts";
 
 const eventTypes = createClient(EventTypeService, transport);
@@ -26,4 +27,18 @@ export function useCatalogue() {
     },
     staleTime: 60_000,
   });
+}
+
+/** An endpoint's latest recovery, if it has one. It is followed closely while it runs. */
+export function useLatestRecovery(endpoint: string | undefined): Recovery | undefined {
+  const { data } = useQuery({
+    queryKey: ["latest-recovery", endpoint],
+    queryFn:
+      endpoint === undefined
+        ? skipToken
+        : ({ signal }) => api.deliveries.listRecoveries({ parent: endpoint, pageSize: 1 }, { signal }),
+    refetchInterval: ({ state }) =>
+      state.data?.recoveries[0]?.state === RecoveryState.RUNNING ? 1000 : 30_000,
+  });
+  return data?.recoveries[0];
 }

@@ -6,8 +6,8 @@ import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../admin/clients.ts";
 import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
-import { ErrorNotice } from "../ui/feedback.tsx";
 import { TextField } from "../ui/fields.tsx";
+import { FormError } from "../ui/form-error.tsx";
 import { AttemptView } from "./attempt.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 
@@ -47,7 +47,7 @@ export function TestButton({ subscription }: { readonly subscription: Subscripti
           }
         >
           {data?.attempt && <AttemptView attempt={data.attempt} />}
-          <ErrorNotice error={error} />
+          <FormError error={error} values={sample} />
           <TextField
             mono
             label="Event to send next"

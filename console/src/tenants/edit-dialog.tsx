@@ -31,6 +31,7 @@ export function EditDialog({ tenant, onClose }: { readonly tenant: Tenant; reado
       title={`Edit ${tenantLabel(tenant.name)}`}
       description="Changes apply within a minute."
       action="Save changes"
+      values={[displayName, texts]}
       disabled={!texts.every((text) => LIMIT.test(text))}
       run={() =>
         api.tenants.updateTenant({

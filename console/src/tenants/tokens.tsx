@@ -130,6 +130,7 @@ function CreateDialog({ parent, onClose }: { readonly parent: string; readonly o
       title={`New token for ${tenantLabel(parent)}`}
       description="It opens the tenant's portal, and works in the SDK and the CLI."
       action="Create token"
+      values={[description, hours, readOnly]}
       run={() => api.tenants.createTenantToken({ parent, ttl, readOnly, description })}
       onSuccess={setCreated}
       onClose={onClose}

@@ -17,6 +17,9 @@ interface DialogProps {
   readonly children: ReactNode;
 }
 
+/** The last control outside any dialog that opened one. A dialog that replaced another returns the focus there. */
+let openerOnPage: HTMLElement | undefined;
+
 /** A modal dialog, open for as long as it is rendered. Its children are stacked. */
 export function Dialog({
   title,
@@ -40,10 +43,13 @@ export function Dialog({
             onInteractOutside={(event) => onSubmit && event.preventDefault()}
             onOpenAutoFocus={(event) => {
               event.preventDefault();
+              if (opener instanceof HTMLElement && !opener.closest(".dialog")) openerOnPage = opener;
               const dialog = event.target as HTMLElement;
               (dialog.querySelector<HTMLElement>("input, textarea, select") ?? dialog).focus();
             }}
-            onCloseAutoFocus={() => opener instanceof HTMLElement && opener.focus()}
+            onCloseAutoFocus={() =>
+              (opener instanceof HTMLElement && opener.isConnected ? opener : openerOnPage)?.focus()
+            }
           >
             <header className="dialog-header">
               <div className="grow">

@@ -1,9 +1,10 @@
 import { Code } from "@connectrpc/connect";
 import { CircleAlert, CircleCheck, Inbox, Info, type LucideIcon, TriangleAlert } from "lucide-react";
-import { type ReactNode } from "react";
+import { type ReactNode, useEffect, useState } from "react";
 
 import { weirErrorOf } from "#sdk/index.ts";
-import { messageOf } from "../api/errors.ts";
+import { limitDelayOf, messageOf } from "../api/errors.ts";
+import { formatDuration } from "../lib/format.ts";
 import { Button } from "./button.tsx";
 
 /** The meaning of a colour. */
@@ -46,7 +47,7 @@ export function Notice({ tone = "info", action, children }: NoticeProps) {
   );
 }
 
-/** The server's message and reason code for a failed call. Renders nothing if there is no error. */
+/** The server's message and reason code for a failed call, and how long to wait after a limit. Renders nothing without an error. */
 export function ErrorNotice({
   error,
   onRetry,
@@ -54,17 +55,31 @@ export function ErrorNotice({
   readonly error: unknown;
   readonly onRetry?: () => unknown;
 }) {
+  const delayMs = limitDelayOf(error);
+  const [waitedFor, setWaitedFor] = useState<unknown>();
+  useEffect(() => {
+    if (delayMs === undefined) return undefined;
+    const timer = setTimeout(() => setWaitedFor(error), delayMs);
+    return () => clearTimeout(timer);
+  }, [error, delayMs]);
   if (error === null || error === undefined) return null;
-  const message = messageOf(error);
+  // The server's own advice would go out of date.
+  const message = delayMs === undefined ? messageOf(error) : messageOf(error).replace(/ Retry [^.]*\.$/, "");
   const { code, reason, violations = [] } = weirErrorOf(error) ?? {};
+  // It does not count down, because a screen reader would read the alert again every second.
+  const wait =
+    delayMs === undefined || waitedFor === error
+      ? undefined
+      : `You can try again in ${formatDuration(Math.ceil(delayMs / 1000) * 1000)}.`;
   const retry = onRetry && code !== Code.InvalidArgument && (
-    <Button size="small" onClick={() => void onRetry()}>
+    <Button size="small" disabledReason={wait} onClick={() => void onRetry()}>
       Retry
     </Button>
   );
   return (
     <Notice tone="danger" action={retry}>
       {message} {reason !== undefined && <span className="notice-code">{reason}</span>}
+      {delayMs !== undefined && <div>{wait ?? "You can try again now."}</div>}
       {violations
         .filter(({ description }) => !message.includes(description))
         .map(({ field, description }, index) => (

@@ -1,34 +1,24 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { useMutation } from "@tanstack/react-query";
 import { use, useState } from "react";
 import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType } from "#sdk/event-types.ts";
 import { typesNamedIn } from "#sdk/event-types/unknown-types.ts";
-import { weirErrorOf } from "#sdk/index.ts";
-import { api } from "../../admin/clients.ts";
 import { Choices } from "../../admin/plan.tsx";
 import { problemsOf } from "../../filter/conditions.ts";
 import { useParams } from "../../lib/url-state.ts";
-import { webhookOf } from "../../subscriptions/destinations/kinds.ts";
 import { RateField, STARTERS, TemplateField, UrlField } from "../../subscriptions/destinations/webhook.tsx";
 import { CredentialFields } from "../../subscriptions/destinations/webhook-credentials.tsx";
-import {
-  type Draft,
-  draftOf,
-  type FieldsProps,
-  readDraft,
-  violationAt,
-} from "../../subscriptions/form/draft.ts";
+import { type Draft, draftOf } from "../../subscriptions/form/draft.ts";
 import { useDebounced } from "../../subscriptions/form/use-debounced.ts";
+import { useSubscriptionForm } from "../../subscriptions/form/use-form.ts";
 import { SecretDialog } from "../../subscriptions/secret.tsx";
 import { Button } from "../../ui/button.tsx";
 import { ErrorNotice, Notice } from "../../ui/feedback.tsx";
 import { TextField } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
-import { toast } from "../../ui/toast.tsx";
 import { AccountContext } from "../account.tsx";
 import { useCatalogue } from "../queries.ts";
 import { RequestView, withExamples } from "../request.tsx";
@@ -88,13 +78,9 @@ function Form({ types, type, back, ...props }: FormProps) {
       : { patterns: [type === null ? EVERY_TYPE : { text: type, isGroup: false }], condition: "" },
   );
   const [receiver, setReceiver] = useState<Receiver>("server");
-  const [isChecked, setChecked] = useState(false);
   const [, navigate] = useLocation();
 
-  const { subscription, secret, problems } = readDraft({
-    ...draft,
-    filter: filterOf(patterns, condition),
-  });
+  const problems = new Map<string, string>();
   if (draft.url.trim() === "") problems.set("webhook.url", "Enter the URL that receives the events.");
   if (patterns.length === 0) problems.set("types", "Choose at least one event type.");
   else if (problemsOf(filterOf(patterns)).length > 0)
@@ -108,43 +94,20 @@ function Form({ types, type, back, ...props }: FormProps) {
 
   const isChat = draft.format === WebhookFormat.TEMPLATE;
   const open = (name: string): void => navigate(endpointHref(name), { replace: true });
-  const save = useMutation({
-    gcTime: 0,
-    async mutationFn(): Promise<{ name: string; newSecret: string }> {
-      if (original === undefined) {
-        const created = await api.subscriptions.createSubscription({
-          subscriptionId: draft.id,
-          subscription,
-          secret,
-        });
-        // Chat tools do not verify signatures.
-        return {
-          name: created.subscription?.name ?? "",
-          newSecret: isChat || secret !== "" ? "" : created.secret,
-        };
-      }
-      await api.subscriptions.updateSubscription({
-        subscription: { ...subscription, name: original.name, etag: original.etag },
-        updateMask: { paths: ["description", "filter", "webhook"] },
-      });
-      return { name: original.name, newSecret: "" };
-    },
-    onSuccess({ name, newSecret }) {
-      if (newSecret !== "") return;
-      toast("Endpoint saved.");
-      open(name);
-    },
+  const form = useSubscriptionForm({
+    original,
+    draft: { ...draft, filter: filterOf(patterns, condition) },
+    setDraft,
+    paths: ["description", "filter", "webhook"],
+    problems,
+    // Chat tools do not verify signatures.
+    needsSecret: !isChat,
+    done: "Endpoint saved.",
+    onSaved: open,
   });
-  const fields: FieldsProps = {
-    draft,
-    isNew: original === undefined,
-    stored: webhookOf(original),
-    change: (changes) => setDraft((current) => ({ ...current, ...changes })),
-    errorAt: (path) => (isChecked ? problems.get(path) : undefined) ?? violationAt(save.error, path),
-  };
+  const { fields, saved } = form;
   const { change, errorAt } = fields;
-  const violations = (weirErrorOf(save.error)?.violations ?? []).map(({ description }) => description);
-  const messages = isChecked && problems.size > 0 ? [...problems.values()] : violations;
+  const messages = form.problems.length > 0 ? form.problems : form.violations;
   const template = useDebounced(draft.template) || draft.template;
   const sample = withExamples(types).find((each) => includesType(patterns, each.type));
   const [hasAdvanced] = useState(
@@ -156,15 +119,7 @@ function Form({ types, type, back, ...props }: FormProps) {
   );
   return (
     <div className="admin-split">
-      <form
-        className="stack"
-        noValidate
-        onSubmit={(event) => {
-          event.preventDefault();
-          setChecked(problems.size > 0);
-          if (problems.size === 0 && !save.isPending) save.mutate();
-        }}
-      >
+      <form className="stack" noValidate onSubmit={form.onSubmit}>
         <Panel title="Destination">
           {original === undefined && (
             <Choices
@@ -226,9 +181,9 @@ function Form({ types, type, back, ...props }: FormProps) {
             None of our event types matches {text}.
           </Notice>
         ))}
-        <ErrorNotice error={messages.length > 0 ? messages.join(" ") : save.error} />
+        <ErrorNotice error={messages.length > 0 ? messages.join(" ") : form.error} />
         <div className="row">
-          <Button type="submit" variant="primary" busy={save.isPending}>
+          <Button type="submit" variant="primary" busy={form.isSaving}>
             {original ? "Save changes" : "Add endpoint"}
           </Button>
           <Link className="button button-default" href={back}>
@@ -245,12 +200,8 @@ function Form({ types, type, back, ...props }: FormProps) {
           />
         </Panel>
       )}
-      {save.data?.newSecret && (
-        <SecretDialog
-          secret={save.data.newSecret}
-          help={<VerifyCode />}
-          onDone={() => open(save.data.name)}
-        />
+      {saved?.newSecret && (
+        <SecretDialog secret={saved.newSecret} help={<VerifyCode />} onDone={() => open(saved.name)} />
       )}
     </div>
   );

@@ -1,5 +1,4 @@
 import { type Subscription, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
-import { weirErrorOf } from "#sdk/index.ts";
 import { idOf } from "../../admin/values.tsx";
 import { KINDS, webhookOf } from "../destinations/kinds.ts";
 import { pullDraft } from "../destinations/pull.tsx";
@@ -19,12 +18,6 @@ export interface FieldsProps {
   readonly change: (changes: Partial<Draft>) => void;
   /** The problem with the field at a path such as "webhook.url". */
   readonly errorAt: (path: string) => string | undefined;
-}
-
-/** What the server found wrong with the field at a path such as "webhook.url". */
-export function violationAt(error: unknown, path: string): string | undefined {
-  const violations = weirErrorOf(error)?.violations ?? [];
-  return violations.find(({ field }) => field.replace(/^subscription\./, "").startsWith(path))?.description;
 }
 
 /** The draft of an existing subscription, or an empty one. */

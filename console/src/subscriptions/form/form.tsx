@@ -1,13 +1,11 @@
 import "../../admin/admin.css";
 
 import { useQuery } from "@connectrpc/connect-query";
-import { useMutation } from "@tanstack/react-query";
 import { useId, useState } from "react";
 import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { tenantIdIn } from "#sdk/index.ts";
-import { api } from "../../admin/clients.ts";
 import { idOf } from "../../admin/values.tsx";
 import { useMissingScope } from "../../auth/session.ts";
 import { FilterBox } from "../../filter/filter-box.tsx";
@@ -17,12 +15,12 @@ import { ErrorNotice } from "../../ui/feedback.tsx";
 import { Segmented, TextField } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
-import { toast } from "../../ui/toast.tsx";
-import { type Kind, KINDS, webhookOf } from "../destinations/kinds.ts";
-import { type Draft, draftOf, type FieldsProps, readDraft, violationAt } from "./draft.ts";
+import { type Kind, KINDS } from "../destinations/kinds.ts";
+import { type Draft, draftOf, type FieldsProps } from "./draft.ts";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";
 import { UnknownTypes } from "./unknown-types.tsx";
+import { useSubscriptionForm } from "./use-form.ts";
 import { SecretDialog } from "../secret.tsx";
 
 const CHOICES = Object.entries(KINDS).map(([value, { label }]) => ({ value: value as Kind, label }));
@@ -50,44 +48,20 @@ export default function SubscriptionForm({
 function Form(props: { readonly initial: Draft; readonly original?: Subscription }) {
   const [original] = useState(props.original);
   const [draft, setDraft] = useState(props.initial);
-  const [isChecked, setChecked] = useState(false);
   const [, navigate] = useLocation();
   const formId = useId();
-  const { subscription, secret: existing, problems } = readDraft(draft);
   const { label, Fields, CredentialFields } = KINDS[draft.kind];
   const tenant = original && tenantIdIn(original.name);
   const back = href("/subscriptions", { name: original?.name });
-  const open = (): void =>
-    navigate(href("/subscriptions", { name: original?.name ?? `subscriptions/${draft.id}` }), {
-      replace: true,
-    });
-  const save = useMutation({
-    gcTime: 0,
-    async mutationFn(): Promise<string> {
-      if (original === undefined) {
-        const request = { subscriptionId: draft.id, subscription, secret: existing };
-        const { secret } = await api.subscriptions.createSubscription(request);
-        return existing === "" ? secret : "";
-      }
-      await api.subscriptions.updateSubscription({
-        subscription: { ...subscription, name: original.name, etag: original.etag },
-        updateMask: { paths: ["description", "filter", "retry", draft.kind] },
-      });
-      return "";
-    },
-    onSuccess(secret) {
-      if (secret !== "") return;
-      toast("Subscription saved.");
-      open();
-    },
-  });
-  const fields: FieldsProps = {
+  const open = (name: string): void => navigate(href("/subscriptions", { name }), { replace: true });
+  const { fields, problems, violations, error, isSaving, saved, onSubmit } = useSubscriptionForm({
+    original,
     draft,
-    isNew: original === undefined,
-    stored: webhookOf(original),
-    change: (changes) => setDraft((current) => ({ ...current, ...changes })),
-    errorAt: (path) => (isChecked ? problems.get(path) : undefined) ?? violationAt(save.error, path),
-  };
+    setDraft,
+    paths: ["description", "filter", "retry", draft.kind],
+    done: "Subscription saved.",
+    onSaved: open,
+  });
   return (
     <Page
       title={original ? "Edit" : "New subscription"}
@@ -103,7 +77,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
             variant="primary"
             scope="subscriptions.write"
             disabledReason={useMissingScope("events.read")}
-            busy={save.isPending}
+            busy={isSaving}
           >
             {original ? "Save changes" : "Create subscription"}
           </Button>
@@ -111,18 +85,12 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
       }
     >
       <ErrorNotice
-        error={isChecked && problems.size > 0 ? new Error("Correct the marked fields below.") : save.error}
+        error={
+          problems.length > 0 ? "Correct the marked fields below." : (error ?? (violations.join(" ") || null))
+        }
       />
       <div className="admin-split">
-        <form
-          id={formId}
-          className="stack"
-          onSubmit={(event) => {
-            event.preventDefault();
-            setChecked(problems.size > 0);
-            if (problems.size === 0) save.mutate();
-          }}
-        >
+        <form id={formId} className="stack" onSubmit={onSubmit}>
           <EventFields {...fields} isForTenant={tenant !== undefined} />
           <Panel
             title={original ? `${label} destination` : "Destination"}
@@ -144,7 +112,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
         </form>
         <Preview draft={draft} tenant={tenant} />
       </div>
-      {save.data && <SecretDialog secret={save.data} onDone={open} />}
+      {saved?.newSecret && <SecretDialog secret={saved.newSecret} onDone={() => open(saved.name)} />}
     </Page>
   );
 }

@@ -1,0 +1,99 @@
+import { useMutation } from "@tanstack/react-query";
+import { type SyntheticEvent, useState } from "react";
+
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "#sdk/index.ts";
+import { api } from "../../admin/clients.ts";
+import { useIsUnedited } from "../../ui/form-error.tsx";
+import { toast } from "../../ui/toast.tsx";
+import { webhookOf } from "../destinations/kinds.ts";
+import { type Draft, type FieldsProps, readDraft } from "./draft.ts";
+
+interface FormOptions {
+  /** The subscription to update. Without it, one is created. */
+  readonly original: Subscription | undefined;
+  readonly draft: Draft;
+  readonly setDraft: (update: (current: Draft) => Draft) => void;
+  /** The fields that an update writes. */
+  readonly paths: string[];
+  /** What the page itself found wrong, by field path. */
+  readonly problems?: ReadonlyMap<string, string>;
+  /** Whether the user needs to see a generated signing secret. Default: true. */
+  readonly needsSecret?: boolean;
+  /** The toast shown on success. */
+  readonly done: string;
+  /** Called on success, unless there is a new secret to show first. */
+  readonly onSaved: (name: string) => void;
+}
+
+/** Checks and saves a subscription, for the console's form and the portal's. */
+export function useSubscriptionForm(options: FormOptions) {
+  const { original, draft, setDraft, paths, needsSecret = true } = options;
+  const [isChecked, setChecked] = useState(false);
+  const { subscription, secret, problems: unreadable } = readDraft(draft);
+  const problems = new Map([...unreadable, ...(options.problems ?? [])]);
+  const save = useMutation({
+    gcTime: 0,
+    async mutationFn(): Promise<{ name: string; newSecret: string }> {
+      if (original === undefined) {
+        const request = { subscriptionId: draft.id, subscription, secret };
+        const created = await api.subscriptions.createSubscription(request);
+        const newSecret = needsSecret && secret === "" ? created.secret : "";
+        return { name: created.subscription?.name ?? "", newSecret };
+      }
+      await api.subscriptions.updateSubscription({
+        subscription: { ...subscription, name: original.name, etag: original.etag },
+        updateMask: { paths },
+      });
+      return { name: original.name, newSecret: "" };
+    },
+    onSuccess({ name, newSecret }) {
+      if (newSecret !== "") return;
+      toast(options.done);
+      options.onSaved(name);
+    },
+  });
+
+  const { destination, ...common } = subscription;
+  const values = { ...common, [draft.kind]: destination.value, subscriptionId: draft.id, secret };
+  const isUnedited = useIsUnedited(save.error, values);
+  const violations = (weirErrorOf(save.error)?.violations ?? [])
+    .map(({ field, description }) => ({ path: field.replace(/^subscription\./, ""), description }))
+    .filter(({ path }) => isUnedited((all) => valueAt(all, path)));
+  const fields: FieldsProps = {
+    draft,
+    isNew: original === undefined,
+    stored: webhookOf(original),
+    change: (changes) => setDraft((current) => ({ ...current, ...changes })),
+    errorAt: (path) =>
+      (isChecked ? problems.get(path) : undefined) ??
+      violations.find((each) => each.path.startsWith(path))?.description,
+  };
+  return {
+    fields,
+    /** What keeps the form from being sent, once the user has tried. */
+    problems: isChecked ? [...problems.values()] : [],
+    /** What the server found wrong with the fields that have not been edited since. */
+    violations: violations.map(({ description }) => description),
+    /** Why saving failed, until any field is edited. */
+    error: isUnedited() ? save.error : null,
+    isSaving: save.isPending,
+    saved: save.data,
+    onSubmit: (event: SyntheticEvent): void => {
+      event.preventDefault();
+      setChecked(problems.size > 0);
+      if (problems.size === 0 && !save.isPending) save.mutate();
+    },
+  };
+}
+
+/** The value at a field path such as "webhook.max_in_flight" or "retry.delays[2]", or the nearest one that contains it. */
+function valueAt(values: object, path: string): unknown {
+  let value: unknown = values;
+  for (const name of path.replace(/\[.*/s, "").split(".")) {
+    const key = name.replaceAll(/_(.)/g, (_, letter: string) => letter.toUpperCase());
+    if (typeof value !== "object" || value === null || !Object.hasOwn(value, key)) break;
+    value = (value as Record<string, unknown>)[key];
+  }
+  return value;
+}
