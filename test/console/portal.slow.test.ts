@@ -1,105 +1,21 @@
-import { randomBytes } from "node:crypto";
-import { once } from "node:events";
-import { createServer } from "node:http";
-import { type AddressInfo } from "node:net";
 import { type Page } from "playwright-core";
 import { Webhook } from "standardwebhooks";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
-import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { EVENT_TYPES } from "../../examples/demo/event-types.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
-import { type Clients, createClients } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
 import { button, confirm, expectText, review, rows } from "./admin.ts";
-import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+import { CAPTURED, PLACED, reviewPortal, usePortal } from "./portal.ts";
+import { HOSTILE_HTML } from "./support.ts";
 
-const LOGO = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 28 28"><rect width="28" height="28" rx="8" fill="#7048e8"/><path d="M8 20l6-12 6 12" fill="none" stroke="#fff" stroke-width="3"/></svg>`;
-const [PLACED, CAPTURED] = ["com.acme.order.placed", "com.acme.payment.captured"];
-
-/** The operator's site. It has the logo, and a page that frames the address in its query and notes its messages. */
-const site = createServer(({ url = "" }, response) => {
-  if (url === "/logo.svg") return void response.writeHead(200, { "content-type": "image/svg+xml" }).end(LOGO);
-  const source = new URL(url, "http://site").searchParams.get("frame") ?? "";
-  response
-    .writeHead(200, { "content-type": "text/html" })
-    .end(
-      `<iframe src="${source}"></iframe><script>onmessage = ({ data }) => (document.title = data.type)</script>`,
-    );
-});
-await once(site.listen(0, "127.0.0.1"), "listening");
-const SITE = `http://127.0.0.1:${(site.address() as AddressInfo).port}`;
-
-const suite = useConsole({
-  env: {
-    WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
-    WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8",
-    WEIR_PORTAL_NAME: "Acme",
-    WEIR_PORTAL_LOGO_URL: `${SITE}/logo.svg`,
-    WEIR_PORTAL_COLOR: "#7048e8",
-    WEIR_PORTAL_RETURN_URL: `${SITE}/settings`,
-    WEIR_PORTAL_FRAME_ORIGINS: SITE,
-  },
-});
-let operator: Clients;
-beforeAll(async () => {
-  if (suite.weir === undefined) return;
-  operator = createClients(suite.weir.baseUrl, await suite.weir.token());
-  for (const [type, { schema, example, ...rest }] of Object.entries(EVENT_TYPES)) {
-    const texts = { schema: JSON.stringify(schema), example: JSON.stringify(example) };
-    await operator.eventTypes.updateEventType({
-      eventType: { name: `eventTypes/${type}`, ...rest, ...texts },
-    });
-  }
-}, 60_000);
-afterAll(() => site[Symbol.asyncDispose]());
-
-async function openPortal(tenant: string, path = "", readOnly = false): Promise<Page> {
-  const { portalUrl } = await operator.tenants.createTenantToken({ parent: `tenants/${tenant}`, readOnly });
-  return suite.visit(portalUrl.replace("/#", `/${path}#`), SITE);
-}
-
-async function send(tenant: string, type: string, ...ids: readonly string[]): Promise<void> {
-  const data = `{"total":119.99,"number":12345678901234567890,"note":${JSON.stringify(HOSTILE_HTML)}}`;
-  const attributes = { tenant, type, source: "/shop", datacontenttype: "application/json" };
-  const events = ids.map((id) => toMessage(sketch({ ...attributes, id, subject: `orders/${id}` }, data)));
-  await operator.ingest.batchCreateEvents({ events, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
-}
-
-/** Adds an endpoint that gives up after one attempt if it gets a 4xx status. Returns its name. */
-async function addEndpoint(tenant: string, description: string, url: string, filter = ""): Promise<string> {
-  const destination = { case: "webhook", value: { url, format: WebhookFormat.JSON } } as const;
-  const { subscription } = await operator.subscriptions.createSubscription({
-    parent: `tenants/${tenant}`,
-    subscriptionId: description.toLowerCase(),
-    subscription: { description, filter, destination },
-  });
-  return subscription!.name;
-}
-
-const countOf = (parent: string, state: DeliveryState) =>
-  expect.poll(async () => (await operator.deliveries.listDeliveries({ parent, state })).deliveries.length);
+const { SITE, suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal();
 
 function verified(receiver: Receiver, secret: string | null): unknown {
   const { body, headers } = receiver.requests.at(-1)!;
   return new Webhook(secret!).verify(body, headers as Record<string, string>);
-}
-
-/** Reviews a view, which must not name Weir or its internals, nor be wider than a phone. */
-async function reviewPortal(page: Page, name: string): Promise<void> {
-  await review(page, `portal-${name}`);
-  // A request is shown as it is sent, with Weir's user agent.
-  const internals = page
-    .getByText(/weir|kafka|\blane|circuit|subscription/i)
-    .and(page.locator(":not(pre, pre *)"));
-  expect(await internals.allInnerTexts()).toEqual([]);
-  await page.setViewportSize({ width: 375, height: 800 });
-  await expect.poll(() => page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(375);
-  await screenshot(page, `portal-${name}-phone`);
-  await page.setViewportSize({ width: 1440, height: 900 });
 }
 
 const openSection = (page: Page, name: string) =>
@@ -124,7 +40,11 @@ describe("a tenant", () => {
     await button(page, "Add endpoint").click();
     await expect.poll(() => page.getByLabel("Endpoint URL").getAttribute("aria-invalid")).toBe("true");
     await reviewPortal(page, "form");
+    await page.getByLabel("Name", { exact: true }).fill("Live");
+    expect(await page.getByLabel("Endpoint URL").getAttribute("aria-invalid")).toBe("true");
     await page.getByLabel("Endpoint URL").fill(receiver.url);
+    await expect.poll(() => page.getByLabel("Endpoint URL").getAttribute("aria-invalid")).toBe("false");
+    expect(await page.getByRole("alert").count()).toBe(0);
     await page.keyboard.press("Enter");
     const secret = await secretOf(page);
     await reviewPortal(page, "secret");
@@ -149,7 +69,7 @@ describe("a tenant", () => {
     await button(page, "Save changes").click();
     await button(page, "Pause").click();
     await expectText(page, "This endpoint is paused.");
-    const { subscriptions } = await operator.subscriptions.listSubscriptions({ parent: "tenants/initech" });
+    const { subscriptions } = await operator().subscriptions.listSubscriptions({ parent: "tenants/initech" });
     expect(subscriptions).toMatchObject([
       {
         filter: `(type = "${PLACED}" OR type = "${CAPTURED}") AND data.total > 100`,
@@ -213,12 +133,13 @@ describe("a tenant", () => {
     await button(page, "Retry now").click();
     await expectText(page, "HTTP 200");
     await page.getByRole("link", { name: "Production" }).click();
-    await button(page, "Resend failed…").waitFor();
+    await button(page, "Send missed…").waitFor();
     await reviewPortal(page, "endpoint");
-    await button(page, "Resend failed…").click();
+    await button(page, "Send missed…").click();
+    await button(page, "Review plan").click();
     await expectText(page, "We will resend 2 failed deliveries.");
     await reviewPortal(page, "resend");
-    await button(page, "Resend").click();
+    await button(page, "Send").click();
     await countOf(name, DeliveryState.DELIVERED).toBe(3);
   });
 
@@ -275,11 +196,48 @@ describe("a link", () => {
     await reviewPortal(page, "read-only");
   });
 
+  it("that replaces an expired one returns to the same page, unless it is another tenant's or names its own", async () => {
+    const linkFor = (tenant: string) => operator().tenants.createTenantToken({ parent: `tenants/${tenant}` });
+    let link = await linkFor("returner");
+    const page = await suite.visit(`${SITE}/?frame=${encodeURIComponent(link.portalUrl)}`, SITE);
+    const frame = page.frameLocator("iframe");
+    const requested: string[] = [];
+    page.on("request", (request) => requested.push(request.url()));
+    const address = () => page.frames()[1]!.url().split("/portal/")[1];
+    /** Lets the token run out on a filtered list, and answers the message as the operator's page would. */
+    async function renew(tenant: string, path = ""): Promise<void> {
+      await frame.getByRole("link", { name: "Deliveries" }).click();
+      await button(frame, "Failed").click();
+      await page.evaluate(`document.title = ""`);
+      await operator().tenants.deleteTenantToken({ name: link.token!.name });
+      await expect.poll(() => page.title(), { timeout: 70_000 }).toBe("weir.portal.expired");
+      link = await linkFor(tenant);
+      const source = JSON.stringify(link.portalUrl.replace("/#", `/${path}#`));
+      await page.evaluate(`document.querySelector("iframe").src = ${source}`);
+    }
+
+    await renew("returner");
+    await expectText(frame, "No failed deliveries");
+    expect(address()).toBe("deliveries?state=failed");
+    await renew("stranger");
+    await expectText(frame, "No endpoints yet");
+    expect(address()).toBe("");
+    await renew("stranger", "reference");
+    await frame.getByRole("heading", { name: "Reference", exact: true }).waitFor();
+    await renew("stranger", "reference");
+    await expectText(frame, "No failed deliveries");
+
+    const lasting = await page
+      .frames()[1]!
+      .evaluate<string>("JSON.stringify(localStorage) + document.cookie");
+    expect([lasting, ...requested.map((url) => url.split("#")[0])].join()).not.toContain("weir_tt_");
+  });
+
   it("that has stopped working says so, tells the page around it, and leads back to the operator", async () => {
-    const { portalUrl, token } = await operator.tenants.createTenantToken({ parent: "tenants/leaver" });
+    const { portalUrl, token } = await operator().tenants.createTenantToken({ parent: "tenants/leaver" });
     const page = await suite.visit(`${SITE}/?frame=${encodeURIComponent(portalUrl)}`, SITE);
     await expectText(page.frameLocator("iframe"), "No endpoints yet");
-    await operator.tenants.deleteTenantToken({ name: token!.name });
+    await operator().tenants.deleteTenantToken({ name: token!.name });
     await expect.poll(() => page.title(), { timeout: 70_000 }).toBe("weir.portal.expired");
     await page.goto(portalUrl);
     await expectText(page, "This link has expired");
@@ -301,7 +259,11 @@ it("an operator finds a tenant, its subscription and its events, and opens its p
   await page.getByRole("link", { name: "stark" }).click();
   await button(page, "Edit").click();
   await page.getByLabel("Display name").fill("Stark Industries");
+  await page.getByLabel("Subscriptions", { exact: true }).fill("10001");
+  await button(page, "Save changes").click();
+  await expectText(page.getByRole("alert"), "Must be from 0 to 10000");
   await page.getByLabel("Subscriptions", { exact: true }).fill("1");
+  await expect.poll(() => page.getByRole("alert").count()).toBe(0);
   await button(page, "Save changes").click();
   const opened = page.context().waitForEvent("page");
   await button(page, "Open portal").click();

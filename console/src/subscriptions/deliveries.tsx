@@ -2,7 +2,12 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Send } from "lucide-react";
 import { type ReactNode } from "react";
 
-import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import {
+  type Delivery,
+  DeliveryService,
+  DeliveryState,
+  type ListDeliveriesRequest,
+} from "#gen/weir/v1/delivery_pb.ts";
 import { LIVE } from "../admin/clients.ts";
 import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
@@ -66,8 +71,12 @@ export function DeliveryFilters({ except = [] }: { readonly except?: readonly De
   );
 }
 
+/** The conditions of a list, besides the state and the webhook-id in the URL. It has only those that are set. */
+export type DeliveryFilter = Partial<Pick<ListDeliveriesRequest, "eventType" | "since" | "until">>;
+
 interface DeliveriesProps {
   readonly parent: string;
+  readonly filter?: DeliveryFilter;
   readonly columns?: readonly Column<Delivery>[];
   /** The address of a delivery's page. Default: this page, with the delivery's name. */
   readonly hrefOf?: (name: string) => string;
@@ -76,15 +85,15 @@ interface DeliveriesProps {
 }
 
 /** The deliveries of a subscription, newest first. */
-export function Deliveries({ parent, columns = COLUMNS, hrefOf, children }: DeliveriesProps) {
+export function Deliveries({ parent, filter = {}, columns = COLUMNS, hrefOf, children }: DeliveriesProps) {
   const [chosen] = useUrlState("state");
   const [webhookId] = useUrlState("webhook-id");
   const state = STATES.find(({ value }) => value === chosen)?.state ?? DeliveryState.UNSPECIFIED;
   const query = useQuery(
     DeliveryService.method.listDeliveries,
-    { parent, state, webhookId, pageToken: usePageToken() },
-    // This search reads many deliveries, so it is not repeated.
-    webhookId === "" ? LIVE : { retry: false },
+    { ...filter, parent, state, webhookId, pageToken: usePageToken() },
+    // These searches can read many deliveries, so they are not repeated.
+    webhookId === "" && filter.eventType === undefined ? LIVE : { retry: false },
   );
   const hrefWith = useHrefWith();
   return (
@@ -98,7 +107,9 @@ export function Deliveries({ parent, columns = COLUMNS, hrefOf, children }: Deli
             rowKey={({ name }) => name}
             rowHref={({ name }) => hrefOf?.(name) ?? hrefWith({ name })}
             empty={
-              webhookId !== "" ? (
+              Object.keys(filter).length > 0 ? (
+                <EmptyState icon={Send} title="No delivery matches these filters" />
+              ) : webhookId !== "" ? (
                 <EmptyState icon={Send} title={`No ${chosen} delivery has this webhook-id`} />
               ) : state === DeliveryState.UNSPECIFIED ? (
                 <EmptyState icon={Send} title="No deliveries yet">

@@ -1,5 +1,7 @@
+import { useLocation } from "wouter";
+
 import { type Subscription, type SubscriptionHealth } from "#gen/weir/v1/subscription_pb.ts";
-import { useHrefWith } from "../admin/navigation.tsx";
+import { href, useParams } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { Time } from "../ui/time.tsx";
 import { formatBacklog, formatFailed, hasRecentFailures } from "./status.tsx";
@@ -12,7 +14,8 @@ interface DeliveryStatsProps {
 /** A subscription's backlog, failures and last success, for an element with the class "stats". */
 export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
   const { oldestPendingTime, lastSuccessTime } = health;
-  const hrefWith = useHrefWith();
+  const [path] = useLocation();
+  const name = useParams().get("name") ?? undefined;
   return (
     <>
       <Stat
@@ -32,7 +35,7 @@ export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
         label="Failed"
         value={formatFailed(subscription)}
         tone={hasRecentFailures(health) ? "danger" : undefined}
-        href={hrefWith({ state: "failed", tab: undefined, page: undefined, "webhook-id": undefined })}
+        href={href(path, { name, state: "failed" })}
         note={
           health.lastFailureTime ? (
             <>

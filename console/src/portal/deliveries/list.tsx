@@ -7,6 +7,7 @@ import { plural } from "../../lib/format.ts";
 import { href, useUrlState } from "../../lib/url-state.ts";
 import { Deliveries, DeliveryBadge, DeliveryFilters, lastResultOf } from "../../subscriptions/deliveries.tsx";
 import { subscriptionOf } from "../../subscriptions/names.ts";
+import { Notice } from "../../ui/feedback.tsx";
 import { Select } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { type Column } from "../../ui/table.tsx";
@@ -14,7 +15,9 @@ import { Time } from "../../ui/time.tsx";
 import { AccountContext, IfWritable } from "../account.tsx";
 import { endpointLabel } from "../endpoints/labels.tsx";
 import { ResendButton } from "../endpoints/resend.tsx";
+import { ResendProgress } from "../endpoints/resend-progress.tsx";
 import { useEndpoints } from "../queries.ts";
+import { TypeAndDays, useDeliveryFilter } from "./filters.tsx";
 
 const ENDPOINT: Column<Delivery> = {
   header: "Endpoint",
@@ -79,6 +82,7 @@ export default function DeliveriesPage() {
       description="Every event that we sent to an endpoint, and its response."
       actions={actions}
     >
+      {current && <ResendProgress endpoint={current} />}
       <DeliveryList endpoint={chosen} />
     </Page>
   );
@@ -87,18 +91,25 @@ export default function DeliveriesPage() {
 /** A searchable list of deliveries. `endpoint` is its name, or "" for all. */
 export function DeliveryList({ endpoint }: { readonly endpoint: string }) {
   const account = use(AccountContext);
+  const { filter, problem } = useDeliveryFilter();
   return (
     <>
       <div className="admin-toolbar">
         <DeliveryFilters except={[DeliveryState.CANCELLED, DeliveryState.COALESCED]} />
       </div>
-      <Deliveries
-        parent={endpoint || `${account.name}/subscriptions/-`}
-        columns={COLUMNS.filter((column) => endpoint === "" || column !== ENDPOINT)}
-        hrefOf={(name) => href("/delivery", { name })}
-      >
-        An endpoint gets the events that happen after it was added.
-      </Deliveries>
+      <TypeAndDays />
+      {problem === undefined ? (
+        <Deliveries
+          filter={filter}
+          parent={endpoint || `${account.name}/subscriptions/-`}
+          columns={COLUMNS.filter((column) => endpoint === "" || column !== ENDPOINT)}
+          hrefOf={(name) => href("/delivery", { name })}
+        >
+          An endpoint gets the events that happen after it was added.
+        </Deliveries>
+      ) : (
+        <Notice tone="danger">{problem}</Notice>
+      )}
     </>
   );
 }

@@ -24,6 +24,7 @@ import { DeliveryList } from "../deliveries/list.tsx";
 import { EndpointActions } from "./actions.tsx";
 import { addressOf, EndpointBadge, endpointLabel } from "./labels.tsx";
 import { ResendButton } from "./resend.tsx";
+import { ResendProgress } from "./resend-progress.tsx";
 import { labelOf, selectionOf } from "./selection.ts";
 
 /** One endpoint: its health, settings and deliveries. */
@@ -54,6 +55,7 @@ export default function EndpointPage() {
                   <ResendButton endpoint={endpoint} />
                 </IfWritable>
               </div>
+              <ResendProgress endpoint={endpoint} />
               <DeliveryList endpoint={name} />
             </>
           )
@@ -137,10 +139,11 @@ function Problem({ endpoint }: { readonly endpoint: Subscription }) {
   return (
     <Notice tone="danger" action={retry}>
       <strong>
-        Every request has failed since <Time value={health.failingSince} />.
+        Every delivery attempt has failed since <Time value={health.failingSince} />.
       </strong>{" "}
       {health.lastError && `Last error: ${health.lastError.replace(/\.?$/, ".")} `}
-      {health.backlog > 0n && "We keep retrying."}
+      {health.backlog > 0n && "We keep retrying. "}
+      Examples do not count as deliveries.
     </Notice>
   );
 }

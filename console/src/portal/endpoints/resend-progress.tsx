@@ -1,0 +1,77 @@
+import { useEffect } from "react";
+
+import { type Recovery, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { ActionButton } from "../../admin/action-button.tsx";
+import { api } from "../../admin/clients.ts";
+import { queryClient } from "../../api/client.ts";
+import { formatCount, plural, toMs } from "../../lib/format.ts";
+import { queuedBy } from "../../subscriptions/recoveries.tsx";
+import { formatBacklog } from "../../subscriptions/status.tsx";
+import { Notice } from "../../ui/feedback.tsx";
+import { Time } from "../../ui/time.tsx";
+import { IfWritable } from "../account.tsx";
+import { useLatestRecovery } from "../queries.ts";
+
+const SHOWN_AFTER_END_MS = 15 * 60_000;
+
+/** How far sending an endpoint what it missed has come, while that runs and for a while afterwards. */
+export function ResendProgress({ endpoint }: { readonly endpoint: Subscription }) {
+  const recovery = useLatestRecovery(endpoint.name);
+  if (recovery === undefined) return null;
+  if (recovery.endTime && Date.now() - toMs(recovery.endTime) > SHOWN_AFTER_END_MS) return null;
+  return (
+    <div role="status">
+      {recovery.state === RecoveryState.RUNNING ? (
+        <Running recovery={recovery} />
+      ) : (
+        <Ended recovery={recovery} endpoint={endpoint} />
+      )}
+    </div>
+  );
+}
+
+function Running({ recovery }: { readonly recovery: Recovery }) {
+  const { name, error, waitingFor } = recovery;
+  const queued = queuedBy(recovery);
+  const stop = (
+    <IfWritable>
+      <ActionButton
+        size="small"
+        run={() => api.deliveries.cancelRecovery({ name })}
+        warning="The deliveries that are already queued will still be sent."
+        done="Stopped."
+      >
+        Stop
+      </ActionButton>
+    </IfWritable>
+  );
+  return (
+    <Notice tone={error === "" ? "info" : "warning"} action={stop}>
+      <strong>
+        {queued === 0n
+          ? "Finding what the endpoint missed."
+          : `Queuing what the endpoint missed: ${formatCount(queued)} so far.`}
+      </strong>{" "}
+      {error || waitingFor || "You can leave this page."}
+    </Notice>
+  );
+}
+
+function Ended({ recovery, endpoint }: { readonly recovery: Recovery; readonly endpoint: Subscription }) {
+  // The backlog and the list were read before the end, and would contradict this notice.
+  useEffect(() => void queryClient.invalidateQueries(), [recovery.name]);
+  const queued = plural(queuedBy(recovery), "missed event");
+  const next = endpoint.state === SubscriptionState.ACTIVE ? "" : " Resume the endpoint to send them.";
+  return (
+    <Notice tone="neutral">
+      <strong>
+        {recovery.state === RecoveryState.CANCELLED ? "Stopped after queuing" : "Queued"} {queued}{" "}
+        <Time value={recovery.endTime} relative />.
+      </strong>{" "}
+      {endpoint.health?.backlog
+        ? `Deliveries still waiting: ${formatBacklog(endpoint)}.${next}`
+        : "No delivery is waiting."}
+    </Notice>
+  );
+}
