@@ -29,21 +29,24 @@ interface Subscriber {
 
 const CONNECT_TIMEOUT_MS = 5_000;
 const RETRY_MS = 1_000;
+/** A connection that only listens cannot tell a quiet database from a lost one, and TCP keepalive ends at a proxy. */
+const PING_MS = 10_000;
 /** A pooler's mode rarely changes. */
 const UNSUPPORTED_RETRY_MS = 60_000;
 
 /**
- * Logs one warning per outage. Behind a transaction pooler it warns and does not listen, because the backend would pass
- * to other clients.
+ * Replaces a connection that stops answering, and logs one warning per outage. Behind a transaction pooler it warns
+ * and does not listen, because the backend would pass to other clients.
  *
  * @param url of a primary. Replicas do not support LISTEN.
  */
-export function createListener(url: string, log: Logger): Listener {
+export function createListener(url: string, log: Logger, pingMs: number = PING_MS): Listener {
   const listeners = new Set<Subscriber>();
   let client: pg.Client | undefined;
   /** Settles when the connection's last statement has ended. */
   let lastStatement: Promise<void>;
-  let retry: NodeJS.Timeout | undefined;
+  /** Starts the next ping while there is a connection, and otherwise the next attempt to connect. */
+  let timer: NodeJS.Timeout | undefined;
   let hasWarned = false;
 
   /** Runs a step after the earlier ones, unless the connection is lost by then. */
@@ -64,18 +67,28 @@ export function createListener(url: string, log: Logger): Listener {
     });
   }
 
+  function pingLater(): void {
+    timer = setTimeout(() => {
+      enqueue(async (connection) => {
+        await connection.query("select 1");
+        if (client === connection) pingLater();
+      });
+    }, pingMs).unref();
+  }
+
   function onLost(connection: pg.Client, error?: unknown): void {
     if (client !== connection) return;
     disconnect();
     if (!hasWarned) log.warn("Cannot receive PostgreSQL notifications; relying on polling", { error });
     hasWarned = true;
     const delayMs = error instanceof UnsupportedDatabaseError ? UNSUPPORTED_RETRY_MS : RETRY_MS;
-    retry = setTimeout(connect, delayMs).unref();
+    timer = setTimeout(connect, delayMs).unref();
   }
 
   function disconnect(): void {
     const connection = client;
     client = undefined;
+    clearTimeout(timer);
     // Ending a connection that is broken or was never established may fail.
     connection?.end().catch(() => undefined);
   }
@@ -101,6 +114,7 @@ export function createListener(url: string, log: Logger): Listener {
         throw new UnsupportedDatabaseError("LISTEN does not work through a pooler in transaction mode.");
     });
     for (const listener of listeners) listen(listener);
+    pingLater();
   }
 
   function add(listener: Subscriber): void {
@@ -114,7 +128,6 @@ export function createListener(url: string, log: Logger): Listener {
     if (!listeners.delete(listener)) return;
     if (listeners.size === 0) {
       hasWarned = false;
-      clearTimeout(retry);
       disconnect();
     } else if (![...listeners].some(({ channel }) => channel === listener.channel))
       enqueue((connection) => connection.query(`unlisten ${listener.channel}`));

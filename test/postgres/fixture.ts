@@ -91,7 +91,7 @@ export interface Proxy extends AsyncDisposable {
   readonly url: string;
   /** Closes every connection and stops listening. */
   cut(): Promise<void>;
-  /** Accepts connections again. */
+  /** Serves new connections again, after `cut` or `silence`. Those that were silenced stay silent. */
   restore(): Promise<void>;
   /** Keeps accepting connections, but forwards nothing in either direction. */
   silence(): void;
@@ -107,6 +107,7 @@ export async function createProxy(url: string): Promise<Proxy> {
   const target = new URL(url);
   const sockets = new Set<Socket>();
   let silent = false;
+  const silenced = new WeakSet<Socket>();
   let breakpoint: { text: string; when: "before" | "after" } | undefined;
   const server = createServer((client) => {
     const upstream = connect(Number(target.port), target.hostname);
@@ -121,7 +122,7 @@ export async function createProxy(url: string): Promise<Proxy> {
     }
     let breakOnResponse = false;
     client.on("data", (chunk) => {
-      if (silent) return;
+      if (silent || silenced.has(client)) return;
       if (breakpoint !== undefined && chunk.includes(`${breakpoint.text}\0`)) {
         const { when } = breakpoint;
         breakpoint = undefined;
@@ -132,7 +133,7 @@ export async function createProxy(url: string): Promise<Proxy> {
     });
     upstream.on("data", (chunk) => {
       if (breakOnResponse) client.destroy();
-      else if (!silent) client.write(chunk);
+      else if (!silent && !silenced.has(client)) client.write(chunk);
     });
   });
   const listen = async (port: number): Promise<void> => {
@@ -154,7 +155,11 @@ export async function createProxy(url: string): Promise<Proxy> {
   return {
     url: proxied,
     cut,
-    restore: () => listen(port),
+    async restore() {
+      if (silent) for (const socket of sockets) silenced.add(socket);
+      silent = false;
+      if (!server.listening) await listen(port);
+    },
     silence: () => (silent = true),
     breakAt: (text, when) => (breakpoint = { text, when }),
     [Symbol.asyncDispose]: cut,

@@ -5,6 +5,7 @@ import type pg from "pg";
 import { expect, test, vi } from "vitest";
 
 import { classify, QueryTimeoutError } from "#postgres/db/errors.ts";
+import { createListener } from "#postgres/db/listener.ts";
 import { countConnections, probe, sharePool } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
@@ -188,3 +189,18 @@ test("listeners share one connection, hear only their own channel, and all resum
   }
   await expect.poll(connections).toBe(0);
 });
+
+test("a listener replaces a connection that has gone silent", async () => {
+  await using proxy = await createProxy(suite.url);
+  const heard: (string | undefined)[] = [];
+  const listener = createListener(proxy.url, silentLogger, 50).on("news", (payload) => heard.push(payload));
+  listener.open();
+  using _closing = { [Symbol.dispose]: () => listener.close() };
+  await expect.poll(() => heard).toEqual([undefined]);
+
+  proxy.silence();
+  await proxy.restore();
+  await expect.poll(() => heard.length, { timeout: 25_000 }).toBeGreaterThan(1);
+  await suite.db.pool.query("notify news, 'a'");
+  await expect.poll(() => heard).toContain("a");
+}, 60_000);
