@@ -215,6 +215,8 @@ export interface Consumer {
    * an unavailable log, a missing topic and failed logins (see `unhealthyReason`). Call it once.
    */
   run(signal: AbortSignal): Promise<void>;
+  /** Cuts draining short: aborts the running handlers now. Call it only after the signal of `run` was aborted. */
+  abortHandlers(): void;
   /**
    * Discards what is buffered for a partition once its running handler call ends, and continues from the offset that
    * `assigned` then returns. Does nothing if the partition is not assigned.

@@ -22,6 +22,8 @@ export interface Database extends AsyncDisposable {
   readonly listener: Listener;
   /** The one notifier of a channel on the main pool, so that the notifications of all callers are batched together. */
   readonly notifierOf: (channel: string) => Notifier;
+  /** Closes the main pool's connections without waiting for the server, which fails their statements. It stays usable. */
+  readonly dropConnections: () => void;
   /** Present if this is a share of another database's pool. See {@link sharePool}. */
   readonly share?: Share;
   /** Starts a transaction's span if it is sampled. Absent if tracing is off. */
@@ -113,6 +115,8 @@ export function createDatabase(options: DatabaseOptions): Database {
   };
   const pool = createPool(options.poolSize, options.connectTimeoutMs, options.statementTimeoutMs);
   const probes = options.probes ?? createPool(1, PROBE_TIMEOUT_MS, PROBE_TIMEOUT_MS);
+  const clients = new Set<pg.Client>();
+  pool.on("connect", (client) => clients.add(client)).on("remove", (client) => clients.delete(client));
   const close = async (): Promise<void> => {
     const closed = Promise.all([pool.end(), probes === options.probes || probes.end()]);
     const timeout = delay(CLOSE_TIMEOUT_MS, "timeout", { ref: false });
@@ -128,6 +132,9 @@ export function createDatabase(options: DatabaseOptions): Database {
     notifierOf(channel) {
       if (!notifiers.has(channel)) notifiers.set(channel, createNotifier(pool, channel));
       return notifiers.get(channel)!;
+    },
+    dropConnections() {
+      for (const client of clients) client.connection.stream.destroy();
     },
     ...(options.tracer && { startSpan: spansOf(options.tracer, url) }),
     [Symbol.asyncDispose]: () => (closing ??= close()),

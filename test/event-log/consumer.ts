@@ -242,7 +242,10 @@ export function describeConsumer(harness: LogHarness): void {
       await expect.poll(() => admin.committedOffsets(consuming.group, topic)).toEqual(new Map([[0, 5n]]));
     });
 
-    test("aborts a handler when draining takes too long", async ({ expect }) => {
+    test.for([
+      { when: "draining takes too long", drainMs: 100, isAsked: false },
+      { when: "it is asked to cut draining short", drainMs: 3_600_000, isAsked: true },
+    ])("aborts a handler when $when", async ({ drainMs, isAsked }, { expect }) => {
       const topic = await harness.topic(1);
       await publish(topic, 1, 0, 1);
       const started = Promise.withResolvers<void>();
@@ -257,10 +260,12 @@ export function describeConsumer(harness: LogHarness): void {
             );
           },
         },
-        { drainMs: 100 },
+        { drainMs },
       );
       await started.promise;
-      await consuming.stop();
+      const stopped = consuming.stop();
+      if (isAsked) consuming.consumer.abortHandlers();
+      await stopped;
       expect(consuming.values()).toEqual([]);
       expect(await admin.committedOffsets(consuming.group, topic)).toEqual(new Map());
     });

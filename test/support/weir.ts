@@ -108,7 +108,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
 
   let server = await run("server", { WEIR_PORT: "0" });
   stack.defer(() => server.stop());
-  const log = (): ReturnType<Weir["log"]> => linesOf(server.logFile);
+  const log = (): ReturnType<Weir["log"]> => logOf(server);
   const port = (): unknown =>
     log().find(({ message, on }) => message === "Listening" && on === "port")?.["port"];
   await untilReady(server, () => port() !== undefined, { timeoutMs: START_TIMEOUT_MS });
@@ -164,9 +164,9 @@ async function isReady(baseUrl: string): Promise<boolean> {
   return status === "ready";
 }
 
-/** Skips partial lines left by a kill, and Node's warnings, which are not JSON. */
-function linesOf(file: string): Readonly<Record<string, unknown>>[] {
-  return readFileSync(file, "utf8")
+/** The lines of a process's log so far. Skips partial lines left by a kill, and Node's warnings, which are not JSON. */
+export function logOf({ logFile }: Child): Readonly<Record<string, unknown>>[] {
+  return readFileSync(logFile, "utf8")
     .split("\n")
     .flatMap((line) => {
       try {

@@ -9,6 +9,8 @@ export interface ControlWatch {
   readonly control: GroupControl | undefined;
   /** Resolves at the next change of `control`. */
   readonly change: Promise<void>;
+  /** Reads it now. Returns whether that succeeded. */
+  poll(): Promise<boolean>;
   /** Polls until the signal is aborted. */
   run(signal: AbortSignal): Promise<void>;
 }
@@ -32,11 +34,11 @@ export function createControlWatch({ db, group, log }: ControlWatchOptions): Con
   let changed = Promise.withResolvers<void>();
   let isUnavailable = false;
 
-  async function poll(): Promise<void> {
+  async function poll(): Promise<boolean> {
     try {
       const read = await readControl(db, group);
       isUnavailable = false;
-      if (read.revision === control?.revision) return;
+      if (read.revision === control?.revision) return true;
       control = read;
       changed.resolve();
       changed = Promise.withResolvers();
@@ -47,6 +49,7 @@ export function createControlWatch({ db, group, log }: ControlWatchOptions): Con
         });
       isUnavailable = true;
     }
+    return !isUnavailable;
   }
 
   return {
@@ -56,6 +59,7 @@ export function createControlWatch({ db, group, log }: ControlWatchOptions): Con
     get change() {
       return changed.promise;
     },
+    poll,
     async run(signal) {
       listening.open();
       while (!signal.aborted) {

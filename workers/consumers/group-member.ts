@@ -16,6 +16,7 @@ import { type Logger } from "#runtime/log.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
 import { createControlWatch } from "./control-watch.ts";
+import { createOutage, OUTAGE_LIMIT_MS } from "./outage.ts";
 
 /** The progress that a member reports. */
 export interface MemberWork extends Pick<MemberReport, "generation" | "records"> {
@@ -54,6 +55,8 @@ const REPORT_POLL_MS = { changing: 200, stable: 1_000 };
 /** How often it reports even if nothing has changed. */
 const HEARTBEAT_MS = 3_000;
 
+const CUT_OFF = `this worker has been unable to write to PostgreSQL for over ${OUTAGE_LIMIT_MS / 1_000} s`;
+
 const EVENTS: Readonly<Record<DesiredState, MemberEvent>> = {
   RUNNING: "RUN",
   PAUSED: "PAUSE",
@@ -70,11 +73,13 @@ const STATE_LABELS: Readonly<Record<Exclude<DesiredState, "RUNNING">, string>> =
 /**
  * Joins and leaves the group according to its desired state, and reports this member's state to the database. It does
  * not join until it has read the desired state. After that, it follows the last known state while the database is
- * unavailable.
+ * unavailable. If that lasts, it leaves the group so that other workers get its partitions, and rejoins when a report
+ * succeeds.
  */
 export function createGroupMember(options: GroupMemberOptions): GroupMember {
   const { db, group, worker, createConsumer, work, onLeft, log } = options;
   const watch = createControlWatch(options);
+  const outage = createOutage();
   const moved = createWakeup();
   const startedAt = Date.now();
   let state: MemberState = "STARTING";
@@ -88,18 +93,26 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
     moved.notify();
   }
 
-  /** Consumes until the group receives a command or the signal is aborted. */
+  /** Consumes until the group receives a command, the member is cut off, or the signal is aborted. */
   async function consume(signal: AbortSignal): Promise<void> {
     const leaving = new AbortController();
     const initialControl = watch.control;
     consumer = createConsumer();
     const left = consumer.run(AbortSignal.any([signal, leaving.signal])).then(() => true);
-    for (let hasLeft = false; !hasLeft;) {
+    for (let hasLeft = false, isAbandoned = false; !hasLeft;) {
       const { change, control } = watch;
       if (control !== undefined) move(EVENTS[control.desired]);
       // Leave even if the desired state is RUNNING again, because the offsets may have been moved in between.
       if (control !== initialControl) leaving.abort();
-      hasLeft = await Promise.race([left, change.then(() => false)]);
+      if (outage.isCutOff && !isAbandoned) {
+        isAbandoned = true;
+        log.warn(`Leaving the group, because ${CUT_OFF}`, { group });
+        leaving.abort();
+        // The work in flight cannot finish. A statement on a silent connection would hold up both leaving and resuming.
+        consumer.abortHandlers();
+        db.dropConnections();
+      }
+      hasLeft = (await Promise.race([left, change, outage.change])) === true;
     }
     move("LEFT");
     onLeft();
@@ -116,16 +129,15 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
     });
     while (!signal.aborted) {
       const { change, control } = watch;
-      if (control?.desired === "RUNNING") {
+      const shouldRun = control?.desired === "RUNNING";
+      if (shouldRun && !outage.isCutOff) {
         await consume(signal);
         continue;
       }
-      if (control !== undefined) {
-        move(EVENTS[control.desired]);
-        // There is no consumer to wait for.
-        move("LEFT");
-      }
-      await Promise.race([change, stopped]);
+      if (control !== undefined) move(EVENTS[control.desired]);
+      // There is no consumer to wait for.
+      if (control !== undefined && !shouldRun) move("LEFT");
+      await Promise.race([change, outage.change, stopped]);
     }
   }
 
@@ -163,8 +175,12 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
       if (text !== reported || performance.now() - reportedAt >= HEARTBEAT_MS) {
         try {
           await reportMember(db, now);
+          // The group may have been paused meanwhile, and must not be joined then.
+          if (outage.isCutOff && !(await watch.poll())) throw new Error("The desired state is not known.");
           [reported, reportedAt] = [text, performance.now()];
+          outage.succeeded();
         } catch (error) {
+          outage.failed(now.records);
           log.debug("Could not report the member's state", { error });
         }
       }
@@ -177,6 +193,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
     get unhealthyReason() {
       if (watch.control === undefined) return `the desired state of group ${group} is not known yet`;
       if (watch.control.desired !== "RUNNING") return undefined;
+      if (outage.isCutOff) return `out of group ${group}, because ${CUT_OFF}`;
       return consumer === undefined ? "about to join the group" : consumer.unhealthyReason;
     },
     get note() {

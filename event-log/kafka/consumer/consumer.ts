@@ -84,12 +84,16 @@ export function createConsumer(
     log.info("Partitions assigned", { partitions });
   }
 
+  function abortHandlers(): void {
+    for (const reader of owned) reader.abort();
+  }
+
   /** Lets running handlers finish and commits their offsets, up to the drain timeout. */
   async function drain(): Promise<void> {
     for (const reader of owned) reader.stop();
     const ended = Promise.all(owned.map((reader) => reader.ended)).then(committer?.flush);
     if (await endsWithin(ended, drainMs)) return;
-    for (const reader of owned) reader.abort();
+    abortHandlers();
     if (await endsWithin(ended, ABORT_GRACE_MS)) return;
     log.error("Leaving the group while a handler is still running", {
       waitedMs: drainMs + ABORT_GRACE_MS,
@@ -161,6 +165,7 @@ export function createConsumer(
 
   return {
     run,
+    abortHandlers,
     reopen: (partition) => readers.get(partition)?.reopen(),
     get unhealthyReason() {
       if (membershipProblem !== undefined) return membershipProblem;
