@@ -18,6 +18,8 @@ export interface Keyring {
   decrypt(ciphertext: Uint8Array, subscriptionId: string): object;
   /** The bytes that start every ciphertext made with the first key; undefined if there is no key. */
   readonly currentKeyId: Uint8Array | undefined;
+  /** The same for each key. They do not reveal the keys. */
+  readonly keyIds: readonly Uint8Array[];
 }
 
 // A ciphertext is: key id, nonce, AES-256-GCM tag, encrypted JSON.
@@ -34,6 +36,7 @@ export function createKeyring(keys: readonly string[]): Keyring {
   const [current] = ring;
   return {
     currentKeyId: current?.id,
+    keyIds: ring.map(({ id }) => id),
     encrypt(secrets, subscriptionId) {
       if (current === undefined)
         throw new SecretKeyError(

@@ -292,3 +292,18 @@ tests:
             exp_annotations:
               summary: "A delivery has waited 7h 0m 0s."
               runbook_url: docs/operations.md#a-subscription-is-failing
+
+  - name: each kind of misconfigured worker has its own alert
+    interval: 1m
+    input_series:
+      - { series: 'weir_deliveries_misconfigured_workers{cause="secret_keys"}', values: "0x20" }
+      - { series: 'weir_deliveries_misconfigured_workers{cause="clock"}', values: "0x9 2x10" }
+    alert_rule_test:
+      - { alertname: WeirWorkerMisconfigured, eval_time: 12m, exp_alerts: [] }
+      - alertname: WeirWorkerMisconfigured
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, cause: clock }
+            exp_annotations:
+              summary: "Workers that cannot sign webhooks correctly: 2. Cause: clock."
+              runbook_url: docs/operations.md#a-worker-is-misconfigured

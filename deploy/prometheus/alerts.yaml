@@ -133,6 +133,14 @@ groups:
           summary: "No worker is maintaining the database."
           runbook_url: docs/operations.md#a-worker-is-missing
 
+      - alert: WeirWorkerMisconfigured
+        expr: max by (cause) (weir_deliveries_misconfigured_workers) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Workers that cannot sign webhooks correctly: {{ $value }}. Cause: {{ $labels.cause }}."
+          runbook_url: docs/operations.md#a-worker-is-misconfigured
+
   - name: weir-outbox
     rules:
       - alert: WeirOutboxUnavailable

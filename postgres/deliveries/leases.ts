@@ -3,12 +3,13 @@ import { type Lane } from "#core/deliveries/lane.ts";
 import { type PushDestination, type PushSubscription } from "#core/subscriptions/subscription.ts";
 
 import { microsSql } from "../db/columns.ts";
-import { count, eq, gt, sql } from "../db/drizzle.ts";
+import { eq } from "../db/drizzle.ts";
 import { type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { deliveryWorkers } from "../schema/tables/deliveries.ts";
 import { IS_PUSH, toDestination } from "../schema/destination.ts";
+import { KEY_ID } from "../subscriptions/missing-keys.ts";
 import { unattempted } from "./probe.ts";
 import { type QueuePosition } from "./position.ts";
 
@@ -71,12 +72,17 @@ export const QUEUE_FRONTS = `front as (
 )`;
 
 const SWEEP = `
-with recursive ${QUEUE_FRONTS}
+with recursive ${QUEUE_FRONTS}, live as materialized (
+  select name, key_ids from delivery.worker where alive_until > now()
+)
 select
-  array(select name from delivery.worker where alive_until > now()) as workers,
-  coalesce(json_agg(json_build_array(
-    subscription, (select revision from delivery.subscription where key = subscription), ${microsSql("due_at")}::text, position::text
+  array(select name from live) as workers,
+  coalesce(json_agg((
+    select json_build_array(
+      key, revision, ${microsSql("due_at")}::text, position::text, array(select name from live where ${KEY_ID} <> all(key_ids)))
+    from delivery.subscription where key = front.subscription
   )), '[]') as due,
+  date_part('epoch', statement_timestamp()) * 1000 as time,
   date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000 as "elapsedMs"
 from front
 where due_at <= now()
@@ -94,6 +100,8 @@ export interface DueQueue {
   readonly revision: number;
   /** Its first due delivery. */
   readonly front: QueuePosition;
+  /** The live workers that lack the key to its secrets. */
+  readonly lackingKey: readonly string[];
 }
 
 /** What a pass over all unfinished work found. */
@@ -102,20 +110,25 @@ export interface Sweep {
   readonly workers: readonly string[];
   /** The due queues that the worker holds or could claim. */
   readonly due: readonly DueQueue[];
+  /** PostgreSQL's time, in milliseconds since 1970. */
+  readonly time: number;
   /** How long PostgreSQL worked on it. */
   readonly elapsedMs: number;
 }
 
+type DueRow = [key: number, revision: number, time: string, position: string, lackingKey: string[]];
+
 /** Looks at the front of every queue that has unfinished deliveries. */
 export async function sweepQueues(db: Database, { workerId, leaseMs }: Claimant): Promise<Sweep> {
-  const { rows } = await db.pool.query<Omit<Sweep, "due"> & { due: [number, number, string, string][] }>({
+  const { rows } = await db.pool.query<Omit<Sweep, "due"> & { due: DueRow[] }>({
     name: "deliveries.sweep",
     text: SWEEP,
     values: [workerId, leaseMs, Date.now()],
   });
-  const due = rows[0]!.due.map(([key, revision, time, position]) => ({
+  const due = rows[0]!.due.map(([key, revision, time, position, lackingKey]) => ({
     key,
     revision,
+    lackingKey,
     front: { time: BigInt(time), position: BigInt(position) },
   }));
   return { ...rows[0]!, due };
@@ -211,24 +224,27 @@ export async function renewQueues(
 }
 
 const ANNOUNCE = `
-insert into delivery.worker (name, alive_until, leases_on_demand) values ($1, ${leaseEnd("$2")}, true)
-on conflict (name) do update set alive_until = excluded.alive_until`;
+insert into delivery.worker (name, alive_until, leases_on_demand, key_ids, clock_offset_ms)
+values ($1, ${leaseEnd("$2")}, true, $3, $4)
+on conflict (name) do update set alive_until = excluded.alive_until, clock_offset_ms = excluded.clock_offset_ms`;
+
+/** What a worker tells the others, and the servers, about itself. */
+export interface Announcement extends Claimant {
+  /** The ids of its WEIR_SECRET_KEYS. */
+  readonly keyIds: readonly Uint8Array[];
+  readonly clock: { readonly offsetMs: number };
+}
 
 /** Announces that a worker is alive for the length of a lease, without waiting for the pool. */
-export async function announceWorker(db: Database, { workerId, leaseMs }: Claimant): Promise<void> {
-  await db.probes.query({ name: "deliveries.announce", text: ANNOUNCE, values: [workerId, leaseMs] });
+export async function announceWorker(
+  db: Database,
+  { workerId, leaseMs, keyIds, clock }: Announcement,
+): Promise<void> {
+  const values = [workerId, leaseMs, keyIds, clock.offsetMs];
+  await db.probes.query({ name: "deliveries.announce", text: ANNOUNCE, values });
 }
 
 /** Removes a stopping worker, so that the others take its share at once. */
 export async function signOff(db: Database, worker: string): Promise<void> {
   await orm(db.probes).delete(deliveryWorkers).where(eq(deliveryWorkers.name, worker));
-}
-
-/** The number of live workers that have the deliver role. */
-export async function countDeliveryWorkers(db: Database): Promise<number> {
-  const [row] = await orm(db.pool)
-    .select({ count: count() })
-    .from(deliveryWorkers)
-    .where(gt(deliveryWorkers.aliveUntil, sql`now()`));
-  return row!.count;
 }

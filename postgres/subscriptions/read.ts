@@ -3,6 +3,7 @@ import { type SubscriptionState } from "#core/subscriptions/subscription.ts";
 import { and, count, eq, gt, isNull, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { MISSING_KEY, type MissingKey, unsignableAmong } from "./missing-keys.ts";
 import { type SubscriptionRow } from "./queue.ts";
 import { deliveries, failureSummaries, queues, subscriptions } from "../schema/tables/deliveries.ts";
 import {
@@ -22,6 +23,8 @@ export interface SubscriptionView {
   readonly failures: typeof failureSummaries.$inferSelect | null;
   /** The worker whose lease is current. */
   readonly worker: string | null;
+  /** Set if a live worker cannot sign it. Tenants are not told. */
+  readonly missingKey: MissingKey | null;
   /** Counting deliveries stopped at this number. */
   readonly countLimit: number;
   /** Unfinished deliveries. */
@@ -64,8 +67,10 @@ function needsAttention(among: SQL | undefined, restriction: Restriction): SQL {
     among === undefined
       ? sql`true`
       : sql`subscription = any(array(select key from ${subscriptions} where ${among} and deleted_at is null))`;
+  const unsignable = restriction.tenant === undefined ? sql`${unsignableAmong(among)} union all` : sql``;
   return sql`(${subscriptions.state} = 'DISABLED' or ${subscriptions.state} = 'ACTIVE' and (
     ${subscriptions.destination} -> 'missingCredentials' is not null or ${subscriptions.key} in (
+    ${unsignable}
     select subscription from delivery.queue
     where ${isInSet} and (failing_since is not null or lane = 'SLOW' or circuit ->> 'state' <> 'CLOSED')
     union all
@@ -85,7 +90,7 @@ export function withoutDeliveries(
     failed: 0,
     lastFailure: null,
   };
-  return { subscription, queue, failures: null, worker: null, ...counts };
+  return { subscription, queue, failures: null, worker: null, missingKey: null, ...counts };
 }
 
 /** Returns a subscription without its health, or undefined if there is none. */
@@ -208,6 +213,7 @@ async function selectViews(
       queue: queues,
       failures: failureSummaries,
       worker: sql<string | null>`case when ${queues.leaseUntil} > now() then ${queues.owner} end`,
+      missingKey: sql<MissingKey | null>`${sql.raw(restriction.tenant === undefined ? MISSING_KEY : "null")}`,
       backlog: countIn(sql`state in ('PENDING', 'RETRYING')`),
       oldestPending: sql`least(${oldestIn("PENDING")}, ${oldestIn("RETRYING")})`.mapWith(
         deliveries.createdAt,

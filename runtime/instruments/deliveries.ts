@@ -25,6 +25,7 @@ export interface DeliveryGauges {
   "weir.deliveries.failed": BySubscriptionState;
   "weir.deliveries.workers": Unlabelled;
   "weir.tenants.subscribed": Unlabelled;
+  "weir.deliveries.misconfigured_workers": { readonly cause: "secret_keys" | "clock" };
   "weir.webhook.slots": { readonly lane: "fast" | "slow" };
 }
 
@@ -53,7 +54,7 @@ export const DELIVERY_HISTOGRAMS: Instruments<DeliveryHistograms, { readonly buc
 export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   "weir.subscriptions": {
     unit: "{subscription}",
-    help: "The operator's own subscriptions, by state. The next four gauges leave out tenants' too. Every server reports the same totals for this gauge and the next six, so aggregate them with max.",
+    help: "The operator's own subscriptions, by state. The next four gauges leave out tenants' too. Every server reports the same totals for this gauge and the next seven, so aggregate them with max.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.subscriptions.open_circuits": {
@@ -85,6 +86,11 @@ export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
     unit: "{tenant}",
     help: "1 if any tenant has a subscription, otherwise 0.",
     labels: {},
+  },
+  "weir.deliveries.misconfigured_workers": {
+    unit: "{worker}",
+    help: "Live workers with the deliver role that are misconfigured. secret_keys: WEIR_SECRET_KEYS lacks a key that a webhook needs; clock: the clock is over 30 s from PostgreSQL's.",
+    labels: { cause: ["secret_keys", "clock"] },
   },
   "weir.webhook.slots": {
     unit: "{request}",

@@ -1,11 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
 import { describeReadOnly } from "#postgres/db/read-only.ts";
-import { countDeliveryWorkers } from "#postgres/deliveries/leases.ts";
 import {
   hasTenantSubscriptions,
   readStatistics,
   type StateStatistics,
 } from "#postgres/deliveries/statistics.ts";
+import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
 
@@ -19,7 +20,7 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
   const { resources, telemetry, readDatabase: database } = context;
   const log = context.log.scope("deliveries");
   // Unknown values are left out rather than reported stale.
-  let workers: number | undefined;
+  let workers: readonly DeliveryWorker[] | undefined;
   let hasTenants = false;
   let isWorkerMissing = false;
   let states: readonly StateStatistics[] = [];
@@ -35,7 +36,17 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
       telemetry.observe(gauge, () => states.map((row) => [{ state: STATE_LABELS[row.state] }, row[field]])),
     );
   resources.use(
-    telemetry.observe("weir.deliveries.workers", () => (workers === undefined ? [] : [[{}, workers]])),
+    telemetry.observe("weir.deliveries.workers", () => (workers === undefined ? [] : [[{}, workers.length]])),
+  );
+  resources.use(
+    telemetry.observe("weir.deliveries.misconfigured_workers", () =>
+      workers === undefined
+        ? []
+        : [
+            [{ cause: "secret_keys" }, workers.filter(({ lacksKey }) => lacksKey).length],
+            [{ cause: "clock" }, workers.filter(({ clockOffsetMs }) => clockOffsetMs !== 0).length],
+          ],
+    ),
   );
   resources.use(
     telemetry.observe("weir.tenants.subscribed", () =>
@@ -47,9 +58,12 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
     while (!signal.aborted) {
       try {
         hasTenants = await hasTenantSubscriptions(database, signal);
-        [workers, states] = [await countDeliveryWorkers(database), await readStatistics(database, signal)];
+        [workers, states] = [
+          await listDeliveryWorkers(database, signal),
+          await readStatistics(database, signal),
+        ];
         isWorkerMissing =
-          workers === 0 &&
+          workers.length === 0 &&
           (hasTenants || states.some(({ subscriptions }) => subscriptions > 0)) &&
           // Workers cannot announce themselves in a read-only database.
           (await describeReadOnly(context.adminDatabase)) === undefined;

@@ -14,6 +14,7 @@ import { checkCertificate, checkSettings } from "./settings.ts";
 import { checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
 import { checkTokens } from "./tokens.ts";
 import { findUsedLog } from "./used-log.ts";
+import { checkWebhooks } from "./webhooks.ts";
 
 /** Runs every check whose settings are valid, concurrently, and returns the findings in a fixed order. Changes nothing. */
 export async function diagnose(sampleToken: string | undefined): Promise<readonly Finding[]> {
@@ -26,6 +27,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
       diagnosePostgres(config, DATABASE_CHECKS),
     ),
     run("Event store", ["database", "opensearch"], checkStore),
+    run("Webhooks", ["database", "webhooks"], checkWebhooks),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
     run("Kafka", LOG_DIAGNOSIS_SETTINGS, async (config) => diagnoseEventLog(config, await findUsedLog())),
     run("Issuer clock", ["jwt"], checkIssuerClock),

@@ -9,6 +9,7 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { type Problem } from "./problem.ts";
 import { checkStoring, type StoringSources } from "./storing.ts";
 import { checkWebhooks } from "./webhooks.ts";
+import { checkWorkers } from "./workers.ts";
 
 /** Options for {@link createStatusService}. */
 export interface StatusServiceOptions extends StoringSources {
@@ -35,6 +36,7 @@ async function listProblems(sources: StoringSources, signal: AbortSignal): Promi
   const found = await Promise.all([
     checkStoring(sources, signal),
     checkWebhooks(database, signal),
+    checkWorkers(database, signal),
     checkFaults(database, signal),
   ]);
   return found.flat();

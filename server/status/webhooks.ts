@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { countDeliveryWorkers } from "#postgres/deliveries/leases.ts";
 import { findUnattended, MAX_UNATTENDED } from "#postgres/deliveries/unattended.ts";
+import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
 
 import { formatWait, type Problem, STOPPED_AFTER_MS } from "./problem.ts";
 
@@ -22,7 +22,7 @@ export async function checkWebhooks(database: Database, signal: AbortSignal): Pr
   if (oldest === undefined) return [];
   const count = `${queues.length === MAX_UNATTENDED ? "at least " : ""}${queues.length.toLocaleString("en")}`;
   const remedy =
-    (await countDeliveryWorkers(database)) === 0
+    (await listDeliveryWorkers(database, signal)).length === 0
       ? "No worker with the deliver role is alive. Start one, or add deliver to WEIR_WORKER_ROLES."
       : "Read the /readyz and the log of the workers that have the deliver role.";
   return [

@@ -1,6 +1,7 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
 import { describeFailure } from "#core/deliveries/delivery.ts";
+import { describeMissingKey } from "#core/deliveries/misconfiguration.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { driverOf } from "#destinations/index.ts";
@@ -59,7 +60,7 @@ function toHealthMessage(
   view: SubscriptionView,
   context: HandlerContext,
 ): MessageInitShape<typeof SubscriptionHealthSchema> {
-  const { subscription, queue, failures, backlog, failed, countLimit } = view;
+  const { subscription, queue, failures, missingKey, backlog, failed, countLimit } = view;
   const lastErrorAt = failures?.lastErrorAt ?? null;
   const lastError = {
     error: failures?.lastError ?? undefined,
@@ -85,6 +86,11 @@ function toHealthMessage(
       lane: Lane[queue.lane],
       holdTime: holdUntil > Date.now() ? fromMillis(holdUntil) : undefined,
       worker: tenantIdOf(context) === undefined ? (view.worker ?? "") : "",
+    }),
+    ...(missingKey !== null && {
+      failingSince: fromOptionalMicros(queue.failingSince) ?? fromMillis(missingKey.since),
+      lastError: describeMissingKey(missingKey.worker, "this webhook"),
+      lastErrorTime: fromMillis(missingKey.since),
     }),
   };
 }

@@ -52,6 +52,7 @@ function start({ maxInFlight = 10, ordered = false } = {}) {
   const asked = {
     requestRead: vi.fn<DispatcherOptions["requestRead"]>(),
     requestRecord: vi.fn<DispatcherOptions["requestRecord"]>(),
+    onUnsignable: vi.fn<DispatcherOptions["onUnsignable"]>(),
     onClosed: vi.fn<DispatcherOptions["onClosed"]>(),
   };
   let events: SenderEvents;
@@ -231,13 +232,12 @@ describe("a change of the subscription", () => {
     expect(sent).toEqual([1n]);
   });
 
-  it("to secrets that cannot be decrypted stops sending until the next change", () => {
-    const { dispatcher, endpoint } = start();
+  it("to secrets that cannot be decrypted is reported, and gives up the lease without an attempt", () => {
+    const { dispatcher, endpoint, onUnsignable } = start();
     endpoint.hasKey = false;
     dispatcher.configure(revisionOf(2));
-    expect(dispatcher.state.name).toBe("unsignable");
-    dispatcher.confirm(performance.now(), { isRenewed: true, revision: 3 });
-    expect(dispatcher.state.name).toBe("loading");
+    expect(onUnsignable.mock.calls).toMatchObject([[{ revision: 2 }, expect.stringContaining("orders")]]);
+    expect(dispatcher.beginRecord(10)).toMatchObject({ release: true, updates: [] });
   });
 });
 

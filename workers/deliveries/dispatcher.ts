@@ -15,8 +15,8 @@ import { createWriteBuffer, isAwaited } from "./write-buffer.ts";
 
 /**
  * ```
- * sending ◀──▶ loading ◀──▶ unsignable
- *    └────────────┼─────────────┘
+ * sending ◀──▶ loading
+ *    └────────────┤
  *                 ▼
  *              draining ──▶ closed      (and from any state, if the lease is lost)
  * ```
@@ -26,8 +26,6 @@ export type DispatcherState =
   | { readonly name: "sending"; readonly sender: Sender; readonly isOrdered: boolean }
   /** Waits for the subscription's current revision to be read. */
   | { readonly name: "loading" }
-  /** Cannot use the subscription's secrets until an operator fixes the problem. */
-  | { readonly name: "unsignable"; readonly problem: string }
   /** Starts no more requests, and gives up the lease once those in flight are recorded. */
   | { readonly name: "draining" }
   | { readonly name: "closed" };
@@ -43,6 +41,8 @@ export interface DispatcherOptions {
   readonly requestRead: (dispatcher: Dispatcher) => void;
   /** Asks for `beginRecord`: at once if something waits for the record, and otherwise soon. */
   readonly requestRecord: (dispatcher: Dispatcher, isUrgent: boolean) => void;
+  /** It cannot use the subscription's secrets, and is about to drain. */
+  readonly onUnsignable: (subscription: DispatchState["subscription"], problem: string) => void;
   /** @param isDue it may have left due deliveries behind. */
   readonly onClosed: (dispatcher: Dispatcher, isDue: boolean) => void;
 }
@@ -87,7 +87,7 @@ export function createDispatcher(
   lease: QueueLease,
   claimedAt: number,
 ): Dispatcher {
-  const { budget, leaseMs, log, createSender, requestRead, requestRecord, onClosed } = options;
+  const { budget, leaseMs, log, createSender, requestRead, requestRecord, onUnsignable, onClosed } = options;
   const prefetch = createPrefetch(budget);
   const writes = createWriteBuffer(budget);
   // Once the lease has run out, no request starts, but those in flight go on until it may be another worker's. What has
@@ -178,7 +178,8 @@ export function createDispatcher(
         const corrupt = `The secrets of ${name} are corrupt.`;
         const problem = error instanceof SecretKeyError ? error.message : corrupt;
         log.error("A webhook cannot be signed", { subscription: name, reason: problem });
-        return enter({ name: "unsignable", problem });
+        onUnsignable(subscription, problem);
+        return dispatcher.drain();
       }
       // The change may have made waiting deliveries due.
       prefetch.wake();

@@ -9,6 +9,7 @@ import { type WorkerContext } from "../context.ts";
 import { createNoticeTasks } from "../notices/tasks.ts";
 import { createRecoveryTasks } from "../recoveries/tasks.ts";
 import { type Role } from "../role.ts";
+import { createClockCheck } from "./clock-check.ts";
 import { createHousekeeping } from "./housekeeping.ts";
 import { createDeliverRole } from "./role.ts";
 import { createScheduler } from "./scheduler.ts";
@@ -50,6 +51,7 @@ export function deliverFeature(context: WorkerContext): {
     store: context.store,
     destinations,
     lanes,
+    clock: createClockCheck(),
     settings,
     workerId,
     leaseMs,

@@ -1,11 +1,11 @@
 import { type Database } from "#postgres/db/pool.ts";
-import { announceWorker, type Claimant, renewQueues } from "#postgres/deliveries/leases.ts";
+import { type Announcement, announceWorker, renewQueues } from "#postgres/deliveries/leases.ts";
 import { announceSubscriptionChange } from "#postgres/subscriptions/wakeups.ts";
 
 import { type Dispatcher } from "./dispatcher.ts";
 import { type Recorder } from "./recorder.ts";
 
-export interface HeartbeatOptions extends Claimant {
+export interface HeartbeatOptions extends Announcement {
   readonly db: Database;
   readonly dispatchers: ReadonlyMap<number, Dispatcher>;
   readonly recorder: Recorder;

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type TenantLimits } from "#core/tenants/limits.ts";
+import { describeClock } from "#core/deliveries/misconfiguration.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type CreatedDelivery } from "#postgres/deliveries/create.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
@@ -10,6 +11,7 @@ import { announceSubscriptionChange, wakeQueues } from "#postgres/subscriptions/
 import { type Logger } from "#runtime/log.ts";
 
 import { createPeriodicTask } from "../periodic.ts";
+import { createAssignment } from "./assignment.ts";
 import { createMemoryBudget } from "./memory-budget.ts";
 import { createDispatcher, type Dispatcher, type DispatcherOptions } from "./dispatcher.ts";
 import { createHeartbeat } from "./heartbeat.ts";
@@ -51,14 +53,13 @@ const SWEEP_REST_FACTOR = 20;
 const MAX_SWEEP_REST_MS = 10_000;
 
 export function createScheduler(options: SchedulerOptions): Scheduler {
-  const { db, log, workerId, leaseMs, drainMs } = options;
+  const { db, log, clock, workerId, leaseMs, drainMs } = options;
   const dispatchers = new Map<number, Dispatcher>();
-  /** The workers that divide the webhooks by key, in order. Empty before the first sweep. */
-  let workers: readonly string[] = [];
+  const assignment = createAssignment(workerId);
   let isStopping = false;
   const allClosed = Promise.withResolvers<void>();
 
-  const isOwn = (key: number): boolean => !isStopping && workers[key % workers.length] === workerId;
+  const isOwn = (key: number): boolean => !isStopping && assignment.isOwn(key);
 
   const budget = createMemoryBudget(() => reader.task.wake());
   const recorder = createRecorder(db, { leaseMs, tenantLimits: options.tenantLimits }, log);
@@ -79,6 +80,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     createSender: (loaded, events) => createSender(options, loaded, events),
     requestRead: (dispatcher) => reader.read(dispatcher),
     requestRecord: (dispatcher, isUrgent) => recorder.record(dispatcher, isUrgent),
+    onUnsignable: ({ key, revision }, problem) => assignment.setAside(key, revision, problem),
     onClosed({ lease: { id: key } }, isDue) {
       dispatchers.delete(key);
       if (isDue && !wake(key)) wakeQueues(db, [key]);
@@ -96,8 +98,11 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   }
 
   async function sweep(signal: AbortSignal): Promise<void> {
+    const askedAt = performance.now();
     const found = await sweepQueues(db, options);
-    workers = [...new Set([workerId, ...found.workers])].toSorted();
+    // No webhook is this worker's before the first sweep, so none is sent before the clock is checked.
+    clock.observe(found.time, askedAt);
+    assignment.update(found, (key) => dispatchers.has(key));
     for (const [key, dispatcher] of dispatchers) if (!isOwn(key)) dispatcher.drain();
     for (const { key, revision, front } of found.due) {
       const dispatcher = dispatchers.get(key);
@@ -140,7 +145,8 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
 
   const intervalMs = Math.min(1_000, leaseMs / 10);
   const sweeping = createPeriodicTask("Looking for due deliveries", intervalMs, log, sweep);
-  const beat = createHeartbeat({ ...options, dispatchers, recorder, isStopping: () => isStopping });
+  const { keyIds } = options.destinations.keyring;
+  const beat = createHeartbeat({ ...options, keyIds, dispatchers, recorder, isStopping: () => isStopping });
   const heartbeat = createPeriodicTask("Renewing the leases of webhooks", intervalMs, log, beat);
 
   return {
@@ -163,9 +169,8 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     },
     get problems() {
       return [
-        ...[...dispatchers.values()].flatMap(({ state }) =>
-          state.name === "unsignable" ? state.problem : [],
-        ),
+        ...(clock.offsetMs === 0 ? [] : [describeClock(workerId, clock.offsetMs)]),
+        ...assignment.problems,
         ...[heartbeat, ...recorder.tasks].flatMap(({ error }) => error ?? []),
       ];
     },

@@ -13,6 +13,7 @@ import { type DispatchState } from "#postgres/deliveries/leases.ts";
 import { type ProbeRequest } from "#postgres/deliveries/probe.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
+import { type ClockCheck } from "./clock-check.ts";
 import { createEndpointHealth, type HealthSettings } from "./endpoint-health.ts";
 import { type SlotPool, slotsFor } from "./slots.ts";
 
@@ -26,6 +27,7 @@ export interface SenderSettings extends HealthSettings {
 export interface SenderOptions {
   readonly destinations: Destinations;
   readonly lanes: Readonly<Record<Lane, SlotPool>>;
+  readonly clock: ClockCheck;
   readonly settings: SenderSettings;
   readonly telemetry: Telemetry;
 }
@@ -93,6 +95,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     const probe = health.circuit.state !== "CLOSED";
     pacer.started(now, lane === "SLOW" ? Math.min(perSecond, settings.slowPerSecond) : perSecond);
     lanes[lane].acquire(holder, slots);
+    const isClockWrong = options.clock.offsetMs !== 0;
     const sending = post(
       webhookId(subscription.uid, delivery.source, delivery.eventId, occurredAt(stored)),
       stored,
@@ -102,6 +105,9 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     const sent = await sending.result;
     if (inFlight.delete(sending)) {
       const attempt = { ...sent.attempt, probe };
+      // The receiver may have rejected only the signature's time.
+      if (isClockWrong && attempt.outcome === "REJECTED" && attempt.httpStatus !== undefined)
+        attempt.outcome = "RETRYABLE";
       health.observe(delivery, attempt, sent.retryAfterMs);
       tracker.finished(attempt.durationMs);
       telemetry.record("weir.webhook.duration", { outcome: attempt.outcome }, attempt.durationMs / 1_000);

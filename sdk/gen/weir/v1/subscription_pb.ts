@@ -441,6 +441,9 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
    * Every attempt that ended after this time has failed. It is never before last_success_time, and is absent if the last
    * attempt succeeded. Requests of TestSubscription do not count.
    *
+   * Except for a tenant token, it is also set while a worker lacks the key to the webhook's secrets, even if other
+   * workers send it. last_error then names that worker.
+   *
    * @generated from field: google.protobuf.Timestamp failing_since = 5;
    */
   failingSince?: Timestamp | undefined;

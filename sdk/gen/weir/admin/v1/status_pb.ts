@@ -56,8 +56,8 @@ export const ListProblemsResponseSchema: GenMessage<ListProblemsResponse> = /*@_
  */
 export type Problem = Message<"weir.admin.v1.Problem"> & {
   /**
-   * The part of Weir: "postgresql", "events topic", "storing", "webhooks", or a worker's role, such as "maintain role".
-   * More may be added.
+   * The part of Weir: "postgresql", "events topic", "storing", "webhooks", "secret keys", "clock", or a worker's role, such
+   * as "maintain role". More may be added.
    *
    * @generated from field: string part = 1;
    */
@@ -100,6 +100,7 @@ export const StatusService: GenService<{
    *   group does not count.
    * - Webhooks have been due for a minute, and no worker is sending them. Paused, failing and throttled endpoints, pull
    *   subscriptions and tenants' subscriptions do not count.
+   * - A worker that sends webhooks lacks a key in WEIR_SECRET_KEYS, or its clock is over 30 s from PostgreSQL's.
    * - A worker's background task, such as retention, keeps failing.
    *
    * A backlog that is being worked off is not a problem. Dead letters, failing subscriptions, outboxes and the state of

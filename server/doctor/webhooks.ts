@@ -1,0 +1,46 @@
+import { misconfigurationsOf, MISSING_KEY_REMEDY } from "#core/deliveries/misconfiguration.ts";
+import { createKeyring } from "#destinations/keyring.ts";
+import { createDatabase, type Database } from "#postgres/db/pool.ts";
+import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
+import { listUsedKeys } from "#postgres/subscriptions/missing-keys.ts";
+import { type Config } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
+import { silentLogger } from "#runtime/log.ts";
+
+const TIMEOUT_MS = 5_000;
+
+/** Checks that these settings can decrypt every webhook's secrets, and that the running workers' keys and clocks are right. */
+export async function checkWebhooks({
+  database,
+  webhooks,
+}: Pick<Config, "database" | "webhooks">): Promise<Finding[]> {
+  await using db = createDatabase({
+    url: database.url,
+    poolSize: 1,
+    applicationName: "weir doctor",
+    statementTimeoutMs: TIMEOUT_MS,
+    connectTimeoutMs: TIMEOUT_MS,
+    logger: silentLogger,
+  });
+  // The PostgreSQL checks report a database that is unavailable or not migrated.
+  const findings = await Promise.all(
+    [checkKeys(db, webhooks.secretKeys ?? []), checkWorkers(db)].map((check) => check.catch(() => [])),
+  );
+  return findings.flat();
+}
+
+async function checkKeys(db: Database, keys: readonly string[]): Promise<Finding[]> {
+  const check = "Secret keys";
+  const { keyIds } = createKeyring(keys);
+  const used = await listUsedKeys(db);
+  if (used.length === 0) return [];
+  if (used.every((id) => keyIds.some((own) => Buffer.compare(id, own) === 0)))
+    return [{ check, status: "ok", message: "WEIR_SECRET_KEYS has the key of every webhook." }];
+  const message = "WEIR_SECRET_KEYS lacks a key that some webhooks need.";
+  return [{ check, status: "problem", message, remedy: MISSING_KEY_REMEDY }];
+}
+
+async function checkWorkers(db: Database): Promise<Finding[]> {
+  const found = (await listDeliveryWorkers(db)).flatMap(misconfigurationsOf);
+  return found.map(({ message, remedy }) => ({ check: "Workers", status: "problem", message, remedy }));
+}
