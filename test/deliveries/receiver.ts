@@ -44,7 +44,9 @@ export async function startReceiver(respond: Respond = () => 200): Promise<Recei
       })
       .catch(() => response.destroy());
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  // The test's process can stall. It must not then drop connections, or close idle ones on which a request has arrived.
+  server.keepAliveTimeout = 0;
+  await once(server.listen({ port: 0, host: "127.0.0.1", backlog: 4_096 }), "listening");
   const receiver: Receiver = {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/hook`,
     requests,

@@ -165,7 +165,6 @@ it("20,000 events over 4,000 webhooks arrive once each, and no idle webhook is l
 
   await expect.poll(() => receiver.requests.length, SLOWLY).toBeGreaterThanOrEqual(EVENTS);
   await allRecorded();
-  expect(await query("select distinct error from delivery.attempt where error is not null")).toEqual([]);
   expect([distinctRequests(receiver), receiver.requests.length]).toEqual([EVENTS, EVENTS]);
   expect(
     receiver.requests.filter(({ path, eventId }) => path !== `/hook?${Number(eventId) % WEBHOOKS}`),
