@@ -83,26 +83,25 @@ async function compareRates(
   rounds: number,
   events: number,
 ): Promise<void> {
+  // It runs on from round to round, so that no round finds the leases of the last.
+  let next = 0;
   const drain = (weir: Installation, tenants: number): Promise<Drain> =>
-    drainBacklog(weir, receiver, events, (at) => [
-      "tenant",
-      `t-${(at * (tenants === FEW ? 1 : 7_919)) % tenants}`,
-    ]);
+    drainBacklog(weir, receiver, events, () => ["tenant", `t-${(next++ * 7_919) % tenants}`]);
   const results = await alternate(rounds, {
     few: () => drain(few, FEW),
     many: () => drain(many, FEW),
     edited: () => whileEditing(many, () => drain(many, FEW)),
   });
-  const print = (what: string, drains: readonly Drain[]): void => {
-    const ratio = ratiosOf(drains.map(rateOf), results.few.map(rateOf));
+  const print = (what: string, drains: readonly Drain[], baseline = results.few): void => {
+    const ratio = ratiosOf(drains.map(rateOf), baseline.map(rateOf));
     printRow({
       what: `storing and delivering with 100,000 tenants compared with ${FEW}: ${what}`,
       measured: describeRates(drains.map(rateOf), "deliveries"),
-      baseline: describeRates(results.few.map(rateOf), "deliveries"),
+      baseline: describeRates(baseline.map(rateOf), "deliveries"),
       ratio: describeRatio(ratio),
       target: "≥ 80 %",
       isMet: ratio.median >= 0.8,
-      notes: [describeDrain(drains.at(-1)!), `baseline: ${describeDrain(results.few.at(-1)!)}`],
+      notes: [describeDrain(drains.at(-1)!), `baseline: ${describeDrain(baseline.at(-1)!)}`],
     });
   };
   print(`the events are of ${FEW} tenants`, results.many);
@@ -115,7 +114,8 @@ async function compareRates(
       "MiB",
     );
   printMemory("");
-  print("each event is of another tenant", [await drain(many, MANY)]);
+  const spread = await alternate(rounds, { few: () => drain(few, FEW), many: () => drain(many, MANY) });
+  print("each event is of another tenant", spread.many, spread.few);
   printMemory(", after that");
 }
 
