@@ -109,4 +109,6 @@ export type Endpoint = (webhookId: string, event: OutgoingEvent) => Exchange<Sen
 export interface Sent {
   readonly attempt: Omit<Attempt, "probe">;
   readonly retryAfterMs?: number | undefined;
+  /** As in the HTTP client's result. */
+  readonly isOverloaded?: boolean | undefined;
 }

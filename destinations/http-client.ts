@@ -2,6 +2,7 @@ import { type Agent, type ClientRequest, type IncomingHttpHeaders, type Incoming
 import { type SecureContext } from "node:tls";
 
 import { hostOf } from "./address-policy.ts";
+import { type ConnectionTracker, createConnectionTracker } from "./connection-tracker.ts";
 import { type ConnectOptions, type ConnectorOptions, createConnector, moduleFor } from "./connector.ts";
 import { describeNetworkError, isClosedByPeer } from "./network-errors.ts";
 
@@ -26,6 +27,8 @@ export interface HttpResult {
   /** The start of the response body. */
   readonly preview?: string;
   readonly error?: string;
+  /** It was answered on a new connection while an earlier one was still not accepted, so the server is dropping some. */
+  readonly isOverloaded?: boolean;
 }
 
 /**
@@ -62,6 +65,7 @@ export function createHttpClient(options: HttpClientOptions): HttpClient {
   const ownAgents = new WeakMap<SecureContext, Agent>();
   const targets = new Map<string, URL | string>();
   const running = new Set<Exchange>();
+  const connecting = createConnectionTracker();
 
   /** The parsed URL, or why it is not allowed. The policy may have changed since the URL was stored. */
   function check(url: string): URL | string {
@@ -84,7 +88,7 @@ export function createHttpClient(options: HttpClientOptions): HttpClient {
       const url = check(request.url);
       if (typeof url === "string") return { result: Promise.resolve({ error: url }), abort: () => {} };
       const { secureContext } = request;
-      const started = exchange(url, request, pooledAgent(url.protocol, secureContext), () =>
+      const started = exchange(url, request, connecting, pooledAgent(url.protocol, secureContext), () =>
         createAgent(url.protocol, { keepAlive: false, secureContext }),
       );
       running.add(started);
@@ -104,9 +108,16 @@ export function timeoutError(timeoutMs: number): string {
   return `No response within ${timeoutMs} ms.`;
 }
 
-function exchange(url: URL, request: HttpRequest, pooled: Agent, unpooled: () => Agent): Exchange {
+function exchange(
+  url: URL,
+  request: HttpRequest,
+  connecting: ConnectionTracker,
+  pooled: Agent,
+  unpooled: () => Agent,
+): Exchange {
   const { timeoutMs, previewBytes = PREVIEW_BYTES } = request;
   const { promise: result, resolve } = Promise.withResolvers<HttpResult>();
+  const startedAt = performance.now();
   const chunks: Buffer[] = [];
   let size = 0;
   let outgoing: ClientRequest | undefined;
@@ -121,7 +132,8 @@ function exchange(url: URL, request: HttpRequest, pooled: Agent, unpooled: () =>
     if (!response?.complete || !outgoing!.writableFinished) outgoing?.destroy();
     if (response === undefined) return resolve({ error });
     const preview = size === 0 ? "" : Buffer.concat(chunks, Math.min(size, previewBytes)).toString();
-    resolve({ status: response.statusCode!, headers: response.headers, preview });
+    const isOverloaded = !outgoing!.reusedSocket && connecting.oldest(url.origin) < startedAt;
+    resolve({ status: response.statusCode!, headers: response.headers, preview, isOverloaded });
   }
 
   function read(incoming: IncomingMessage): void {
@@ -136,6 +148,7 @@ function exchange(url: URL, request: HttpRequest, pooled: Agent, unpooled: () =>
   function send(agent: Agent): void {
     const current = moduleFor(url.protocol).request(optionsOf(url, request, agent), read);
     outgoing = current;
+    if (!current.reusedSocket) connecting.track(url.origin, current);
     let readBefore = 0;
     current.on("socket", (socket) => (readBefore = socket.bytesRead));
     current.on("upgrade", (_, socket) => {

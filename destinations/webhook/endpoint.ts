@@ -44,7 +44,7 @@ export function createEndpoint(webhook: PlainWebhook, outbound: Outbound, retry:
     if (destination.handshake) headers.push("webhook-request-origin", origin);
 
     const { result, abort } = request({ method: "POST", headers, body });
-    const sent = result.then(({ status, headers: responseHeaders, preview, error }): Sent => {
+    const sent = result.then(({ status, headers: responseHeaders, preview, error, isOverloaded }): Sent => {
       const retryAfter = responseHeaders?.["retry-after"];
       const { outcome, retryAfterMs } = classifyResponse({ status, retryAfter }, retryStatuses, Date.now());
       const isRedirect = status !== undefined && status >= 300 && status < 400;
@@ -53,6 +53,7 @@ export function createEndpoint(webhook: PlainWebhook, outbound: Outbound, retry:
       return {
         attempt: { time, durationMs, outcome, httpStatus: status, responsePreview: preview, location, error },
         retryAfterMs,
+        isOverloaded,
       };
     });
     return { result: sent, abort };

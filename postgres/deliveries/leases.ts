@@ -143,11 +143,19 @@ with claimed as (
       select due_at <= now() from delivery.delivery where subscription = queue.subscription and due_at is not null
       order by due_at limit 1)
     for no key update skip locked))
-  returning subscription, epoch, circuit, lane
+  returning subscription, epoch, circuit, lane, last_success_at
 )
-select epoch, circuit, lane, found.* from claimed, lateral (
+select epoch, circuit, lane, date_part('epoch', now() - last_success_at) * 1000 as "quietMs", found.* from claimed, lateral (
   select ${SUBSCRIPTION_COLUMNS} from delivery.subscription where key = claimed.subscription offset 0
 ) as found`;
+
+/** A subscription that a worker has just leased. */
+export interface ClaimedQueue {
+  readonly lease: QueueLease;
+  readonly state: DispatchState;
+  /** The time since its last successful attempt. */
+  readonly quietMs: number;
+}
 
 /**
  * Leases those of these subscriptions that Weir sends, are active, have a due delivery, are not on hold, and are not held by
@@ -157,15 +165,16 @@ export async function claimQueues(
   db: Database,
   { workerId, leaseMs }: Claimant,
   keys: readonly number[],
-): Promise<readonly { readonly lease: QueueLease; readonly state: DispatchState }[]> {
-  const { rows } = await db.pool.query<StateRow & { epoch: string }>({
+): Promise<readonly ClaimedQueue[]> {
+  const { rows } = await db.pool.query<StateRow & { epoch: string; quietMs: number | null }>({
     name: "deliveries.claim",
     text: CLAIM,
     values: [workerId, leaseMs, Date.now(), keys],
   });
-  return rows.map(({ epoch, ...row }) => ({
+  return rows.map(({ epoch, quietMs, ...row }) => ({
     lease: { id: row.key, epoch: BigInt(epoch) },
     state: toState(row),
+    quietMs: quietMs ?? Infinity,
   }));
 }
 

@@ -39,7 +39,7 @@ function revisionOf(revision: number, ordered = false): DispatchState {
 }
 
 /** A dispatcher that is sending. The test plays its reader, its recorder and its endpoint. */
-function start({ maxInFlight = 10, ordered = false } = {}) {
+function start({ maxInFlight = 10, ordered = false, isQuiet = false } = {}) {
   const sent: bigint[] = [];
   const inFlight = new Map<bigint, DueDelivery>();
   const endpoint = { probe: undefined as Sender["probe"], lane: "FAST", hasKey: true };
@@ -55,8 +55,10 @@ function start({ maxInFlight = 10, ordered = false } = {}) {
     onUnsignable: vi.fn<DispatcherOptions["onUnsignable"]>(),
     onClosed: vi.fn<DispatcherOptions["onClosed"]>(),
   };
+  const origin = { isFree: true, waiting: 0, acquire: () => origin.isFree, cancel: vi.fn<() => void>() };
   let events: SenderEvents;
   const sender: Sender = {
+    origin,
     configure() {
       if (!endpoint.hasKey) throw new Error("no key");
     },
@@ -79,7 +81,7 @@ function start({ maxInFlight = 10, ordered = false } = {}) {
   };
   const createSender = (_: DispatchState, given: SenderEvents): Sender => ((events = given), sender);
   const options = { ...asked, budget, createSender, leaseMs: LEASE_MS, log: silentLogger };
-  const dispatcher = createDispatcher(options, { id: 1, epoch: 1n }, performance.now());
+  const dispatcher = createDispatcher(options, { id: 1, epoch: 1n }, performance.now(), isQuiet);
   dispatcher.configure(revisionOf(1, ordered));
 
   /** Returns what the dispatcher asked for. */
@@ -104,8 +106,55 @@ function start({ maxInFlight = 10, ordered = false } = {}) {
     return { ...report, ids: report.updates.map(({ delivery }) => delivery.id) };
   }
 
-  return { ...asked, dispatcher, sent, inFlight, endpoint, budget, read, answer, record };
+  return { ...asked, dispatcher, sent, inFlight, endpoint, origin, budget, read, answer, record };
 }
+
+describe("waiting for a server that others use too", () => {
+  it("asks for no read until it has a permit, and then reads its share", () => {
+    const { dispatcher, origin, requestRead, sent, read } = start();
+    read([]);
+    requestRead.mockClear();
+    Object.assign(origin, { isFree: false, waiting: 500 });
+    dispatcher.wake();
+    expect(requestRead).not.toHaveBeenCalled();
+    origin.isFree = true;
+    dispatcher.advance();
+    expect(requestRead).toHaveBeenCalled();
+    expect(read([due(1n)]).limit).toBe(2);
+    expect(sent).toEqual([1n]);
+  });
+
+  it.each(["finds nothing", "is full", "drains"])("returns its permit when it %s", (what) => {
+    const { dispatcher, origin, read } = start({ maxInFlight: 1 });
+    origin.cancel.mockClear();
+    if (what === "drains") dispatcher.drain();
+    else read(what === "is full" ? [due(1n), due(2n)] : []);
+    expect(origin.cancel).toHaveBeenCalled();
+  });
+});
+
+describe("a quiet webhook", () => {
+  it("gives up its lease with the record of its last delivery", () => {
+    const { dispatcher, read, answer, record } = start({ isQuiet: true });
+    read([due(1n), due(2n)]);
+    answer(1n);
+    expect(record()).toMatchObject({ ids: [1n], release: false });
+    answer(2n);
+    expect(record()).toMatchObject({ ids: [2n], release: true });
+    expect(dispatcher.state.name).toBe("closed");
+  });
+
+  it.each([
+    ["the delivery is to be retried", {}, 1_000],
+    ["another is to be retried", { nextDueMs: 1_000 }, undefined],
+    ["more are due", { nextDueMs: 0 }, undefined],
+  ])("keeps its lease if %s", (_, batch, delayMs) => {
+    const { read, answer, record } = start({ isQuiet: true });
+    read([due(1n)], batch);
+    answer(1n, delayMs);
+    expect(record().release).toBe(false);
+  });
+});
 
 describe("reading", () => {
   it("sends in order within the sender's limit, and leaves a delivery out of reads until its outcome is committed", () => {

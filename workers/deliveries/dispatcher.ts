@@ -11,7 +11,7 @@ import { createLeaseTimer } from "./lease-timer.ts";
 import { type MemoryBudget } from "./memory-budget.ts";
 import { createPrefetch } from "./prefetch.ts";
 import { type Sender, type SenderEvents } from "./sender.ts";
-import { createWriteBuffer, isAwaited } from "./write-buffer.ts";
+import { createWriteBuffer, isAwaited, type Write } from "./write-buffer.ts";
 
 /**
  * ```
@@ -81,11 +81,19 @@ export interface Dispatcher {
   close(): void;
 }
 
-/** Returns a dispatcher that is loading. */
+/** The subscriptions that take turns at a server share this many, because what they read waits for their next turn. */
+const MAX_READY_PER_ORIGIN = 1_000;
+
+/**
+ * Returns a dispatcher that is loading.
+ *
+ * @param isQuiet the webhook rarely has a delivery, so the record of the last one gives up the lease too.
+ */
 export function createDispatcher(
   options: DispatcherOptions,
   lease: QueueLease,
   claimedAt: number,
+  isQuiet = false,
 ): Dispatcher {
   const { budget, leaseMs, log, createSender, requestRead, requestRecord, onUnsignable, onClosed } = options;
   const prefetch = createPrefetch(budget);
@@ -118,7 +126,7 @@ export function createDispatcher(
   function advance(): void {
     clearTimeout(nextAdvance);
     if (isDrained()) requestRecord(dispatcher, true);
-    if (state.name !== "sending" || !leaseTimer.isValid) return;
+    if (state.name !== "sending" || !leaseTimer.isValid) return sender?.origin.cancel();
     const waitMs = sendReady(state.sender);
     if (waitMs !== Infinity) nextAdvance = setTimeout(advance, Math.min(waitMs, 60_000)).unref();
     if (state.sender.report().lane !== stored.lane) requestRecord(dispatcher, false);
@@ -129,7 +137,11 @@ export function createDispatcher(
     if (to.probe !== undefined && !prefetch.hasProbe) prefetch.discard();
     for (;;) {
       const waitMs = to.waitMs();
+      const hasWork = prefetch.hasReady || prefetch.isDue;
+      if (waitMs > 0 || !hasWork) to.origin.cancel();
       if (waitMs > 0) return waitMs;
+      // The permit comes before the read, so that the subscriptions that wait for a server do not fill the memory.
+      if (hasWork && !to.origin.acquire()) return Infinity;
       const delivery = prefetch.take();
       if (delivery !== undefined) to.send(delivery);
       const untilRead = readInMs();
@@ -138,6 +150,12 @@ export function createDispatcher(
       if (!prefetch.isDue) to.idle();
       return untilRead > 0 ? untilRead : Infinity;
     }
+  }
+
+  /** Nothing is left to send, read or record after it, and no retry is scheduled. */
+  function isLast({ outcomes }: Write): boolean {
+    if (state.name !== "sending" || state.sender.isPacing || writes.isUrgent) return false;
+    return prefetch.outstanding === outcomes.length && !prefetch.isDue && prefetch.readAt === Infinity;
   }
 
   function onUpdate(update: DeliveryUpdate): void {
@@ -187,10 +205,11 @@ export function createDispatcher(
     },
     beginRead(limit) {
       if (state.name !== "sending" || readInMs() > 0) return undefined;
-      const { probe, inFlight, isOnHold } = state.sender;
+      const { probe, inFlight, isOnHold, origin } = state.sender;
       // A probe is chosen at the last moment, so that it is the newest delivery.
       if (probe !== undefined && (inFlight > 0 || isOnHold)) return undefined;
-      return { key: lease.id, ...prefetch.beginRead(limit, probe !== undefined), ...probe };
+      const share = Math.min(limit, Math.ceil(MAX_READY_PER_ORIGIN / origin.waiting));
+      return { key: lease.id, ...prefetch.beginRead(share, probe !== undefined), ...probe };
     },
     endRead(batch) {
       if (batch !== undefined) dispatcher.notice(batch.revision ?? Infinity);
@@ -215,6 +234,7 @@ export function createDispatcher(
     beginRecord(limit) {
       const write = state.name === "closed" ? undefined : writes.begin(limit);
       if (write === undefined) return undefined;
+      if (isQuiet && isLast(write)) state = { name: "draining" };
       return {
         lease,
         updates: [...write.outcomes, ...(write.obstacles?.orphans ?? [])],

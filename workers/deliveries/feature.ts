@@ -11,6 +11,7 @@ import { createRecoveryTasks } from "../recoveries/tasks.ts";
 import { type Role } from "../role.ts";
 import { createClockCheck } from "./clock-check.ts";
 import { createHousekeeping } from "./housekeeping.ts";
+import { createOriginLimiter } from "./origins.ts";
 import { createDeliverRole } from "./role.ts";
 import { createScheduler } from "./scheduler.ts";
 import { createSlotPool } from "./slots.ts";
@@ -52,6 +53,7 @@ export function deliverFeature(context: WorkerContext): {
     destinations,
     lanes,
     clock: createClockCheck(),
+    origins: createOriginLimiter(),
     settings,
     workerId,
     leaseMs,

@@ -15,6 +15,11 @@ export interface HeartbeatOptions extends Announcement {
 /** The heartbeat's connection has a short statement timeout. */
 const LEASES_PER_STATEMENT = 500;
 
+/** How long an idle lease is kept, which saves a busy webhook a claim for each of its deliveries. */
+export function keepIdleMs(leaseMs: number): number {
+  return leaseMs / 3;
+}
+
 /**
  * Returns the step that announces the worker, renews the leases that are in use and gives up the idle ones. It waits for
  * neither the pool nor a lock, so no load can starve it. Call it at least five times in the length of a lease.
@@ -22,8 +27,6 @@ const LEASES_PER_STATEMENT = 500;
 export function createHeartbeat(options: HeartbeatOptions): () => Promise<void> {
   const { db, leaseMs, dispatchers, recorder, isStopping } = options;
   const renewAfterMs = leaseMs / 5;
-  /** Keeping an idle lease for a moment saves a claim for each of a webhook's deliveries. */
-  const keepIdleMs = leaseMs / 3;
   let announcedAt = -Infinity;
 
   async function announce(): Promise<void> {
@@ -55,7 +58,7 @@ export function createHeartbeat(options: HeartbeatOptions): () => Promise<void> 
       dispatcher.advance();
       const ageMs = performance.now() - dispatcher.renewedAt;
       if (!dispatcher.isIdle && ageMs >= renewAfterMs) busy.push(dispatcher);
-      else if (ageMs >= keepIdleMs) dispatcher.drain();
+      else if (ageMs >= keepIdleMs(leaseMs)) dispatcher.drain();
     }
     await announce();
     while (busy.length > 0) await renew(busy.splice(0, LEASES_PER_STATEMENT));

@@ -18,6 +18,8 @@ export interface Prefetch {
   readonly outstanding: number;
   /** When to read next, on the clock of `performance.now()`. Infinity while enough is ready or a read is under way. */
   readonly readAt: number;
+  /** `take` would return a delivery. */
+  readonly hasReady: boolean;
   /** Due deliveries may be waiting in the database. */
   readonly isDue: boolean;
   /** Notes that something may have become due. `from` is where, if it may be behind what was read. */
@@ -79,6 +81,9 @@ export function createPrefetch(budget: MemoryBudget): Prefetch {
     },
     get readAt() {
       return ready.isLow && reading === undefined && outstanding.size < MAX_OUTSTANDING ? next.at : Infinity;
+    },
+    get hasReady() {
+      return !ready.isEmpty;
     },
     get isDue() {
       return reading !== undefined || next.at <= performance.now();

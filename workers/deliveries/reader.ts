@@ -1,12 +1,6 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { type DueBatch, type EventSource, readDue } from "#postgres/deliveries/due.ts";
-import {
-  type Claimant,
-  claimQueues,
-  type DispatchState,
-  type QueueLease,
-  reloadQueues,
-} from "#postgres/deliveries/leases.ts";
+import { type Claimant, type ClaimedQueue, claimQueues, reloadQueues } from "#postgres/deliveries/leases.ts";
 import { isProbe, readProbe } from "#postgres/deliveries/probe.ts";
 import { type Logger } from "#runtime/log.ts";
 
@@ -23,7 +17,7 @@ export interface ReaderOptions extends Claimant {
   readonly log: Logger;
   /** Whether the worker still wants to lease this subscription. */
   readonly wants: (key: number) => boolean;
-  readonly onClaimed: (lease: QueueLease, state: DispatchState, claimedAt: number) => void;
+  readonly onClaimed: (claimed: ClaimedQueue, claimedAt: number) => void;
 }
 
 /** Leases queues and reads their due deliveries, many with each statement, in the order in which they were requested. */
@@ -50,7 +44,7 @@ export function createReader(options: ReaderOptions): Reader {
     const keys = takeFirst(toClaim, QUEUES_PER_STATEMENT).filter(wants);
     if (keys.length === 0) return;
     const startedAt = performance.now();
-    for (const { lease, state } of await claimQueues(db, options, keys)) onClaimed(lease, state, startedAt);
+    for (const claimed of await claimQueues(db, options, keys)) onClaimed(claimed, startedAt);
   }
 
   async function reload(): Promise<void> {

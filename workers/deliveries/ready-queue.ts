@@ -11,6 +11,7 @@ export interface ReadyQueue {
   push(deliveries: readonly DueDelivery[]): void;
   take(): DueDelivery | undefined;
   drop(): void;
+  readonly isEmpty: boolean;
   /** How many to read next. It grows when a batch is used up, and shrinks to what was used of a stale one. */
   readonly batchSize: number;
   /** It is time to read. A fast endpoint gets its next batch while the last one is sent. */
@@ -68,6 +69,9 @@ export function createReadyQueue(
         batchSize = Math.min(Math.max(batchSize, 2 * batch.size), MAX_BATCH);
       }
       return delivery;
+    },
+    get isEmpty() {
+      return batches.length === 0;
     },
     get batchSize() {
       return batchSize;

@@ -14,7 +14,7 @@ import { createPeriodicTask } from "../periodic.ts";
 import { createAssignment } from "./assignment.ts";
 import { createMemoryBudget } from "./memory-budget.ts";
 import { createDispatcher, type Dispatcher, type DispatcherOptions } from "./dispatcher.ts";
-import { createHeartbeat } from "./heartbeat.ts";
+import { createHeartbeat, keepIdleMs } from "./heartbeat.ts";
 import { createReader } from "./reader.ts";
 import { createRecorder } from "./recorder.ts";
 import { createSender, type SenderOptions } from "./sender.ts";
@@ -67,8 +67,8 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     ...options,
     budget,
     wants: (key) => isOwn(key) && !dispatchers.has(key),
-    onClaimed(lease, state, claimedAt) {
-      const dispatcher = createDispatcher(shared, lease, claimedAt);
+    onClaimed({ lease, state, quietMs }, claimedAt) {
+      const dispatcher = createDispatcher(shared, lease, claimedAt, quietMs > keepIdleMs(leaseMs));
       dispatchers.set(lease.id, dispatcher);
       dispatcher.configure(isOwn(lease.id) ? state : undefined);
     },

@@ -3,6 +3,7 @@ import { afterAttempt } from "#core/deliveries/delivery.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
 import { isOwnEvent } from "#core/own-events.ts";
+import { originOf } from "#destinations/address-policy.ts";
 import { type Sent } from "#destinations/driver.ts";
 import { type Exchange } from "#destinations/http-client.ts";
 import { type Destinations } from "#destinations/index.ts";
@@ -15,6 +16,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { type ClockCheck } from "./clock-check.ts";
 import { createEndpointHealth, type HealthSettings } from "./endpoint-health.ts";
+import { type Answer, type OriginClient, type OriginLimiter } from "./origins.ts";
 import { type SlotPool, slotsFor } from "./slots.ts";
 
 export interface SenderSettings extends HealthSettings {
@@ -28,11 +30,12 @@ export interface SenderOptions {
   readonly destinations: Destinations;
   readonly lanes: Readonly<Record<Lane, SlotPool>>;
   readonly clock: ClockCheck;
+  readonly origins: OriginLimiter;
   readonly settings: SenderSettings;
   readonly telemetry: Telemetry;
 }
 
-/** Sends one subscription's requests within its limits: slots, rate, lane and circuit. It does not use the database. */
+/** Sends one subscription's requests within its limits: slots, rate, lane, circuit and origin. It does not use the database. */
 export interface Sender {
   /**
    * Switches to another revision of the subscription. Requests in flight finish under the old one.
@@ -42,7 +45,9 @@ export interface Sender {
   configure(state: DispatchState): void;
   /** How long the next request must wait: 0 if it may start now, Infinity until `onChange`. */
   waitMs(): number;
-  /** Starts a request. Call it only if `waitMs` is 0. */
+  /** Its access to the server, which other subscriptions may share. `onChange` follows when it gets a permit. */
+  readonly origin: Omit<OriginClient, "start">;
+  /** Starts a request. Call it only if `waitMs` is 0 and it has a permit. */
   send(delivery: DueDelivery): void;
   /** Notes that nothing is due. */
   idle(): void;
@@ -62,13 +67,13 @@ export interface Sender {
 export interface SenderEvents {
   /** An attempt has ended. */
   readonly onUpdate: (update: SentUpdate) => void;
-  /** A slot may have become free. */
+  /** A slot may have become free, or a permit was granted. */
   readonly onChange: () => void;
 }
 
 /** @throws SecretKeyError if the subscription's secrets cannot be decrypted. */
 export function createSender(options: SenderOptions, initial: DispatchState, events: SenderEvents): Sender {
-  const { destinations, lanes, settings, telemetry } = options;
+  const { destinations, lanes, origins, settings, telemetry } = options;
   const inFlight = new Set<Exchange<Sent>>();
   const holder = initial.subscription.tenant ?? initial.subscription.key;
   const pacer = createPacer();
@@ -81,13 +86,14 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       maxInFlight,
       perSecond: Math.min(maxPerSecond, allowedPerMinute / 60),
       post: destinations.endpointOf(subscription),
+      origin: origins.clientOf(originOf(subscription.destination.url), holder, events.onChange),
       health: createEndpointHealth(circuit, settings),
       tracker: createLaneTracker(lane, settings.slowRequestMs),
     };
   }
 
   async function send(delivery: DueDelivery): Promise<void> {
-    const { subscription, post, health, tracker, perSecond } = current;
+    const { subscription, post, origin, health, tracker, perSecond } = current;
     const { stored } = delivery;
     const now = performance.now();
     const lane = tracker.lane(now);
@@ -96,6 +102,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     pacer.started(now, lane === "SLOW" ? Math.min(perSecond, settings.slowPerSecond) : perSecond);
     lanes[lane].acquire(holder, slots);
     const isClockWrong = options.clock.offsetMs !== 0;
+    const releasePermit = origin.start();
     const sending = post(
       webhookId(subscription.uid, delivery.source, delivery.eventId, occurredAt(stored)),
       stored,
@@ -125,12 +132,17 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       });
     }
     lanes[lane].release(holder, slots);
+    releasePermit(answerOf(sent, subscription.destination.timeoutMs));
     events.onChange();
   }
 
   return {
     configure(state) {
+      current.origin.cancel();
       current = prepare(state);
+    },
+    get origin() {
+      return current.origin;
     },
     waitMs() {
       const { health, tracker, maxInFlight } = current;
@@ -182,4 +194,11 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       };
     },
   };
+}
+
+/** The limit can double before the answers show it, so a quick one leaves twice that much room before the timeout. */
+function answerOf({ attempt, isOverloaded }: Sent, timeoutMs: number): Answer | undefined {
+  if (attempt.httpStatus === undefined) return undefined;
+  if (isOverloaded) return "overloaded";
+  return attempt.durationMs > timeoutMs / 4 ? "slow" : "quick";
 }

@@ -1,0 +1,121 @@
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
+
+import { type Answer, createOriginLimiter } from "./origins.ts";
+import { type Holder } from "./slots.ts";
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+/** A server, with the holders of its open requests in the order in which they began. */
+function server() {
+  const limiter = createOriginLimiter();
+  const requests: { holder: Holder; end: (answer: Answer | undefined) => void }[] = [];
+
+  /** A subscription starts as many of this many requests as it may. */
+  function send(holder: Holder, count = 1, origin = "https://a.example") {
+    const client = limiter.clientOf(origin, holder, advance);
+    function advance() {
+      for (; count > 0 && client.acquire(); count--) requests.push({ holder, end: client.start() });
+    }
+    advance();
+    return client;
+  }
+
+  return {
+    limiter,
+    send,
+    sendOneEach: (count: number) => {
+      for (let holder = 0; holder < count; holder++) send(holder);
+    },
+    open: () => requests.map(({ holder }) => holder),
+    answerAll: (answer: Answer | undefined) => {
+      for (const { end } of requests.splice(0)) end(answer);
+    },
+  };
+}
+
+it("a server gets six requests at first, and twice as many after each round of quick answers", () => {
+  const { sendOneEach, open, answerAll } = server();
+  sendOneEach(1_000);
+  expect(open()).toEqual([0, 1, 2, 3, 4, 5]);
+  answerAll("quick");
+  expect(open()).toEqual([6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17]);
+  answerAll("quick");
+  expect(open()).toHaveLength(24);
+});
+
+it.each(["slow", undefined] as const)("the answer %s frees its place, and adds none", (answer) => {
+  const { sendOneEach, open, answerAll } = server();
+  sendOneEach(1_000);
+  answerAll(answer);
+  expect(open()).toEqual([6, 7, 8, 9, 10, 11]);
+});
+
+it("a server that drops connections gets half as many, once a second at most, and then one more each round", () => {
+  const { sendOneEach, open, answerAll } = server();
+  sendOneEach(1_000);
+  for (let round = 0; round < 3; round++) answerAll("quick");
+  answerAll("overloaded");
+  expect(open()).toHaveLength(24);
+  vi.advanceTimersByTime(1_000);
+  answerAll("overloaded");
+  expect(open()).toHaveLength(12);
+  for (let round = 0; round < 3; round++) answerAll("quick");
+  expect(open()).toHaveLength(14);
+});
+
+it("a few subscriptions are limited only by their own settings", () => {
+  const { send, open } = server();
+  for (const holder of [1, 2, 3, 4, 5]) send(holder, 200);
+  expect(open()).toHaveLength(1_000);
+});
+
+it("a tenant's hanging requests block neither other tenants nor other origins", () => {
+  const { send, sendOneEach, open } = server();
+  for (let endpoint = 0; endpoint < 20; endpoint++) send("hanging", 5);
+  send("neighbour");
+  expect(open()).toContain("neighbour");
+  sendOneEach(100);
+  send("elsewhere", 1, "https://b.example");
+  expect(open()).toContain("elsewhere");
+});
+
+it("when a server has been silent for two seconds, those that wait start gradually, and reach their own limits", () => {
+  const { send, sendOneEach, open, answerAll } = server();
+  sendOneEach(12);
+  answerAll("slow");
+  send("late", 50);
+  vi.advanceTimersByTime(1_900);
+  expect(open()).toHaveLength(6);
+  vi.advanceTimersByTime(100);
+  expect(open()).toHaveLength(12);
+  vi.advanceTimersByTime(1_000);
+  expect(open()).toHaveLength(56);
+});
+
+it("the limit lasts between bursts, and starts low again once the server has been unused for a while", () => {
+  const { sendOneEach, open, answerAll } = server();
+  sendOneEach(42);
+  while (open().length > 0) answerAll("quick");
+  vi.advanceTimersByTime(1_000);
+  sendOneEach(20);
+  expect(open()).toHaveLength(20);
+  answerAll("quick");
+  vi.advanceTimersByTime(5_000);
+  expect(vi.getTimerCount()).toBe(0);
+  sendOneEach(20);
+  expect(open()).toHaveLength(6);
+});
+
+it("a permit goes past any number of subscriptions that no longer need it", () => {
+  const { limiter, send, sendOneEach, open, answerAll } = server();
+  sendOneEach(6);
+  send("gone").cancel();
+  for (let holder = 10; holder < 20_000; holder++) {
+    const client = limiter.clientOf("https://a.example", holder, () => client.cancel());
+    client.acquire();
+  }
+  send("last");
+  answerAll("slow");
+  expect(open()).toEqual(["last"]);
+});

@@ -1,0 +1,158 @@
+import { type Holder } from "./slots.ts";
+
+/**
+ * Limits a worker's requests to each origin, so that a backlog of many subscriptions cannot overwhelm the server that they
+ * share. The limit starts low, and rises as the server answers. See docs/decisions/delivery.md.
+ */
+export interface OriginLimiter {
+  /** @param onPermit is called when a permit that it had to wait for is granted. */
+  clientOf(origin: string, holder: Holder, onPermit: () => void): OriginClient;
+}
+
+/** One subscription's access to an origin. It has at most one unused permit, which counts as a request in flight. */
+export interface OriginClient {
+  /** Whether it has a permit, or gets one now. If not, it waits for one, in order of arrival. */
+  acquire(): boolean;
+  /** Returns its unused permit, or stops waiting. */
+  cancel(): void;
+  /** Uses the permit for a request. Call the result when that ends, with the server's answer if there was one. */
+  start(): (answer: Answer | undefined) => void;
+  /** How many subscriptions are waiting for the origin. */
+  readonly waiting: number;
+}
+
+/** A quick answer raises the limit, a slow one leaves it, and one from a server that drops connections halves it. */
+export type Answer = "quick" | "slow" | "overloaded";
+
+interface Waiter {
+  readonly holder: Holder;
+  grant(): void;
+}
+
+interface OriginLimit {
+  readonly waiters: Set<Waiter>;
+  acquire(waiter: Waiter): boolean;
+  release(holder: Holder, answer: Answer | undefined): void;
+}
+
+/** As many as a browser opens, and as fit in the smallest common listen queue. */
+const INITIAL_LIMIT = 6;
+/** A connection that a full listen queue has dropped is tried again after this long. */
+const RECONNECT_MS = 1_000;
+const SILENCE_MS = 2 * RECONNECT_MS;
+const CHECK_INTERVAL_MS = 100;
+/** By then, its idle connections have closed. */
+const FORGET_AFTER_MS = 5_000;
+
+export function createOriginLimiter(): OriginLimiter {
+  const limits = new Map<string, OriginLimit>();
+
+  function limitOf(origin: string): OriginLimit {
+    const limit = limits.get(origin) ?? createOriginLimit(() => limits.delete(origin));
+    limits.set(origin, limit);
+    return limit;
+  }
+
+  return {
+    clientOf(origin, holder, onPermit) {
+      let hasPermit = false;
+      const waiter: Waiter = {
+        holder,
+        grant() {
+          hasPermit = true;
+          onPermit();
+        },
+      };
+      return {
+        acquire: () => (hasPermit ||= limitOf(origin).acquire(waiter)),
+        cancel() {
+          if (!hasPermit) return void limits.get(origin)?.waiters.delete(waiter);
+          hasPermit = false;
+          limitOf(origin).release(holder, undefined);
+        },
+        start() {
+          hasPermit = false;
+          return (answer) => limitOf(origin).release(holder, answer);
+        },
+        get waiting() {
+          return limits.get(origin)?.waiters.size ?? 0;
+        },
+      };
+    },
+  };
+}
+
+function createOriginLimit(forget: () => void): OriginLimit {
+  const waiters = new Set<Waiter>();
+  const usedBy = new Map<Holder, number>();
+  let [used, limit] = [0, INITIAL_LIMIT];
+  let answeredAt = -Infinity;
+  let halvedAt: number | undefined;
+  let isGranting = false;
+  /** Runs from the first wait on. Until then there is nothing to remember. */
+  let checks: NodeJS.Timeout | undefined;
+
+  // A few holders are limited only by their own settings. And a holder's first request counts only the other holders, so
+  // that one with many slow requests blocks nobody.
+  const isExempt = (holder: Holder): boolean =>
+    usedBy.size + 1 <= (usedBy.has(holder) ? INITIAL_LIMIT : limit);
+  const hasRoom = (): boolean => used + 1 <= limit;
+
+  function count(holder: Holder, change: 1 | -1): void {
+    used += change;
+    const ofHolder = (usedBy.get(holder) ?? 0) + change;
+    if (ofHolder > 0) usedBy.set(holder, ofHolder);
+    else usedBy.delete(holder);
+  }
+
+  function grant(): void {
+    // A waiter that has nothing to send returns its permit at once, and thousands of those must not nest.
+    if (isGranting) return;
+    isGranting = true;
+    for (const waiter of waiters) {
+      if (!hasRoom() && !isExempt(waiter.holder)) break;
+      waiters.delete(waiter);
+      count(waiter.holder, 1);
+      waiter.grant();
+    }
+    isGranting = false;
+  }
+
+  function adjust(answer: Answer): void {
+    answeredAt = performance.now();
+    // With each round of answers, the limit doubles until the first overload, and from then on grows by one.
+    if (answer === "quick" && waiters.size > 0) limit += halvedAt === undefined ? 1 : 1 / limit;
+    if (answer !== "overloaded" || answeredAt < (halvedAt ?? -Infinity) + RECONNECT_MS) return;
+    [limit, halvedAt] = [Math.max(INITIAL_LIMIT, limit / 2), answeredAt];
+  }
+
+  function check(): void {
+    const silentMs = performance.now() - answeredAt;
+    // Requests that hang say nothing about the server's other paths, so those get their chance.
+    if (waiters.size > 0 && silentMs >= SILENCE_MS) limit = used + INITIAL_LIMIT;
+    grant();
+    if (used > 0 || silentMs < FORGET_AFTER_MS) return;
+    clearInterval(checks);
+    forget();
+  }
+
+  return {
+    waiters,
+    acquire(waiter) {
+      if (waiters.has(waiter)) return false;
+      if (isExempt(waiter.holder) || (hasRoom() && waiters.size === 0)) {
+        count(waiter.holder, 1);
+        return true;
+      }
+      waiters.add(waiter);
+      checks ??= setInterval(check, CHECK_INTERVAL_MS).unref();
+      return false;
+    },
+    release(holder, answer) {
+      count(holder, -1);
+      if (answer !== undefined) adjust(answer);
+      grant();
+      if (used === 0 && checks === undefined) forget();
+    },
+  };
+}
