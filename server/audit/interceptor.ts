@@ -30,6 +30,7 @@ import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { methodName } from "../rpc/call.ts";
 import { type Scope } from "../auth/scopes.ts";
 import { workOf } from "../tenants/work.ts";
+import { logChange } from "./log.ts";
 
 /** What the handler of an audited method adds to its audit entry. */
 export interface AuditNote {
@@ -43,6 +44,8 @@ export interface AuditNote {
   outcome?: Readonly<Record<string, unknown>>;
   /** Why the work is incomplete, if the call still returns a response. */
   result?: Reason;
+  /** Whether the event type is public after the call. It goes into the log. */
+  isPublic?: boolean;
 }
 
 /** The context key of the call's {@link AuditNote}. Set only for audited methods. */
@@ -81,7 +84,7 @@ type Handler = (request: Message, context: HandlerContext) => unknown;
 /**
  * Wraps a router so that every call with one of the AUDITED scopes gets an audit entry. The entry is
  * written before the handler runs and is updated with the result. If it cannot be written, the handler does not run. A request's `dry_run`
- * field defaults to true. Fields marked `debug_redact` are left out.
+ * field defaults to true. Fields marked `debug_redact` are left out. A change that succeeds is also logged.
  */
 export function auditWrites(router: ConnectRouter, options: AuditOptions): ConnectRouter {
   return {
@@ -142,7 +145,9 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
     try {
       // Do not make a change after the caller has stopped waiting for it.
       if (context.signal.aborted) throw abortErrorOf(context.signal);
-      return await handler(request, context);
+      const response = await handler(request, context);
+      if (!entry.dryRun) logChange(log, entry, note);
+      return response;
     } catch (error) {
       const cause = causeOf(error, context.signal);
       result = (cause instanceof ConnectError && reasonOf(cause)) || "INTERNAL";

@@ -7,6 +7,7 @@ import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_
 import { whyNotASchema } from "#json-schema/not-a-schema.ts";
 import { deleteDescription, findDescription, saveDescription } from "#postgres/event-types/descriptions.ts";
 import { type PublicTypes } from "#postgres/event-types/public-types.ts";
+import { auditKey } from "../audit/interceptor.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
 import { type AdminLimiter, type Limiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
@@ -88,7 +89,9 @@ export function createEventTypeService(
           ? changed
           : await withPermit(context, () => saveDescription(database, changed));
         publicTypes.invalidate();
-        if (saved !== undefined) return { eventType: toMessage(saved, count) };
+        if (saved === undefined) continue;
+        context.values.get(auditKey)!.isPublic = saved.public;
+        return { eventType: toMessage(saved, count) };
       }
       throw etagMismatch(type);
     },
@@ -100,6 +103,7 @@ export function createEventTypeService(
         (eventType.etag === "" || (await withPermit(context, () => deleteDescription(database, eventType))));
       publicTypes.invalidate();
       if (!isDone) throw etagMismatch(eventType.type);
+      context.values.get(auditKey)!.isPublic = false;
       return { eventType };
     },
 

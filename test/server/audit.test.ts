@@ -1,6 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { beforeAll, describe, expect, test } from "vitest";
 
+import { startWeir } from "../support/weir.ts";
 import { createClients, rejectionOf } from "./clients.ts";
 import { publish, sql, usePoisoned } from "./dead-letters/poison.ts";
 
@@ -11,6 +12,47 @@ beforeAll(async () => {
   await publish(suite.weir, [{ value: Buffer.from("no event") }]);
   await suite.untilListed(1);
 }, 90_000);
+
+test("the log has each change that succeeded, without its request", async () => {
+  await using weir = await startWeir();
+  const operator = createClients(weir.baseUrl, await weir.token({ sub: "eve\u2028\u202e" }));
+  const { eventTypes, tenants } = operator;
+  const [name, parent] = ["eventTypes/a%20b", "tenants/a%22%7C1"];
+  await eventTypes.updateEventType({ eventType: { name, public: true } });
+  await eventTypes.updateEventType({ eventType: { name, description: "in the request" } });
+  await eventTypes.updateEventType({ eventType: { name, deprecated: true }, validateOnly: true });
+  await eventTypes.deleteEventType({ name });
+  await rejectionOf(eventTypes.deleteEventType({ name }));
+  const { secret, token } = await tenants.createTenantToken({ parent, description: "in the request" });
+  const subscription = { destination: { case: "pull", value: {} } } as const;
+  await createClients(weir.baseUrl, secret).subscriptions.createSubscription({
+    subscriptionId: "a",
+    subscription,
+  });
+  await tenants.deleteTenant({ name: parent });
+  await tenants.deleteTenant({ name: parent, dryRun: false });
+
+  const line = (method: string, resource: string, rest: object = {}) => ({
+    level: "info",
+    time: expect.any(String) as string,
+    scope: "server.audit",
+    message: "Audited change",
+    method: `weir.v1.${method}`,
+    resource,
+    principal: "eve%E2%80%A8%E2%80%AE",
+    ...rest,
+  });
+  await expect
+    .poll(() => weir.log().filter(({ scope }) => scope === "server.audit"))
+    .toEqual([
+      line("EventTypeService/UpdateEventType", name, { public: true }),
+      line("EventTypeService/UpdateEventType", name, { public: true }),
+      line("EventTypeService/DeleteEventType", name, { public: false }),
+      line("TenantService/CreateTenantToken", parent),
+      line("SubscriptionService/CreateSubscription", `${parent}/subscriptions/a`, { principal: token!.name }),
+      line("TenantService/DeleteTenant", parent),
+    ]);
+});
 
 describe("the audit trail", () => {
   test("records the caller, request, dry-run flag and result of every call that writes", async () => {
