@@ -1,3 +1,5 @@
+import { Option } from "commander";
+
 import { type WeirCommand } from "../command/command.ts";
 import { type CommandEntry } from "../command/program.ts";
 import { execScript } from "./exec.ts";
@@ -41,6 +43,29 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
     command
       .description(`Apply missing migrations and create missing topics. It is safe to run again. ${SETTINGS}`)
       .exitCodes({ 0: "the database and topics are ready", 1: "invalid settings, or a failure" }),
+  ),
+  scriptCommand(
+    "restore",
+    "Put a restored database on hold, or end the hold",
+    "server/restores/main.ts",
+    (command) =>
+      command
+        .description(
+          "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
+            "retention, and lists what to review. Ingest and storing go on. It is safe to run again. See docs/backup.md. " +
+            SETTINGS,
+        )
+        .option(
+          "--erased <file>",
+          "erase these again: the output of `weir erasures export`, or - for standard input",
+        )
+        .addOption(
+          new Option("--release", "end the hold, once every erasure has completed").conflicts("erased"),
+        )
+        .exitCodes({
+          0: "the hold was placed, or has ended",
+          1: "not possible in the current state, or a failure",
+        }),
   ),
   scriptCommand("doctor", "Check the settings, Kafka and PostgreSQL", "server/doctor/main.ts", (command) =>
     command

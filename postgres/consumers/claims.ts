@@ -19,7 +19,7 @@ export interface Claim {
   readonly highWater: bigint | undefined;
   /** The end of the last skip on this log, as of the takeover. Skips remain when a checkpoint is cleared. */
   readonly skippedTo?: bigint | undefined;
-  /** An earlier takeover began reading at the log start, and no batch has been stored since. */
+  /** No batch is stored, but an earlier takeover began reading at the log start, or may have before a restore. */
   readonly hasBegun?: boolean;
   /** The topic id that the offsets belong to; undefined if not known yet. See also {@link REJECTED_LOG}. */
   readonly logId: string | undefined;
@@ -37,7 +37,8 @@ export function isDifferentLog(logId: string | undefined, topicId: string | unde
   return logId === REJECTED_LOG || (logId !== undefined && topicId !== undefined && logId !== topicId);
 }
 
-// A takeover saves the log id and, unless it begins at the log start, a first batch that skips to its offset.
+// A takeover saves the log id and, unless it begins at the log start, a first batch that skips to its offset. A backup
+// can be older than the first takeover, so after `weir restore` every partition counts as begun.
 const TAKE_OVER = `
 insert into consumer.checkpoint as known (group_id, topic, partition, owner, epoch)
 values ($1, $2, $3, $4, 1)
@@ -47,7 +48,7 @@ returning epoch, generation, next_offset, high_water, log_id, log_since::text, (
   select to_offset from consumer.skip
   where skip.group_id = known.group_id and skip.topic = known.topic and skip.partition = known.partition and recorded_at >= known.log_since
   order by from_offset desc limit 1
-) as skipped_to, batches = 0 and generation = 1 and log_id <> '${REJECTED_LOG}' as has_begun`;
+) as skipped_to, batches = 0 and generation = 1 and (log_id <> '${REJECTED_LOG}' or exists (select from admin.restore)) as has_begun`;
 
 const SET_LOG_ID = `
 update consumer.checkpoint

@@ -13,6 +13,7 @@ const FEATURES = [
   "the version gate", // level 1
   "tenant ids with special characters", // level 2
   "erasure by text", // level 3
+  "the hold after a restore", // level 4
 ] as const;
 
 /** A feature that needs every process to know it. */

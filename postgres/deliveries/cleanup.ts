@@ -26,6 +26,7 @@ import {
   removals,
   subscriptions,
 } from "../schema/tables/deliveries.ts";
+import { extendByHolds, findHold } from "../restores/hold.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
 import { markUserEvents } from "./failures.ts";
@@ -100,7 +101,8 @@ export async function cancelPrivate(db: Database, signal: AbortSignal): Promise<
 
 /**
  * Fails deliveries that have waited too long, and removes old finished ones, deleted subscriptions and dead workers. One
- * call covers {@link RETENTION_PAGE} subscriptions, so that its cost does not grow with their number.
+ * call covers {@link RETENTION_PAGE} subscriptions, so that its cost does not grow with their number. It does nothing during
+ * the hold after a restore, and time on hold does not count as waiting.
  *
  * @param after what the last call returned.
  */
@@ -111,6 +113,7 @@ export async function applyRetention(
   signal: AbortSignal,
   after = 0,
 ): Promise<number> {
+  if ((await findHold(db.pool)) !== undefined) return after;
   const [last] = await orm(db.pool)
     .select({ key: subscriptions.key })
     .from(subscriptions)
@@ -120,7 +123,7 @@ export async function applyRetention(
     .limit(1);
   const inPage = and(gt(subscriptions.key, after), last && lte(subscriptions.key, last.key));
   const isExpired = and(
-    olderThan(["PENDING", "RETRYING"], deliveries.queuedAt, retention.expiryMs),
+    olderThan(["PENDING", "RETRYING"], deliveries.queuedAt, await extendByHolds(db, retention.expiryMs)),
     isNull(deliveries.leasedAt),
   )!;
   const expire = async (locked: LockedQueue): Promise<number> => {

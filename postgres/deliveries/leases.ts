@@ -7,6 +7,7 @@ import { eq } from "../db/drizzle.ts";
 import { type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { IS_HELD } from "../restores/hold.ts";
 import { deliveryWorkers } from "../schema/tables/deliveries.ts";
 import { IS_PUSH, toDestination } from "../schema/destination.ts";
 import { KEY_ID } from "../subscriptions/missing-keys.ts";
@@ -42,7 +43,7 @@ export function leaseParameters(leases: readonly QueueLease[]): [number[], bigin
 
 /** SQL: whether Weir sends the deliveries of a row of `subscription`. */
 export const IS_SENDABLE = `deleted_at is null and state = 'ACTIVE' and ${IS_PUSH}
-  and destination -> 'missingCredentials' is null`;
+  and destination -> 'missingCredentials' is null and not ${IS_HELD}`;
 
 // $1 is the worker, $2 the length of a lease, and $3 the worker's time, by which holds are measured. A lease that
 // outlasts a fresh one was written before the clock went back, so it counts as expired.

@@ -27,12 +27,15 @@ export type Changes = PgUpdateSetSource<typeof erasures>;
 const LEASE_MS = 10_000;
 /** Later erasures wait until these have ended. */
 const MAX_OPEN = 100;
+/** A statement has a limited number of parameters. */
+const ITEMS_PER_STATEMENT = 1_000;
 
 const IS_RUNNING = sql`${erasures.state} = 'RUNNING'`;
 /** A cancelled erasure still erases what it has listed. */
 const IS_OPEN = sql`(${IS_RUNNING} or ${erasures.erasedItem} < ${erasures.lastItem})`;
+const IS_DRY_RUN = sql`coalesce((${erasures.scan} -> 'isDryRun')::boolean, false)`;
 /** A dry run that has ended could be mistaken for an erasure. */
-const IS_LISTED = sql`(${IS_RUNNING} or not coalesce((${erasures.scan} -> 'isDryRun')::boolean, false))`;
+const IS_LISTED = sql`(${IS_RUNNING} or not ${IS_DRY_RUN})`;
 const leases = createLeases(erasures);
 
 /** The changes that end an erasure. */
@@ -56,15 +59,35 @@ export function startErasure(
   erasure: typeof erasures.$inferInsert,
   items: readonly ErasedItem[],
 ): Promise<ErasureRow> {
-  return transaction(db, async (tx) => {
-    const [row] = await orm(tx).insert(erasures).values(erasure).returning();
-    if (items.length > 0) {
-      const lastItem = await addItems(tx, row!.id, items);
-      await orm(tx).update(erasures).set({ lastItem }).where(eq(erasures.id, row!.id));
-    }
-    await announceJob(tx);
-    return row!;
-  });
+  return transaction(db, (tx) => insertErasure(tx, erasure, items));
+}
+
+/** Like {@link startErasure}, in a transaction. */
+export async function insertErasure(
+  tx: Tx,
+  erasure: typeof erasures.$inferInsert,
+  items: readonly ErasedItem[],
+): Promise<ErasureRow> {
+  const [row] = await orm(tx).insert(erasures).values(erasure).returning();
+  for (let from = 0; from < items.length; from += ITEMS_PER_STATEMENT) {
+    const lastItem = await addItems(tx, row!.id, items.slice(from, from + ITEMS_PER_STATEMENT));
+    await orm(tx).update(erasures).set({ lastItem }).where(eq(erasures.id, row!.id));
+  }
+  await announceJob(tx);
+  return row!;
+}
+
+/** Returns an erasure that has something left to erase, or the `required` one if it has not completed. */
+export async function findUnfinished(tx: Tx, required: bigint | null): Promise<ErasureRow | undefined> {
+  const [row] = await orm(tx)
+    .select()
+    .from(erasures)
+    .where(
+      sql`(${IS_OPEN} and not ${IS_DRY_RUN}) or (${erasures.id} = ${required} and ${erasures.state} <> 'COMPLETED')`,
+    )
+    .orderBy(desc(erasures.id))
+    .limit(1);
+  return row;
 }
 
 /** Cancels an erasure, unless it has ended. A step that is under way lists nothing more. */

@@ -2,6 +2,7 @@ import { and, desc, eq, gt, inArray, lt, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction } from "../db/tx.ts";
+import { IS_HELD } from "../restores/hold.ts";
 import { tenants, tenantTokens } from "../schema/tables/tenants.ts";
 
 /** A stored tenant token. Times are in microseconds since 1970. */
@@ -11,6 +12,8 @@ export type TokenRow = typeof tenantTokens.$inferSelect;
 export interface FoundToken {
   readonly token: TokenRow;
   readonly tenant: typeof tenants.$inferSelect;
+  /** The database is on hold after a restore, so the token may have been revoked. */
+  readonly isHeld: boolean;
 }
 
 /**
@@ -36,7 +39,7 @@ export function createToken(db: Database, values: Omit<TokenRow, "id">): Promise
 /** Returns the tokens with these hashes, including expired ones. */
 export function findTokens(db: Database, hashes: readonly Uint8Array[]): Promise<readonly FoundToken[]> {
   return ormRead(db)
-    .select({ token: tenantTokens, tenant: tenants })
+    .select({ token: tenantTokens, tenant: tenants, isHeld: sql<boolean>`${sql.raw(IS_HELD)}` })
     .from(tenantTokens)
     .innerJoin(tenants, eq(tenants.id, tenantTokens.tenant))
     .where(inArray(tenantTokens.hash, hashes));

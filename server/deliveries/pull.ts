@@ -15,6 +15,7 @@ import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
+import { createHoldCheck } from "../restores/check.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
@@ -59,6 +60,7 @@ export function pullCapacityReached(): ConnectError {
 /** The methods of DeliveryService for pull clients. */
 export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   const { database, store, withPermit, waiters, stopping } = options;
+  const rejectIfHeld = createHoldCheck();
 
   function withPullQueue<T>(
     ref: SubscriptionRef,
@@ -81,6 +83,7 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
     context: HandlerContext,
   ): Promise<Pulled & { key: number; leaseMs: number }> {
     return withPullQueue(ref, context, async (locked, { leaseMs }) => {
+      await rejectIfHeld(locked.tx);
       const { key, state } = locked.subscription;
       workOf(context).charge();
       const pulled =

@@ -9,6 +9,7 @@ import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
 import { type Config, ConfigError, loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
+import { RESTORE_CHECKS } from "../restores/diagnose.ts";
 import { checkIssuerClock } from "./issuer-clock.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
 import { checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
@@ -24,7 +25,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
     run("PostgreSQL", ["database", "search", "tail", "admin", "delivery"], (config) =>
-      diagnosePostgres(config, DATABASE_CHECKS),
+      diagnosePostgres(config, { ...RESTORE_CHECKS, ...DATABASE_CHECKS }),
     ),
     run("Event store", ["database", "opensearch"], checkStore),
     run("Webhooks", ["database", "webhooks"], checkWebhooks),

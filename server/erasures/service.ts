@@ -5,6 +5,7 @@ import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { createViolationCollector } from "#core/violations.ts";
+import { expiryOf } from "#event-log/expiry.ts";
 import { type Topic } from "#event-log/topics.ts";
 import { type ErasureService, type StartErasureRequest } from "#gen/weir/admin/v1/erasure_pb.ts";
 import {
@@ -58,17 +59,13 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
     counts: ErasureCounts,
     context: HandlerContext,
   ): Promise<Planned> {
-    const expiryIn = async (of: Topic): Promise<bigint | null> => {
-      const retentionMs = await admin.longestRetention(of);
-      return retentionMs === Infinity ? null : toMicrosWithin(now + retentionMs);
-    };
     return {
       reason,
       counts,
       startedBy: callerOf(context).principal,
       startedAt: toMicrosWithin(now),
-      eventsExpireAt: await expiryIn(options.events),
-      deadLettersExpireAt: await expiryIn(options.letters),
+      eventsExpireAt: await expiryOf(admin, options.events, now),
+      deadLettersExpireAt: await expiryOf(admin, options.letters, now),
     };
   }
 

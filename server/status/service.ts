@@ -5,6 +5,7 @@ import { listFaults } from "#postgres/consumers/worker-faults.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findReadOnlyCause } from "#postgres/db/read-only.ts";
 
+import { checkHold } from "../restores/describe.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { type Problem } from "./problem.ts";
 import { checkStoring, type StoringSources } from "./storing.ts";
@@ -34,6 +35,7 @@ async function listProblems(sources: StoringSources, signal: AbortSignal): Promi
     return [{ part: "postgresql", title: "PostgreSQL rejects writes", detail }];
   }
   const found = await Promise.all([
+    checkHold(database),
     checkStoring(sources, signal),
     checkWebhooks(database, signal),
     checkWorkers(database, signal),

@@ -48,7 +48,11 @@ export interface DestinationSetup {
 const MAX_OPERATOR_REQUESTS = 32;
 const MAX_TENANT_REQUESTS = 256;
 
-export function createDestinationSetup({ keyring, outboundFor, endpointOf }: Destinations): DestinationSetup {
+/** @param checkHold rejects while no endpoint may be contacted. */
+export function createDestinationSetup(
+  { keyring, outboundFor, endpointOf }: Destinations,
+  checkHold: () => Promise<void>,
+): DestinationSetup {
   const ofOperator = createSemaphore({ concurrency: MAX_OPERATOR_REQUESTS, queue: 0, waitMs: 0 });
   const ofTenants = createSemaphore({ concurrency: MAX_TENANT_REQUESTS, queue: 0, waitMs: 0 });
 
@@ -63,6 +67,7 @@ export function createDestinationSetup({ keyring, outboundFor, endpointOf }: Des
         retryAfterMs: 1_000,
       });
     }
+    await checkHold();
     const { result, abort } = start();
     // A caller's limits count its open calls, so a request must not outlast its call.
     onAbort(signal, () => abort("The call has ended."));

@@ -3,6 +3,8 @@ import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
+import { createHoldCheck } from "../restores/check.ts";
+import { toReadError } from "../rpc/read-errors.ts";
 import { createTenantGate } from "../tenants/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
 import { createSampleFinder } from "./sample-events.ts";
@@ -12,13 +14,18 @@ import { createSubscriptionService } from "./service.ts";
 export function subscriptionsFeature(context: ServerContext): FeatureParts {
   const { config, resources, adminDatabase, adminLimiter, storeOn, tenantLimits } = context;
   const destinations = resources.use(createDestinations(config.webhooks));
+  const rejectIfHeld = createHoldCheck();
+  const checkHold = (): Promise<void> =>
+    rejectIfHeld(adminDatabase.pool).catch((error: unknown) => {
+      throw toReadError(error) ?? error;
+    });
   const service = createSubscriptionService({
     database: adminDatabase,
     withPermit: adminLimiter,
     outboundFor: destinations.outboundFor,
     tenantLimits,
     passTenantGate: createTenantGate(context),
-    setup: createDestinationSetup(destinations),
+    setup: createDestinationSetup(destinations, checkHold),
     findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),
   });
   return { rpcServices: [rpcService(SubscriptionService, ["postgresql"], service)] };

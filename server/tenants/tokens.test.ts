@@ -9,6 +9,7 @@ import { createTenantTokens, generateSecret, rejectOthers } from "./tokens.ts";
 const { secret, hash } = generateSecret("acme");
 const HEADER = `Bearer ${secret}`;
 const FOUND: FoundToken = {
+  isHeld: false,
   tenant: { id: "acme", displayName: "", limits: {} },
   token: {
     tenant: "acme",

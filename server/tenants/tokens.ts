@@ -6,6 +6,7 @@ import { type FoundToken } from "#postgres/tenants/tokens.ts";
 import { type Authenticate, type Caller, type CallerTenant } from "../auth/auth.ts";
 import { createCallerCache } from "../auth/caller-cache.ts";
 import { type Scope } from "../auth/scopes.ts";
+import { TENANT_HELD } from "../restores/check.ts";
 import { type Call, onAbort } from "../rpc/call.ts";
 import { type Failure, toConnectError } from "../rpc/errors.ts";
 import { formatTokenName } from "#core/tenants/name.ts";
@@ -76,18 +77,20 @@ export function createTenantTokens(lookUp: LookUpToken, defaults: TenantLimits):
   const watched = new Map<() => void, string>();
   let refreshes = 0;
 
-  async function load(digest: string): Promise<Caller | undefined> {
+  async function load(digest: string): Promise<Caller | Failure> {
     const before = refreshes;
     const found = await lookUp(digest);
-    const caller = found && toCaller(found, digest, defaults);
+    if (found === undefined) return UNKNOWN;
+    if (found.isHeld) return TENANT_HELD;
+    const caller = toCaller(found, digest, defaults);
     // Otherwise it may have been read before the change.
-    if (caller !== undefined && refreshes === before) cache.set(digest, caller);
+    if (refreshes === before) cache.set(digest, caller);
     return caller;
   }
 
   async function verify(digest: string): Promise<Caller | Failure> {
     const caller = cache.get(digest) ?? (await load(digest));
-    if (caller === undefined) return UNKNOWN;
+    if ("reason" in caller) return caller;
     return caller.expiresAt > Date.now() ? caller : EXPIRED;
   }
 

@@ -10,7 +10,8 @@ export interface ErasureOptions extends Pick<WorkerContext, "db" | "store" | "lo
   /** The consumer group that stores events, and its topic. */
   readonly group: string;
   readonly topic: string;
-  /** The dead-letter topic. */
+  /** That topic, and the dead-letter topic. */
+  readonly events: Topic;
   readonly letters: Topic;
   /** The outboxes that this worker knows, by id. */
   readonly outboxes: ReadonlyMap<string, OutboxDatabase>;

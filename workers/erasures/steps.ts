@@ -3,6 +3,7 @@ import { type Containing } from "#core/erasures/scan.ts";
 import { createTextSearch } from "#core/erasures/text-search.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
+import { expiryOf } from "#event-log/expiry.ts";
 import { describeUnerasedCopy } from "#event-store/index.ts";
 import {
   type Changes,
@@ -70,7 +71,14 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
   // The end offsets must cover every record that a worker may store without having seen the list.
   if (erasure.endOffsets === null && !erasure.isNoticed) return wait(options, erasure);
   const ranges = await admin.logRanges(topic);
-  if (erasure.endOffsets === null) return advance(options, erasure, { endOffsets: toEndOffsets(ranges) });
+  if (erasure.endOffsets === null)
+    return advance(options, erasure, {
+      endOffsets: toEndOffsets(ranges),
+      // `weir restore` leaves these out, so that it works without Kafka.
+      eventsExpireAt: erasure.eventsExpireAt ?? (await expiryOf(admin, options.events, Date.now())),
+      deadLettersExpireAt:
+        erasure.deadLettersExpireAt ?? (await expiryOf(admin, options.letters, Date.now())),
+    });
   const counts = { ...erasure.counts, ...(await countNotStored(db, options, ranges, endsOf(erasure))) };
   const isLastPass = counts.unstoredRecords === 0;
   // The count is absent until the first pass has begun.

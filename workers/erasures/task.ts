@@ -26,7 +26,16 @@ export function createErasureTask(context: WorkerContext): PeriodicTask {
     config.outbox.outboxes.map((each) => [each.id, resources.use(openOutboxDatabase({ ...each, ...pool }))]),
   );
   const group = config.workers.persistGroup;
-  const options: ErasureOptions = { ...context, admin, log, group, topic: events.name, letters, outboxes };
+  const options: ErasureOptions = {
+    ...context,
+    admin,
+    log,
+    group,
+    topic: events.name,
+    events,
+    letters,
+    outboxes,
+  };
 
   async function stepAll(signal: AbortSignal): Promise<boolean> {
     const open = await listOpen(db);

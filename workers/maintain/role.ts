@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Task } from "#core/store/maintenance.ts";
 import { dependentObjectsOf, isLockTimeout } from "#postgres/db/errors.ts";
+import { findHold } from "#postgres/restores/hold.ts";
 
 import { type Reconcile } from "../dead-letters/reconcile.ts";
 import { type PeriodicTask } from "../periodic.ts";
@@ -12,6 +13,8 @@ import { type RetentionOptions, retentionTask } from "../retention/task.ts";
 export interface MaintainOptions extends RetentionOptions {
   /** Reconciles part of the dead-letter index in each round. */
   readonly reconcile?: Reconcile;
+  /** Tasks that delete old rows. Like the retention of events, they wait during the hold after a restore. */
+  readonly rowRetention?: readonly Task[];
   /** More tasks, which run after the built-in ones. */
   readonly tasks?: readonly Task[];
   /** Runs erasures, beside the tasks. */
@@ -30,12 +33,13 @@ const MINUTE_MS = 60_000;
  * advisory locks.
  */
 export function createMaintain(options: MaintainOptions): Role {
-  const { store, reconcile, log, now = () => new Date(), intervalMs = MINUTE_MS } = options;
+  const { db, store, reconcile, log, now = () => new Date(), intervalMs = MINUTE_MS } = options;
   let lastError: string | undefined = "the first round of maintenance has not finished yet";
+  const retention = [retentionTask(options), ...(options.rowRetention ?? [])];
   // Reconciliation comes last, because it can block on an unavailable Kafka.
   const tasks: readonly Task[] = [
     ...store.tasks,
-    retentionTask(options),
+    ...retention,
     ...(options.tasks ?? []),
     ...(reconcile === undefined ? [] : [{ name: "reconciling dead letters", everyMs: 0, run: reconcile }]),
   ];
@@ -53,6 +57,7 @@ export function createMaintain(options: MaintainOptions): Role {
       const isDone = last !== undefined && Math.abs(time.getTime() - last) < task.everyMs;
       if (signal.aborted || isDone) continue;
       try {
+        if (retention.includes(task) && (await findHold(db.pool)) !== undefined) continue;
         await task.run(time, signal);
         doneAt.set(task, time.getTime());
         failing.delete(task);

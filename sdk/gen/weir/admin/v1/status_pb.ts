@@ -56,8 +56,8 @@ export const ListProblemsResponseSchema: GenMessage<ListProblemsResponse> = /*@_
  */
 export type Problem = Message<"weir.admin.v1.Problem"> & {
   /**
-   * The part of Weir: "postgresql", "events topic", "storing", "webhooks", "secret keys", "clock", or a worker's role, such
-   * as "maintain role". More may be added.
+   * The part of Weir: "postgresql", "restore", "events topic", "storing", "webhooks", "secret keys", "clock", or a
+   * worker's role, such as "maintain role". More may be added.
    *
    * @generated from field: string part = 1;
    */
@@ -95,6 +95,7 @@ export const StatusService: GenService<{
    * Lists what has stopped, or may have lost events:
    *
    * - The database is read-only.
+   * - `weir restore` has put tenants' access, webhooks, pulls and retention on hold.
    * - The events topic was deleted or replaced, until AccountingService.AcknowledgeLoss is called.
    * - A partition has an event that has waited for a minute, and has stored nothing in that time. A paused or stopped
    *   group does not count.

@@ -1,0 +1,14 @@
+import { int8, timestampMicros } from "../../db/columns.ts";
+import { boolean, integer, pgSchema, sql } from "../../db/drizzle.ts";
+
+/** One row per hold that `weir restore` has placed. At most one is not released. */
+export const restores = pgSchema("admin").table("restore", {
+  id: integer().primaryKey().generatedAlwaysAsIdentity(),
+  heldAt: timestampMicros("held_at")
+    .notNull()
+    .default(sql`now()`),
+  releasedAt: timestampMicros("released_at"),
+  /** The erasure of the last list that was given, unless that was empty. */
+  erasure: int8(),
+  hasErasedList: boolean("has_erased_list").notNull().default(false),
+});

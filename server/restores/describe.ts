@@ -1,0 +1,29 @@
+import { type Database } from "#postgres/db/pool.ts";
+import { findHold, type Hold } from "#postgres/restores/hold.ts";
+import { weirCommand } from "#runtime/installation.ts";
+
+import { type Problem } from "../status/problem.ts";
+
+const TITLE = "Tenants' access, webhooks, pulls and retention are on hold after a restore";
+
+/** Formats microseconds since 1970 as the log does, so that the two can be compared as text. */
+export function formatTime(micros: bigint): string {
+  return new Date(Number(micros / 1_000n)).toISOString();
+}
+
+/** Says what is on hold. */
+export function describeHold({ heldAt }: Hold): string {
+  return `${TITLE}, since ${formatTime(heldAt)}.`;
+}
+
+/** Says how to end the hold. */
+export const HOW_TO_RELEASE: string = `Repeat the changes that the backup lacks (docs/backup.md), then run \`${weirCommand("restore --release")}\`.`;
+
+/** Reports the hold to `weir status` and the console. */
+export async function checkHold(database: Database): Promise<Problem[]> {
+  const hold = await findHold(database.pool);
+  if (hold === undefined) return [];
+  return [
+    { part: "restore", title: TITLE, detail: `It began at ${formatTime(hold.heldAt)}. ${HOW_TO_RELEASE}` },
+  ];
+}

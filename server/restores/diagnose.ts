@@ -1,0 +1,23 @@
+import { findOlderProcesses, listProcesses } from "#postgres/db/version-gate.ts";
+import { type Checks, inspect } from "#postgres/diagnose.ts";
+import { findHold } from "#postgres/restores/hold.ts";
+
+import { describeHold, HOW_TO_RELEASE } from "./describe.ts";
+
+const HAS_TABLE = `select exists (select from pg_tables where schemaname = 'admin' and tablename = 'restore') as "hasTable"`;
+
+/** The check of `weir doctor` for the hold after a restore. */
+export const RESTORE_CHECKS: Checks = {
+  async restore(client) {
+    const { hasTable } = await inspect<{ hasTable: boolean }>(client, HAS_TABLE);
+    const hold = hasTable ? await findHold(client) : undefined;
+    if (hold === undefined) return { status: "ok", message: "Nothing is on hold." };
+    const older = await findOlderProcesses(client, "the hold after a restore");
+    if (older.length === 0) return { status: "note", message: describeHold(hold), remedy: HOW_TO_RELEASE };
+    return {
+      status: "problem",
+      message: `${describeHold(hold)} An older version of Weir ignores that: ${listProcesses(older)}.`,
+      remedy: `Stop it now. ${HOW_TO_RELEASE}`,
+    };
+  },
+};

@@ -1,0 +1,37 @@
+import { parseArgs } from "node:util";
+
+import { sessionSettingsOf } from "#event-store/installation.ts";
+import { createDatabase } from "#postgres/db/pool.ts";
+import { loadConfig } from "#runtime/config.ts";
+import { createLogger } from "#runtime/log.ts";
+
+import { readErasedList } from "./erased-list.ts";
+import { holdRestored, releaseRestored } from "./restore.ts";
+
+// `weir restore`. cli/platform/commands.ts has checked the arguments.
+
+/** Generous, because a database that was just restored has cold caches, and perhaps no statistics. */
+const STATEMENT_TIMEOUT_MS = 300_000;
+
+async function run(): Promise<string> {
+  const { values } = parseArgs({ options: { erased: { type: "string" }, release: { type: "boolean" } } });
+  const config = loadConfig(["process", "database", "opensearch"]);
+  const { logLevel: level, logFormat: format } = config.process;
+  const erased = values.erased === undefined ? undefined : await readErasedList(values.erased);
+  await using db = createDatabase({
+    ...config.database,
+    poolSize: 1,
+    statementTimeoutMs: STATEMENT_TIMEOUT_MS,
+    applicationName: "weir restore",
+    settings: sessionSettingsOf(config.opensearch.cluster),
+    logger: await createLogger({ name: "restore", level, format }),
+  });
+  return await (values.release === true ? releaseRestored(db) : holdRestored(db, erased));
+}
+
+try {
+  process.stdout.write(`${await run()}\n`);
+} catch (error) {
+  process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
+  process.exitCode = 1;
+}

@@ -1,0 +1,133 @@
+import { type ErasedItem } from "#core/erasures/erasure.ts";
+import { databaseTime } from "#postgres/db/clock.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { findOlderProcesses, listProcesses } from "#postgres/db/version-gate.ts";
+import { findUnfinished, insertErasure } from "#postgres/erasures/erasures.ts";
+import {
+  fenceSenders,
+  type Hold,
+  lockHold,
+  noteErasedList,
+  placeHold,
+  releaseHold,
+} from "#postgres/restores/hold.ts";
+import { lastAuditedBefore, listForReview, type Review } from "#postgres/restores/review.ts";
+import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
+import { weirCommand } from "#runtime/installation.ts";
+import { OperatorError } from "#runtime/service.ts";
+
+import { formatErasureName } from "../erasures/mappers.ts";
+import { describeHold, formatTime } from "./describe.ts";
+
+const command = (args: string): string => `\`${weirCommand(args)}\``;
+
+const NO_LIST =
+  "WARNING: No list of erased events was given. Events that were erased after the backup come back whole, from the backup or " +
+  "from Kafka. They can be searched, and are delivered once the hold ends.";
+
+/**
+ * Puts a restored database on hold, unless it is, and queues the erasure of the items. Returns the report for the operator.
+ *
+ * @throws OperatorError before anything changes, if the hold would not be kept.
+ */
+export async function holdRestored(db: Database, erased: readonly ErasedItem[] | undefined): Promise<string> {
+  await requireSchema(db);
+  const older = await findOlderProcesses(db.pool, "the hold after a restore");
+  if (older.length > 0)
+    throw new OperatorError(
+      `Nothing is on hold, because an older version of Weir would ignore it: ${listProcesses(older)}. Stop it, then run this again.`,
+    );
+  const hold = await transaction(db, async (tx) => {
+    const placed = await placeHold(tx);
+    if (erased === undefined) return placed;
+    return noteErasedList(tx, placed, erased.length === 0 ? placed.erasure : await queueErasure(tx, erased));
+  });
+  await fenceSenders(db);
+  const since = await lastAuditedBefore(db, hold);
+  const changes = since === undefined ? "every change" : `each change since ${formatTime(since)}`;
+  return [
+    `${describeHold(hold)} Ingest and storing go on.`,
+    describeList(hold, erased),
+    "These are as in the backup, even if they were revoked, deleted, changed or made private since:",
+    (await listForReview(db)).map(describeReview).join("\n"),
+    `Next:
+  1. Start the servers and workers.
+  2. Repeat ${changes}. The servers' logs have them, as "Audited change".
+  3. Run ${command("restore --release")}.`,
+  ].join("\n\n");
+}
+
+/**
+ * Ends the hold, if there is one. Returns the report for the operator.
+ *
+ * @throws OperatorError while an erasure has not completed.
+ */
+export async function releaseRestored(db: Database): Promise<string> {
+  await requireSchema(db);
+  return transaction(db, async (tx) => {
+    const hold = await lockHold(tx);
+    if (hold === undefined) return "Nothing is on hold.";
+    const unfinished = await findUnfinished(tx, hold.erasure);
+    if (unfinished !== undefined) {
+      const name = formatErasureName(unfinished.id);
+      throw new OperatorError(
+        unfinished.id === hold.erasure && unfinished.state === "CANCELLED"
+          ? `The hold stays, because ${name} was cancelled. Queue the list again with ${command("restore --erased FILE")}.`
+          : `The hold stays, because ${name} has not completed. It needs workers with the roles persist and maintain, and waits ` +
+              `until they have stored what Kafka has. Follow it with ${command(`erasures get ${name}`)}, then run this again.`,
+      );
+    }
+    await releaseHold(tx, hold);
+    const released = "The hold has ended. Tenants' access, webhooks, pulls and retention resume.";
+    return hold.hasErasedList
+      ? released
+      : `${released}\n\n${NO_LIST} If you have not done so, run ${command("erasures apply FILE --yes")} now.`;
+  });
+}
+
+async function requireSchema(db: Database): Promise<void> {
+  const { pending, unknown } = await compareSchema({ probes: db.pool });
+  if (unknown.length > 0)
+    throw new OperatorError(
+      `Nothing was changed, because a newer version of Weir has applied ${listMigrations(unknown)}. Use that version.`,
+    );
+  if (pending[0]?.startsWith("0001_") === true)
+    throw new OperatorError(
+      "This database has no tables of Weir. Load the backup, or correct WEIR_DATABASE_URL.",
+    );
+  if (pending.length > 0)
+    throw new OperatorError(
+      `Nothing is on hold, because the database lacks ${listMigrations(pending)}. Run ${command("migrate")}, and then this again, ` +
+        "before any server or worker starts.",
+    );
+}
+
+/** A worker records Kafka's end offsets when it begins, so the erasure covers every event that is stored again. */
+async function queueErasure(tx: Tx, items: readonly ErasedItem[]): Promise<bigint> {
+  const erasure = {
+    reason: "restore",
+    counts: { events: items.filter(({ name }) => name.startsWith("events/")).length },
+    outboxes: [],
+    startedBy: "weir restore",
+    startedAt: await databaseTime(tx),
+  };
+  return (await insertErasure(tx, erasure, items)).id;
+}
+
+function describeList(hold: Hold, erased: readonly ErasedItem[] | undefined): string {
+  const again = `run ${command("restore --erased FILE")} with the latest output of \`weir erasures export\``;
+  if (!hold.hasErasedList) return `${NO_LIST} Unless nothing was erased since, ${again}.`;
+  if (hold.erasure === null)
+    return `The list of erased events is empty. If anything was ever erased, ${again}.`;
+  const name = formatErasureName(hold.erasure);
+  if (erased === undefined || erased.length === 0)
+    return `The list of erased events was queued before, as ${name}. If the database was restored since, ${again}.`;
+  const latest = erased.reduce((max, { erasedAt }) => (erasedAt > max ? erasedAt : max), erased[0]!.erasedAt);
+  return `The list of erased events is queued as ${name}. Entries: ${erased.length}, the last erased at ${formatTime(latest)}.`;
+}
+
+function describeReview({ title, command: args, count, names }: Review): string {
+  const more = count > names.length ? [`and ${count - names.length} more: ${weirCommand(args)}`] : [];
+  return [`  ${title}: ${count}`, ...names, ...more].join("\n    ");
+}
