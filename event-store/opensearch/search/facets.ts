@@ -1,11 +1,12 @@
 import { type Facet, type FacetField, type FacetRequest, type SearchQuery } from "#core/store/search.ts";
 import { fieldSets, severityRange } from "#core/store/summaries.ts";
 
-import { and, between, type Query } from "../filter/query.ts";
+import { and, anyOf, between, not, type Query } from "../filter/query.ts";
+import { leafOf } from "../filter/terms.ts";
 import { listHits, ORDERS } from "./hits.ts";
 import { exactQuery } from "./scan.ts";
 import { type Buckets, SEVERITIES } from "./summaries.ts";
-import { narrow, search, type View } from "./view.ts";
+import { narrow, search, searchEach, type View } from "./view.ts";
 
 /** How many values each shard reports. With more, the counts that OpenSearch adds up may be too low. */
 export const SHARD_VALUES = 5_000;
@@ -20,18 +21,50 @@ export async function countFacets(
 ): Promise<readonly Facet[]> {
   const sets = fieldSets(filter, fields).map(async (set) => {
     const query = await exactQuery(view, { filter: set.filter, now });
-    const [last] = await listHits(view, [{ query, order: ORDERS["time desc"], from: SHARD_VALUES, size: 1 }]);
-    const categories = set.fields.filter((field) => last === undefined || CATEGORIES.has(field));
-    const whole = await countValues(view, query, categories, values);
-    if (last === undefined) return whole;
-    const exact = whole.filter(({ capped }) => !capped);
-    const rest = set.fields.filter((field) => !exact.some((facet) => facet.field === field));
-    const bounds = { from: last.occurredAt };
-    const newest = await countValues(narrow(view, bounds), and(query, between("time", bounds)), rest, values);
-    return [...exact, ...newest.map((facet) => ({ ...facet, capped: true }))];
+    const [facets, isIncomplete] = await Promise.all([
+      countMatches(view, query, set.fields, values),
+      findOversized(view, query, set.fields),
+    ]);
+    return facets.map((facet) => (isIncomplete.has(facet.field) ? { ...facet, capped: true } : facet));
   });
   const facets = (await Promise.all(sets)).flat();
   return fields.map((field) => facets.find((facet) => facet.field === field)!);
+}
+
+/** Returns the fields for which a match may have a value that is too long to be counted. */
+async function findOversized(
+  view: View,
+  query: Query,
+  fields: readonly FacetField[],
+): Promise<ReadonlySet<FacetField>> {
+  const limited = fields.filter(
+    (field) => field === "subject" || field === "tags" || field.startsWith("ext."),
+  );
+  const searches = limited.map((field) => {
+    // Every such value was cut in `leaves`. So were some shorter ones, which only a field with one value tells apart.
+    const isCut = anyOf("leaves", [leafOf(field, "cut")]);
+    const isOversized = field === "subject" ? and(isCut, not({ exists: { field } })) : isCut;
+    return { query: and(isOversized, query), track_total_hits: 1 };
+  });
+  const results = await searchEach(view, searches);
+  return new Set(limited.filter((_, at) => (results[at]!.hits?.total?.value ?? 0) > 0));
+}
+
+async function countMatches(
+  view: View,
+  query: Query,
+  fields: readonly FacetField[],
+  values: number,
+): Promise<readonly Facet[]> {
+  const [last] = await listHits(view, [{ query, order: ORDERS["time desc"], from: SHARD_VALUES, size: 1 }]);
+  const categories = fields.filter((field) => last === undefined || CATEGORIES.has(field));
+  const whole = await countValues(view, query, categories, values);
+  if (last === undefined) return whole;
+  const exact = whole.filter(({ capped }) => !capped);
+  const rest = fields.filter((field) => !exact.some((facet) => facet.field === field));
+  const bounds = { from: last.occurredAt };
+  const newest = await countValues(narrow(view, bounds), and(query, between("time", bounds)), rest, values);
+  return [...exact, ...newest.map((facet) => ({ ...facet, capped: true }))];
 }
 
 /** A facet is `capped` if its counts are not exact. */

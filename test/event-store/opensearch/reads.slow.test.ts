@@ -95,6 +95,36 @@ describe("values at the limits of the index", () => {
     expect((await readerOf().count({ ...query, limit: 20 })).value).toBe(offsets.length);
   });
 
+  test("a facet that lacks an oversized value is capped", async () => {
+    const sketchOf = (source: string, value: string, offset: bigint) => ({
+      topic: "facets",
+      source,
+      offset,
+      subject: value,
+      extensions: new Map([
+        ["tags", value],
+        ["region", value],
+      ]),
+    });
+    await write([
+      sketchOf("/short", "a", 0n),
+      sketchOf("/oversized", "a", 1n),
+      sketchOf("/oversized", long, 2n),
+    ]);
+    const cappedIn = async (source: string) => {
+      const fields = ["type", "subject", "tags", "ext.region"] as const;
+      const { value } = await readerOf().facets({
+        ...ALL,
+        filter: filterOf(`source = "${source}"`),
+        fields,
+        values: 9,
+      });
+      return value.filter(({ capped }) => capped).map(({ field }) => field);
+    };
+    expect(await cappedIn("/short")).toEqual([]);
+    expect(await cappedIn("/oversized")).toEqual(["subject", "tags", "ext.region"]);
+  });
+
   test("types are found by a text of any length", async () => {
     const types = ["1", "2"].map((end) => `${"t".repeat(900)}${end}`);
     await write(types.map((type, at) => ({ topic: "types", type, offset: BigInt(at) })));
