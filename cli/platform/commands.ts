@@ -119,7 +119,7 @@ function defineStore(store: WeirCommand): void {
       .description(description)
       .option("--yes", "carry out the plan, instead of only showing it")
       .exitCodes(exitCodes)
-      .handler(() => execScript("store", "event-store/move/main.ts", [name, ...argumentsOf(command)]));
+      .handler(() => execScript("store", "workers/move.ts", [name, ...argumentsOf(command)]));
   };
   add(
     "move",

@@ -1,5 +1,7 @@
+import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { insertDeadLetters } from "#postgres/dead-letters/insert.ts";
 import { itemsOf, keysOf, STEP_ITEMS } from "#postgres/erasures/list.ts";
 import { OperatorError } from "#runtime/service.ts";
 
@@ -33,17 +35,25 @@ export async function copyStored(context: MoveContext, between?: () => Promise<v
 
 /** Copies the start of a range, and returns the rest. */
 async function copyChunk(
-  { db, cluster, retention }: MoveContext,
+  { db, cluster, retention, deadLetter, say }: MoveContext,
   range: oldStore.Uncopied,
 ): Promise<oldStore.Uncopied> {
   const chunk = await oldStore.readChunk(db, range);
-  const { topic, partition, from, to, events } = chunk;
-  for (const { stored } of events) {
-    const reason = whyRejected(stored);
-    if (reason === undefined) continue;
-    const name = formatEventName(stored.event.source, stored.event.id);
-    throw new OperatorError(`Cannot move ${name}. ${reason} Delete its row in PostgreSQL.`);
+  const { group, topic, partition, from, to } = chunk;
+  const rejected = chunk.events.flatMap(({ stored }) => {
+    const detail = whyRejected(stored);
+    return detail === undefined ? [] : [{ stored, detail }];
+  });
+  // A dead letter is named by its offset, which now belongs to another record.
+  if (rejected[0] !== undefined && !chunk.isCurrentLog) {
+    const { stored, detail } = rejected[0];
+    throw new OperatorError(
+      `Cannot move ${formatEventName(stored.event.source, stored.event.id)}. ${detail} It is from before the topic was recreated, ` +
+        "so it cannot become a dead letter, and no audit covers it. Save it, and delete its row in PostgreSQL.",
+    );
   }
+  const letters = rejected.length === 0 ? [] : await deadLetter(group, rejected);
+  const events = chunk.events.filter(({ stored }) => !rejected.some((each) => each.stored === stored));
   const log = logOf(chunk.logSince);
   const documents = events.map((event) => ({ ...event, log }));
   await copyDocuments(cluster, db, layoutOf(cluster, retention), documents);
@@ -53,10 +63,13 @@ async function copyChunk(
     async (tx) => {
       if (!(await oldStore.markCopied(tx, chunk)))
         throw new OperatorError("Another process changed the move.");
-      if (offsets.length > 0) await commitCopied(tx, { topic, partition, log, from, to }, offsets);
+      await insertDeadLetters(tx, group, letters, chunk.logSince);
+      if (chunk.events.length > 0) await commitCopied(tx, { topic, partition, log, from, to }, offsets);
     },
     SHORT_WAITS,
   );
+  for (const { position, detail } of letters)
+    say(`An event became ${formatDeadLetterName({ group, ...position })}. ${detail}`);
   return { ...range, from: to };
 }
 

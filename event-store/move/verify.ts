@@ -1,6 +1,7 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { ALL, between } from "../opensearch/filter/query.ts";
-import { DAY_MICROS, dayOf } from "../opensearch/index-ranges.ts";
+import { ALL_DAYS, DAY_MICROS, dayOf } from "../opensearch/index-ranges.ts";
+import { MAX_TERM_BYTES } from "../opensearch/mapping.ts";
 import { refresh } from "../opensearch/refresh.ts";
 import { narrow, search } from "../opensearch/search/view.ts";
 import { listIndices } from "../opensearch/catalog/indices.ts";
@@ -22,13 +23,16 @@ const COUNT_TIMEOUT_MS = 30_000;
  */
 export async function verifyDays(context: MoveContext, onDay: (day: string) => void): Promise<void> {
   const { db, signal } = context;
-  for (let time = await oldStore.nextEventTime(db, undefined); time !== undefined;) {
+  // Events that no index can hold have become dead letters.
+  const [first, end] = [BigInt(ALL_DAYS.firstDay) * DAY_MICROS, BigInt(ALL_DAYS.endDay) * DAY_MICROS];
+  for (let time = await oldStore.nextEventTime(db, first); time !== undefined && time < end;) {
     signal.throwIfAborted();
     const from = BigInt(dayOf(time)) * DAY_MICROS;
     const before = from + DAY_MICROS;
     const day = new Date(Number(from / 1_000n)).toISOString().split("T")[0]!;
     onDay(day);
-    await assertCount(context, { from, before }, await oldStore.countCopied(db, from, before), `for ${day}`);
+    const expected = await oldStore.countCopied(db, from, before, MAX_TERM_BYTES);
+    await assertCount(context, { from, before }, expected, `for ${day}`);
     time = await oldStore.nextEventTime(db, before);
   }
 }

@@ -1,15 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { readAttributes } from "#core/dead-letters/attributes.ts";
 import { DEAD_LETTER_REASONS, type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
-import { replayedFrom } from "#core/dead-letters/replay.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
 import { type OffsetRange } from "#core/store/log.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { type DeadLetterReceipt, type DeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type ReceivedRecord, type TopicPartition } from "#event-log/log.ts";
-import { decodeRecord, principalOf } from "#event-log/record.ts";
+import { decodeRecord } from "#event-log/record.ts";
 import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 import { type Claim } from "#postgres/consumers/claims.ts";
 import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
@@ -23,6 +21,7 @@ import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { FencedError } from "./fenced.ts";
+import { type Rejected, toIndexEntry } from "./index-entry.ts";
 
 /** Options for {@link createBatchStore}. */
 export interface BatchStoreOptions {
@@ -51,13 +50,6 @@ interface Part {
   readonly deadLetters: readonly DeadLetteredRecord[];
   readonly skips: Batch["skips"];
   readonly nextOffset: bigint;
-}
-
-/** A record that cannot be stored, and why. */
-interface Rejected {
-  readonly record: ReceivedRecord;
-  readonly reason: DeadLetterReason;
-  readonly detail: string;
 }
 
 /**
@@ -125,7 +117,7 @@ export function createBatchStore({
     { record, reason, detail }: Rejected,
     signal: AbortSignal,
   ): Promise<DeadLetteredRecord> {
-    const { topic, partition, offset, timestamp, value } = record;
+    const { topic, partition, offset } = record;
     let letter = letters.get(offset);
     if (letter?.reason !== reason) {
       letter = { ...(await writeDeadLetter(record, reason, detail, signal)), reason };
@@ -133,19 +125,7 @@ export function createBatchStore({
       telemetry.count("weir.dead_letters", { reason });
       log.warn("A record became a dead letter", { topic, partition, offset, reason, detail });
     }
-    return {
-      position: { topic, partition, offset },
-      reason,
-      detail,
-      time: letter.time,
-      recordTime: timestamp,
-      attempt: letter.attempt,
-      value,
-      attributes: readAttributes(record),
-      replayOf: replayedFrom(record.headers),
-      principal: principalOf(record),
-      letter: letter.position,
-    };
+    return toIndexEntry({ record, reason, detail }, letter);
   }
 
   /** Dead-letters records with limited concurrency and returns them in order, once all are durable. */

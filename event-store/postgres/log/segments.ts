@@ -76,7 +76,7 @@ export async function countPendingOffsets(db: Database, position: PositionColumn
  */
 export function pendingSegments(position: PositionColumn): string {
   return `segment as materialized (
-  select era.era, topic, partition, era.${position} as from_offset, coalesce(end_offset, checkpoint.next_offset) as bound, since, until, summed_at
+  select era.era, group_id, topic, partition, era.${position} as from_offset, coalesce(end_offset, checkpoint.next_offset) as bound, since, until, summed_at
   from events.rollup_era as era left join consumer.checkpoint using (group_id, topic, partition)
   where era.${position} < coalesce(end_offset, checkpoint.next_offset)
 )`;

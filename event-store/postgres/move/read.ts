@@ -13,6 +13,8 @@ import { pendingSegments } from "../log/segments.ts";
 /** The offsets of a log segment that are still to be copied. */
 export interface Uncopied extends OffsetRange {
   readonly segment: string;
+  /** The consumer group that stored them. */
+  readonly group: string;
   readonly topic: string;
   readonly partition: number;
 }
@@ -23,6 +25,8 @@ export interface Chunk extends Uncopied {
   readonly events: readonly { readonly stored: StoredEvent; readonly storedAt: bigint }[];
   /** As the checkpoint has it. All of a partition's earlier logs count as its first. */
   readonly logSince: string;
+  /** False if the topic was recreated after its events were stored. */
+  readonly isCurrentLog: boolean;
 }
 
 const CHUNK_OFFSETS = 1_000n;
@@ -32,7 +36,7 @@ const CHUNK_BYTES = 4 * 1024 * 1024;
 export async function listUncopied(db: Database): Promise<readonly Uncopied[]> {
   const { rows } = await db.pool.query<Omit<Uncopied, "from" | "to"> & Record<"from" | "to", string>>(
     `with ${pendingSegments("moved_offset")}
-    select era as segment, topic, partition, from_offset as "from", bound as "to" from segment order by era`,
+    select era as segment, group_id as "group", topic, partition, from_offset as "from", bound as "to" from segment order by era`,
   );
   return rows.map((row) => ({ ...row, from: BigInt(row.from), to: BigInt(row.to) }));
 }
@@ -43,7 +47,9 @@ const IN_RANGE = `topic = $1 and partition = $2 and "offset" >= $3 and "offset" 
 const READ = `
 select ${EVENT_COLUMNS}, ${microsSql("stored_at")} as stored_micros, total::float8, coalesce((
   select log_since from consumer.checkpoint where topic = $1 and partition = $2 and log_since <= stored_at
-), '-infinity')::text as log_since
+), '-infinity')::text as log_since, not exists (
+  select from consumer.checkpoint where topic = $1 and partition = $2 and log_since > stored_at
+) as is_current
 from (
   select *, sum(data_size) over (order by "offset") as total from events.event
   where ${IN_RANGE} and stored_at >= (select since from events.rollup_era where era = $5)
@@ -51,7 +57,8 @@ from (
 ) as summed
 where total - data_size < ${CHUNK_BYTES} order by "offset"`;
 
-type ChunkRow = EventRow & Record<"stored_micros" | "log_since", string> & { readonly total: number };
+type ChunkRow = EventRow &
+  Record<"stored_micros" | "log_since", string> & { readonly total: number; readonly is_current: boolean };
 
 /** Reads the start of a range. The chunk covers at least one offset, but may have no events. */
 export async function readChunk(db: Database, range: Uncopied): Promise<Chunk> {
@@ -69,6 +76,7 @@ export async function readChunk(db: Database, range: Uncopied): Promise<Chunk> {
     to: last !== undefined && last.total >= CHUNK_BYTES ? BigInt(last.offset) + 1n : end,
     events: rows.map((row) => ({ stored: toStoredEvent(row), storedAt: BigInt(row.stored_micros) })),
     logSince: last?.log_since ?? "-infinity",
+    isCurrentLog: last?.is_current ?? true,
   };
 }
 
@@ -89,10 +97,10 @@ export async function markNothingCopied(tx: Tx): Promise<void> {
 }
 
 /** Returns the earliest event time that is at or after `from`, in microseconds since 1970. */
-export async function nextEventTime(db: Database, from: bigint | undefined): Promise<bigint | undefined> {
+export async function nextEventTime(db: Database, from: bigint): Promise<bigint | undefined> {
   const { rows } = await db.pool.query<{ time: string | null }>(
     `select ${microsSql("min(occurred_at)")} as time from events.event where occurred_at >= $1::timestamptz`,
-    [from === undefined ? "-infinity" : encodeTimestamptz(from)],
+    [encodeTimestamptz(from)],
   );
   return rows[0]!.time === null ? undefined : BigInt(rows[0]!.time);
 }
@@ -100,15 +108,22 @@ export async function nextEventTime(db: Database, from: bigint | undefined): Pro
 // It counts whatever is not waiting to be copied, and so also a row that no segment covers.
 const COUNT_COPIED = `
 with ${pendingSegments("moved_offset")}
-select count(*)::float8 from events.event where occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz and not exists (
+select count(*)::float8 from events.event where occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz
+  and greatest(octet_length(source), octet_length(id), octet_length(type)) <= $3 and not exists (
   select from segment where segment.topic = event.topic and segment.partition = event.partition
     and stored_at >= since and stored_at < until and "offset" >= from_offset and "offset" < bound)`;
 
-/** Counts the events of a range of time that the other store should have. */
-export async function countCopied(db: Database, from: bigint, before: bigint): Promise<number> {
-  const { rows } = await db.pool.query<{ count: number }>(
-    COUNT_COPIED,
-    [from, before].map(encodeTimestamptz),
-  );
-  return rows[0]!.count;
+/**
+ * Counts the events of a range of time that the other store should have.
+ *
+ * @param maxBytes the longest source, id or type that it accepts.
+ */
+export async function countCopied(
+  db: Database,
+  from: bigint,
+  before: bigint,
+  maxBytes: number,
+): Promise<number> {
+  const values = [encodeTimestamptz(from), encodeTimestamptz(before), maxBytes];
+  return (await db.pool.query<{ count: number }>(COUNT_COPIED, values)).rows[0]!.count;
 }

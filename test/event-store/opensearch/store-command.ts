@@ -13,7 +13,11 @@ export interface StoreCommand extends Disposable {
 }
 
 /** Starts `weir store` on a database and a cluster. Disposing of it kills it. */
-export function startStoreCommand(databaseUrl: string, cluster: TestCluster, args: string): StoreCommand {
+export function startStoreCommand(
+  databaseUrl: string,
+  cluster: Pick<TestCluster, "env">,
+  args: string,
+): StoreCommand {
   const cli = join(import.meta.dirname, "../../../cli/weir.mjs");
   const env = { ...cluster.env, WEIR_DATABASE_URL: databaseUrl };
   const child = spawn(process.execPath, [cli, "store", ...args.split(" ")], { env });

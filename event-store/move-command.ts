@@ -5,21 +5,20 @@ import { weirCommand } from "#runtime/installation.ts";
 import { createLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 
-import { openCluster } from "../opensearch/cluster.ts";
-import { assertCanBegin } from "../opensearch/setup.ts";
-import { readStoreChoice } from "../installation.ts";
-import { lockMove, type Move, readMove } from "../opensearch/catalog/move.ts";
-import { formatCount, type MoveContext, oldStore } from "./context.ts";
-import { cancelMove, cleanUp, copyAndVerify, switchStores } from "./move.ts";
+import { openCluster } from "./opensearch/cluster.ts";
+import { assertCanBegin } from "./opensearch/setup.ts";
+import { readStoreChoice } from "./installation.ts";
+import { lockMove, type Move, readMove } from "./opensearch/catalog/move.ts";
+import { type DeadLetterEvents, formatCount, type MoveContext, oldStore } from "./move/context.ts";
+import { cancelMove, cleanUp, copyAndVerify, switchStores } from "./move/move.ts";
 
-// `weir store move`, `weir store cancel` and `weir store clean`. cli/platform/commands.ts has checked the arguments.
+export { type DeadLetterEvents };
 
 /** Generous, because one statement counts the events of a whole day. */
 const STATEMENT_TIMEOUT_MS = 3_600_000;
 /** The lock, the switch, and the chunks that are being copied. */
 const POOL_SIZE = 6;
 
-const [command, ...flags] = process.argv.slice(2);
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
 const AFTER_SWITCH = `OpenSearch keeps the events of this installation. Next:
@@ -29,7 +28,7 @@ const AFTER_SWITCH = `OpenSearch keeps the events of this installation. Next:
   4. Run \`${weirCommand("store clean")}\` to free PostgreSQL's space. Until then no new erasure completes.`;
 
 /** Prints a plan, and returns whether to carry it out. */
-function confirm(plan: string): boolean {
+function confirm(plan: string, flags: readonly string[]): boolean {
   const isConfirmed = flags.includes("--yes");
   say(isConfirmed ? plan : `${plan}\nNothing was changed. To go ahead, add --yes.`);
   return isConfirmed;
@@ -39,7 +38,7 @@ function describeSize({ events, bytes }: oldStore.TableSize): string {
   return `about ${formatCount(events)} events, which take ${formatCount(Math.ceil(bytes / 1e6))} MB in PostgreSQL`;
 }
 
-async function move(context: MoveContext, begun: Move | undefined): Promise<void> {
+async function move(context: MoveContext, begun: Move | undefined, flags: readonly string[]): Promise<void> {
   const { indexPrefix, shards, replicas } = context.cluster.config;
   const copyOnly = flags.includes("--copy-only");
   if (begun === undefined) await assertCanBegin(context.cluster);
@@ -56,7 +55,7 @@ async function move(context: MoveContext, begun: Move | undefined): Promise<void
           "   restart the workers and servers with the WEIR_OPENSEARCH_ settings. To switch later, add --copy-only.",
         ]),
   ];
-  if (!confirm(plan.join("\n"))) return;
+  if (!confirm(plan.join("\n"), flags)) return;
   await copyAndVerify(context, size.events);
   if (copyOnly)
     return say(`PostgreSQL is still the store. To switch, run \`${weirCommand("store move --yes")}\`.`);
@@ -64,18 +63,18 @@ async function move(context: MoveContext, begun: Move | undefined): Promise<void
   say(AFTER_SWITCH);
 }
 
-async function cancel(context: MoveContext, { indexPrefix, copied }: Move): Promise<void> {
-  if (
-    !confirm(
-      `Delete the indices ${indexPrefix}-events-*, with the ${formatCount(copied)} events that were copied.`,
-    )
-  )
-    return;
+async function cancel(
+  context: MoveContext,
+  { indexPrefix, copied }: Move,
+  flags: readonly string[],
+): Promise<void> {
+  const plan = `Delete the indices ${indexPrefix}-events-*, with the ${formatCount(copied)} events that were copied.`;
+  if (!confirm(plan, flags)) return;
   await cancelMove(context);
   say("The move is cancelled. PostgreSQL is still the store, and retention continues.");
 }
 
-async function clean(db: Database, begun: Move | undefined): Promise<void> {
+async function clean(db: Database, begun: Move | undefined, flags: readonly string[]): Promise<void> {
   if (begun === undefined) return say("No move has left events in PostgreSQL.");
   if (!begun.isSwitched)
     throw new OperatorError(
@@ -83,12 +82,16 @@ async function clean(db: Database, begun: Move | undefined): Promise<void> {
     );
   const plan = `Delete the old copy of ${describeSize(await oldStore.measureEvents(db))}.
 Stop every server that still uses PostgreSQL's store first: it would find no events, instead of failing.`;
-  if (!confirm(plan)) return;
+  if (!confirm(plan, flags)) return;
   await cleanUp(db);
   say("The move is complete, and PostgreSQL's space is free.");
 }
 
-async function run(): Promise<void> {
+/** Runs `weir store` with these arguments, and prints what it does. The message of an error is for the operator. */
+export async function runStoreCommand(
+  [command, ...flags]: readonly string[],
+  deadLetter: DeadLetterEvents,
+): Promise<void> {
   const config = loadConfig(["process", "database", "opensearch", "maintenance"]);
   const { logLevel: level, logFormat: format } = config.process;
   await using db = createDatabase({
@@ -104,7 +107,7 @@ async function run(): Promise<void> {
       `Run \`${weirCommand("migrate")}\` first, with the settings that Weir runs with now.`,
     );
   const begun = await readMove(db.pool);
-  if (command === "clean") return await clean(db, begun);
+  if (command === "clean") return await clean(db, begun, flags);
   if ((await readStoreChoice(db.pool)) !== undefined) {
     if (command === "cancel")
       throw new OperatorError("OpenSearch is the store already. That cannot be undone.");
@@ -120,13 +123,13 @@ async function run(): Promise<void> {
       `The move began with another prefix. Set WEIR_OPENSEARCH_INDEX_PREFIX=${begun.indexPrefix}.`,
     );
   await using cluster = await openCluster(target);
-  const context = { db, cluster, retention: config.maintenance.retention, signal: lock.lost, say };
-  await (command === "cancel" ? cancel(context, begun!) : move(context, begun));
-}
-
-try {
-  await run();
-} catch (error) {
-  process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
-  process.exitCode = 1;
+  const context = {
+    db,
+    cluster,
+    retention: config.maintenance.retention,
+    signal: lock.lost,
+    say,
+    deadLetter,
+  };
+  await (command === "cancel" ? cancel(context, begun!, flags) : move(context, begun, flags));
 }
