@@ -1,5 +1,4 @@
 import { diagnoseOpenSearch } from "./opensearch/diagnose.ts";
-import { listIndices } from "./opensearch/catalog/indices.ts";
 import { describeMismatch, readStoreChoice } from "./installation.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { type Config } from "#runtime/config.ts";
@@ -24,14 +23,15 @@ export async function checkStore({
     logger: silentLogger,
   });
   // The PostgreSQL checks report a database that is unavailable or not migrated.
-  const mismatch = await readStoreChoice(db.pool).then(
-    (installed) => describeMismatch(installed, cluster),
+  const state = await readStoreChoice(db.pool).then(
+    (installed) => ({ mismatch: describeMismatch(installed, cluster) }),
     () => undefined,
   );
+  const mismatch = state?.mismatch;
   const message = "These settings do not choose this installation's store, so no process would start.";
   const findings: readonly Finding[] =
     mismatch === undefined ? [] : [{ check: "Event store", status: "problem", message, remedy: mismatch }];
   if (cluster === undefined) return findings;
-  const listed = mismatch === undefined ? await listIndices(db.pool).catch(() => []) : [];
-  return [...findings, ...(await diagnoseOpenSearch(cluster, listed))];
+  const isInstalled = state !== undefined && mismatch === undefined;
+  return [...findings, ...(await diagnoseOpenSearch(cluster, isInstalled ? db : undefined))];
 }

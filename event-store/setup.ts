@@ -6,7 +6,7 @@ import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { describeMismatch, readStoreChoice, USES_OPENSEARCH } from "./installation.ts";
 import { openCluster } from "./opensearch/cluster.ts";
-import { setUpOpenSearch } from "./opensearch/setup.ts";
+import { setUpOpenSearch, type SetUpOptions } from "./opensearch/setup.ts";
 import { areEventsHidden, setUpStore } from "./postgres/index.ts";
 
 /** Options for {@link migrate}. */
@@ -35,6 +35,7 @@ export async function prepareStore(
   url: string,
   opensearch: OpenSearchConfig | undefined,
   log: Logger,
+  options: SetUpOptions,
 ): Promise<void> {
   await using db = openMigrationPool(url, log);
   if (opensearch === undefined) {
@@ -43,5 +44,5 @@ export async function prepareStore(
     return;
   }
   await using cluster = await openCluster(opensearch);
-  await setUpOpenSearch(cluster, db, log);
+  await setUpOpenSearch(cluster, db, log, options);
 }

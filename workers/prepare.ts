@@ -16,6 +16,10 @@ export interface PrepareOptions {
   readonly retention?: Age | undefined;
   /** The cluster that keeps the events. Default: PostgreSQL keeps them. */
   readonly opensearch?: OpenSearchConfig | undefined;
+  /** Makes the cluster's indices this installation's, even if they have another's mark. */
+  readonly takeOver?: boolean;
+  /** Creates the indices that the cluster has lost again, empty. */
+  readonly acceptLoss?: boolean;
   readonly eventLog: EventLog;
   /** How long to wait for a service that is still starting, in milliseconds. */
   readonly waitMs: number;
@@ -34,6 +38,8 @@ export async function prepare({
   databaseUrl,
   retention,
   opensearch,
+  takeOver,
+  acceptLoss,
   eventLog,
   waitMs,
   log,
@@ -57,7 +63,7 @@ export async function prepare({
         withRetries(
           opensearch === undefined ? "PostgreSQL" : "OpenSearch",
           { waitMs, log, isTransient: isOutage },
-          () => prepareStore(databaseUrl, opensearch, log),
+          () => prepareStore(databaseUrl, opensearch, log, { retention, takeOver, acceptLoss }),
         ),
     ),
     withRetries(

@@ -18,6 +18,8 @@ async function setup(): Promise<readonly string[]> {
       databaseUrl: config.database.url,
       retention: config.maintenance.retention,
       opensearch: config.opensearch.cluster,
+      takeOver: process.argv.includes("--take-over"),
+      acceptLoss: process.argv.includes("--accept-loss"),
       eventLog,
       waitMs: WAIT_MS,
       log,

@@ -42,6 +42,11 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   scriptCommand("migrate", "Migrate the database and create the topics", "workers/setup.ts", (command) =>
     command
       .description(`Apply missing migrations and create missing topics. It is safe to run again. ${SETTINGS}`)
+      .option(
+        "--take-over",
+        "with OpenSearch, use the prefix's indices even if they are marked as another installation's",
+      )
+      .option("--accept-loss", "with OpenSearch, create lost indices again without their events")
       .exitCodes({ 0: "the database and topics are ready", 1: "invalid settings, or a failure" }),
   ),
   scriptCommand(

@@ -1,5 +1,5 @@
 import { chownSync, mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 
 import { type Child, startChild, untilReady } from "../process/child.ts";
 import { type Journal } from "../process/journal.ts";
@@ -18,6 +18,10 @@ export interface OpenSearchOptions {
   readonly transportPort: number;
   /** Replace those of a single node. */
   readonly discovery?: Readonly<Record<string, string | readonly string[]>> | undefined;
+  /** More settings for opensearch.yml. */
+  readonly settings?: Readonly<Record<string, unknown>> | undefined;
+  /** More files for the configuration folder, by their paths in it. */
+  readonly configFiles?: Readonly<Record<string, string>> | undefined;
   /** Replace {@link QUICK_START}. */
   readonly jvmOptions?: readonly string[] | undefined;
   readonly journal?: Journal | undefined;
@@ -39,7 +43,7 @@ rootLogger.appenderRef.console.ref = console
 `;
 
 /**
- * Starts a node without authentication, and resolves once its cluster has formed and every primary shard is in use. Its
+ * Starts a node, by default without authentication, and resolves once its cluster has formed and every primary shard is in use. Its
  * data survives a stop or a kill.
  */
 export async function startOpenSearch(options: OpenSearchOptions): Promise<Child> {
@@ -54,6 +58,7 @@ export async function startOpenSearch(options: OpenSearchOptions): Promise<Child
     // The thresholds are percentages, which a developer's disk often exceeds with plenty of room left.
     "cluster.routing.allocation.disk.threshold_enabled": false,
     ...(options.discovery ?? { "discovery.type": "single-node" }),
+    ...options.settings,
   };
   const jvmOptions = [
     ...(options.jvmOptions ?? QUICK_START),
@@ -68,6 +73,7 @@ export async function startOpenSearch(options: OpenSearchOptions): Promise<Child
       .join(""),
     "jvm.options": `${jvmOptions.join("\n")}\n`,
     "log4j2.properties": LOG4J,
+    ...options.configFiles,
   };
   const own = (path: string): void => runtime.user && chownSync(path, runtime.user.uid, runtime.user.gid);
   for (const each of [folder, config, data, temporary]) {
@@ -75,6 +81,7 @@ export async function startOpenSearch(options: OpenSearchOptions): Promise<Child
     own(each);
   }
   for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(config, name)), { recursive: true });
     writeFileSync(join(config, name), text);
     own(join(config, name));
   }

@@ -9,7 +9,14 @@ import { type Download, type DownloadOptions, fetchWithMaven } from "../process/
 
 const OLDEST_JAVA = 21;
 
-const OPENSEARCH: Download = {
+/** A download of OpenSearch. */
+export interface Distribution extends Download {
+  /** The folder that it unpacks to. */
+  readonly home: string;
+}
+
+const OPENSEARCH: Distribution = {
+  home: "opensearch-3.5.0",
   prefix: "opensearch",
   title: "OpenSearch",
   megabytes: 194,
@@ -71,9 +78,10 @@ export async function fetchOpenSearch(
   cache: string,
   java: OpenSearchJava,
   options: DownloadOptions,
+  distribution: Distribution = OPENSEARCH,
 ): Promise<OpenSearchRuntime> {
   const isShared = java.user !== undefined && !canEnter(java.user, cache);
   if (isShared) makeEnterable(FALLBACK_ROOT);
-  const folder = await fetchWithMaven(isShared ? FALLBACK_ROOT : cache, OPENSEARCH, options);
-  return { ...java, home: join(folder, "opensearch-3.5.0") };
+  const folder = await fetchWithMaven(isShared ? FALLBACK_ROOT : cache, distribution, options);
+  return { ...java, home: join(folder, distribution.home) };
 }

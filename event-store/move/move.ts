@@ -9,6 +9,7 @@ import { OperatorError } from "#runtime/service.ts";
 
 import { MissingIndexError } from "../opensearch/errors.ts";
 import { finishRemovals, readAliases, recordExistingIndices } from "../opensearch/indices.ts";
+import { assertOwn, readClusterIndices } from "../opensearch/marks.ts";
 import { beginRemoval, listIndices } from "../opensearch/catalog/indices.ts";
 import { switchToOpenSearch } from "../installation.ts";
 import {
@@ -41,6 +42,7 @@ const MAX_OUTAGE_MS = 300_000;
 export async function copyAndVerify(context: MoveContext, estimate: number): Promise<void> {
   const { db, cluster, say } = context;
   await withRetries(context, async () => {
+    assertOwn(await readClusterIndices(cluster, db.pool));
     if ((await readMove(db.pool)) !== undefined) return finishRemovals(cluster, db);
     await transaction(
       db,

@@ -1,12 +1,14 @@
-import { type IndexRange } from "./catalog/indices.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { type Cluster, openCluster } from "./cluster.ts";
+import { checkClusterSettings, checkShardSize } from "./diagnose-limits.ts";
 import { readHealth } from "./health.ts";
-import { readAliases } from "./indices.ts";
+import { compareIndices } from "./indices.ts";
 import { readSizes } from "./maintenance/usage.ts";
+import { describeOthers, listNames } from "./marks.ts";
 
 const SUPPORTED_VERSION = 3;
 const TIMEOUT_MS = 5_000;
@@ -15,13 +17,17 @@ const RUNBOOK = "See docs/operations.md#opensearch-is-unavailable.";
 /**
  * Checks the cluster. It changes nothing.
  *
- * @param listed the indices that PostgreSQL says exist.
+ * @param db the database of the installation that uses it. Without one, the indices are not checked.
  */
 export async function diagnoseOpenSearch(
   config: OpenSearchConfig,
-  listed: readonly IndexRange[],
+  db: Database | undefined,
 ): Promise<readonly Finding[]> {
-  await using cluster = await openCluster(config);
+  await using connection = await openCluster(config);
+  const cluster: Cluster = {
+    ...connection,
+    request: (request) => connection.request({ ...request, timeoutMs: request.timeoutMs ?? TIMEOUT_MS }),
+  };
   const health = await readHealth(cluster);
   if (health.status === "unreachable") {
     const remedy = "Check the WEIR_OPENSEARCH_ settings, and that this machine can reach the cluster.";
@@ -30,13 +36,30 @@ export async function diagnoseOpenSearch(
   const check = "OpenSearch shards";
   const message = health.reason ?? health.note;
   return [
-    await checkVersion(cluster),
+    ...(await attempt("OpenSearch connection", checkVersion(cluster))),
     checkNodes(config, health.dataNodes!),
     message === undefined
       ? { check, status: "ok", message: "Every shard has all its copies." }
       : { check, status: health.status === "red" ? "problem" : "note", message, remedy: RUNBOOK },
-    await checkIndices(cluster, listed),
+    ...(await attempt("OpenSearch settings", checkClusterSettings(cluster))),
+    ...(db === undefined ? [] : await attempt("OpenSearch indices", checkIndices(cluster, db))),
+    ...(db === undefined ? [] : await attempt("OpenSearch shard size", checkShardSize(cluster, db))),
   ];
+}
+
+/** Reports a check that fails, such as for lack of a permission, without losing the others. */
+async function attempt(
+  check: string,
+  work: Promise<Finding | readonly Finding[]>,
+): Promise<readonly Finding[]> {
+  try {
+    return [await work].flat();
+  } catch (error) {
+    const message = `The check failed: ${error instanceof Error ? error.message : String(error)}`;
+    const remedy =
+      "Fix the cause and check again. docs/opensearch.md#permissions lists what Weir's user needs.";
+    return [{ check, status: "problem", message, remedy }];
+  }
 }
 
 async function checkVersion(cluster: Cluster): Promise<Finding> {
@@ -44,7 +67,6 @@ async function checkVersion(cluster: Cluster): Promise<Finding> {
   const { version } = await cluster.request<{ version: { number: string } }>({
     method: "GET",
     path: "/",
-    timeoutMs: TIMEOUT_MS,
   });
   const message = `Connected to OpenSearch ${version.number}.`;
   return Number.parseInt(version.number) === SUPPORTED_VERSION
@@ -76,23 +98,23 @@ function checkNodes({ shards, replicas }: OpenSearchConfig, nodes: number): Find
   return { check, status: "ok", message };
 }
 
-async function checkIndices(cluster: Cluster, listed: readonly IndexRange[]): Promise<Finding> {
+async function checkIndices(cluster: Cluster, db: Database): Promise<Finding> {
   const check = "OpenSearch indices";
-  const aliases = await readAliases(cluster);
-  const lost = listed.map(({ name }) => name).filter((name) => !aliases.has(name));
+  const { found, lost } = await compareIndices(cluster, db);
+  const others = describeOthers(found);
+  if (others !== undefined) return { check, status: "problem", ...others };
   if (lost.length > 0) {
-    const remedy = `Restore them from a snapshot, or run \`${weirCommand("migrate")}\`. See docs/opensearch.md#repair.`;
-    return { check, status: "problem", message: `These are lost: ${lost.join(", ")}.`, remedy };
+    const remedy = `Check WEIR_OPENSEARCH_URL, restore them from a snapshot, or run \`${weirCommand("migrate --accept-loss")}\`. See docs/opensearch.md#repair.`;
+    return { check, status: "problem", message: `These are lost: ${listNames(lost)}.`, remedy };
   }
   const blocks = await cluster.request<Record<string, { settings: Record<string, string> }>>({
     method: "GET",
     path: `/${cluster.config.indexPrefix}-events-*/_settings/index.blocks.*`,
     query: { flat_settings: true },
-    timeoutMs: TIMEOUT_MS,
   });
-  const blocked = [...aliases.values()].filter((index) =>
-    Object.values(blocks[index]?.settings ?? {}).includes("true"),
-  );
+  const blocked = found
+    .map(({ index }) => index)
+    .filter((index) => Object.values(blocks[index]?.settings ?? {}).includes("true"));
   if (blocked.length > 0) {
     const message = `These reject writes, as they do when a disk is full: ${blocked.join(", ")}.`;
     return { check, status: "problem", message, remedy: RUNBOOK };
@@ -104,5 +126,5 @@ async function checkIndices(cluster: Cluster, listed: readonly IndexRange[]): Pr
     const remedy = "Archive and delete them. To have Weir delete future ones, set WEIR_RETENTION_DROP=true.";
     return { check, status: "note", message, remedy };
   }
-  return { check, status: "ok", message: `Indices in use: ${aliases.size}. None is lost or blocked.` };
+  return { check, status: "ok", message: `Indices in use: ${found.length}. None is lost or blocked.` };
 }

@@ -1,5 +1,4 @@
 import { StoreUnavailableError } from "#core/store/store.ts";
-import { weirCommand } from "#runtime/installation.ts";
 
 /** How OpenSearch describes the failure of a request, a shard or a document. */
 export interface Failure {
@@ -30,9 +29,7 @@ export class ClusterUnavailableError extends StoreUnavailableError {
 /** An index that Weir created is not in the cluster. */
 export class MissingIndexError extends ClusterUnavailableError {
   constructor(index: string) {
-    super(
-      `OpenSearch has no index ${index}. Restore it from a snapshot, or run \`${weirCommand("migrate")}\` to create it again, empty.`,
-    );
+    super(`OpenSearch has no index ${index}. Check WEIR_OPENSEARCH_URL, or see docs/opensearch.md#repair.`);
   }
 }
 

@@ -2,15 +2,32 @@ import { randomBytes } from "node:crypto";
 
 import { type Database } from "#postgres/db/pool.ts";
 
-import { addIndex, forgetIndex, type IndexRow, listIndices, listRemovals } from "./catalog/indices.ts";
+import {
+  addIndex,
+  forgetIndex,
+  type IndexRow,
+  listIndices,
+  listRemovals,
+  readCatalog,
+} from "./catalog/indices.ts";
 import { type Cluster } from "./cluster.ts";
 import { dayOf, indexOfDay, type Layout, parseIndexName, planIndex } from "./index-ranges.ts";
 import { indexDefinition } from "./mapping.ts";
+import { assertOwn, type ClusterIndex, isOwn, markOf, readClusterIndices } from "./marks.ts";
 
 // Each index is used through an alias. A write to a missing alias fails, whereas one to a missing index would create it
 // without the mapping. PostgreSQL lists the aliases, so that a lost index is an error and not an empty result.
 
-/** Returns all indices, after creating those that these days lack. */
+/** The next index is created this long before its first day, unless indices are shorter. */
+const DAYS_AHEAD = 3;
+
+const today = (): number => dayOf(BigInt(Date.now()) * 1_000n);
+
+/**
+ * Returns all indices, after creating those that these days lack.
+ *
+ * @throws OperatorError if it needs a new index, and another installation uses the prefix.
+ */
 export async function ensureIndices(
   cluster: Cluster,
   db: Database,
@@ -21,42 +38,72 @@ export async function ensureIndices(
   for (const day of days) {
     while (indexOfDay(indices, day) === undefined) {
       await finishRemovals(cluster, db);
+      const found = await readClusterIndices(cluster, db.pool);
+      assertOwn(found.filter(({ owner }) => owner === "foreign"));
       // After PostgreSQL was restored from a backup, the cluster has indices that it does not list.
-      const unlisted = [...(await readAliases(cluster)).keys()]
-        .map((alias) => parseIndexName(layout.prefix, alias)!)
-        .filter(
-          ({ firstDay, endDay }) => !indices.some((each) => each.firstDay < endDay && firstDay < each.endDay),
-        );
+      const unlisted = found.filter(
+        ({ firstDay, endDay }) => !indices.some((each) => each.firstDay < endDay && firstDay < each.endDay),
+      );
       const existing = indexOfDay(unlisted, day);
-      const today = dayOf(BigInt(Date.now()) * 1_000n);
-      const index = existing ?? planIndex(layout, [...indices, ...unlisted], day, today);
-      if (existing === undefined) await createAliasedIndex(cluster, index.name);
-      await addIndex(db.pool, index);
+      if (existing === undefined) {
+        const index = planIndex(layout, [...indices, ...unlisted], day, today());
+        if (await createAliasedIndex(cluster, db, index.name)) await addIndex(db.pool, index);
+      } else {
+        assertOwn([existing]);
+        await addIndex(db.pool, existing);
+      }
       indices = await listIndices(db.pool);
     }
   }
   return indices;
 }
 
-/** Lists in PostgreSQL the cluster's indices that are missing there. */
-export async function recordExistingIndices(cluster: Cluster, db: Database): Promise<void> {
-  for (const alias of (await readAliases(cluster)).keys())
-    await addIndex(db.pool, parseIndexName(cluster.config.indexPrefix, alias)!);
+/** Creates the indices for today and the next days, so that an operator learns of an obstacle before storing meets it. */
+export async function createUpcomingIndices(cluster: Cluster, db: Database, layout: Layout): Promise<void> {
+  const days = [today(), today() + Math.min(DAYS_AHEAD, layout.indexDays)];
+  await ensureIndices(cluster, db, layout, new Set(days));
 }
 
-/** Deletes or detaches the indices that retention has removed from the list. Anyone may finish what another began. */
+/** Lists in PostgreSQL this installation's indices that are missing there. */
+export async function recordExistingIndices(cluster: Cluster, db: Database): Promise<void> {
+  for (const index of await readClusterIndices(cluster, db.pool))
+    if (index.owner === "own") await addIndex(db.pool, index);
+}
+
+/** Returns the cluster's indices, and the listed ones that it lacks. */
+export async function compareIndices(
+  cluster: Cluster,
+  db: Database,
+): Promise<{ readonly found: readonly ClusterIndex[]; readonly lost: readonly IndexRow[] }> {
+  const before = await listIndices(db.pool);
+  const found = await readClusterIndices(cluster, db.pool);
+  // Workers may be adding and removing indices meanwhile.
+  const listed = (await listIndices(db.pool)).filter(({ id }) => before.some((each) => each.id === id));
+  return { found, lost: listed.filter(({ name }) => !found.some((each) => each.name === name)) };
+}
+
+/**
+ * Deletes or detaches the indices that retention has removed from the list. Anyone may finish what another began. Another
+ * installation's index is only forgotten.
+ */
 export async function finishRemovals(cluster: Cluster, db: Database): Promise<void> {
   for (const { id, name, index, drop } of await listRemovals(db.pool)) {
+    const isDue = async (): Promise<boolean> =>
+      (await readClusterIndices(cluster, db.pool)).some(
+        (each) => each.name === name && each.index === index && isOwn(each),
+      );
     const actions = [{ remove: { index, alias: name } }];
-    await cluster
-      .request(
-        drop
-          ? { method: "DELETE", path: `/${index}` }
-          : { method: "POST", path: "/_aliases", body: { actions } },
-      )
-      .catch(async (error: unknown) => {
-        if ((await readAliases(cluster)).get(name) === index) throw error;
-      });
+    if (await isDue()) {
+      await cluster
+        .request(
+          drop
+            ? { method: "DELETE", path: `/${index}` }
+            : { method: "POST", path: "/_aliases", body: { actions } },
+        )
+        .catch(async (error: unknown) => {
+          if (await isDue()) throw error;
+        });
+    }
     await forgetIndex(db.pool, id);
   }
 }
@@ -78,8 +125,10 @@ export async function readAliases(cluster: Cluster): Promise<ReadonlyMap<string,
   );
 }
 
-/** Creates an empty index behind an alias, unless the alias exists. */
-export async function createAliasedIndex(cluster: Cluster, alias: string): Promise<void> {
+/** Creates an empty index with this installation's mark, behind an alias. Returns false if the alias exists. */
+export async function createAliasedIndex(cluster: Cluster, db: Database, alias: string): Promise<boolean> {
+  const { settings, mappings } = indexDefinition(cluster.config);
+  const mark = markOf((await readCatalog(db.pool)).installation);
   try {
     await cluster.request({
       method: "PUT",
@@ -87,9 +136,11 @@ export async function createAliasedIndex(cluster: Cluster, alias: string): Promi
       path: `/${alias}-${randomBytes(4).toString("hex")}`,
       query: { wait_for_active_shards: 1 },
       // An alias can have only one write index, so of several concurrent attempts exactly one succeeds.
-      body: { ...indexDefinition(cluster.config), aliases: { [alias]: { is_write_index: true } } },
+      body: { settings, mappings: { ...mappings, ...mark }, aliases: { [alias]: { is_write_index: true } } },
     });
+    return true;
   } catch (error) {
     if (!(await readAliases(cluster)).has(alias)) throw error;
+    return false;
   }
 }

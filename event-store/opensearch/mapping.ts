@@ -45,7 +45,10 @@ const MAPPINGS = {
 };
 
 /** The settings and mappings of a new index. */
-export function indexDefinition({ shards, replicas }: Pick<OpenSearchConfig, "shards" | "replicas">): object {
+export function indexDefinition({
+  shards,
+  replicas,
+}: Pick<OpenSearchConfig, "shards" | "replicas">): Record<"settings" | "mappings", object> {
   return {
     settings: {
       number_of_shards: shards,

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
 import { startKafka } from "../../dev/broker/kafka.ts";
 import { type OpenSearchOptions, startOpenSearch } from "../../dev/search/node.ts";
-import { fetchOpenSearch, findOpenSearchJava } from "../../dev/search/runtime.ts";
+import { type Distribution, fetchOpenSearch, findOpenSearchJava } from "../../dev/search/runtime.ts";
 import { type Child } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { postgresBinaries } from "../../dev/database/binaries.ts";
@@ -114,11 +114,17 @@ export interface LocalOpenSearchNode {
 /** Starts a cluster with all its data in the folder, which PostgreSQL's user must be able to access. */
 export async function startLocalOpenSearch(
   folder: string,
-  { size = 1, jvmOptions }: Pick<OpenSearchOptions, "jvmOptions"> & { readonly size?: number } = {},
+  {
+    size = 1,
+    distribution,
+    ...options
+  }: Pick<OpenSearchOptions, "jvmOptions" | "settings" | "configFiles"> & {
+    readonly size?: number;
+    readonly distribution?: Distribution;
+  } = {},
 ): Promise<LocalService & { readonly nodes: readonly LocalOpenSearchNode[] }> {
-  const runtime = await fetchOpenSearch(cacheFolder(), findOpenSearchJava(), {
-    say: (line) => process.stderr.write(`${line}\n`),
-  });
+  const say = (line: string): void => void process.stderr.write(`${line}\n`);
+  const runtime = await fetchOpenSearch(cacheFolder(), findOpenSearchJava(), { say }, distribution);
   const first = await freePort(2 * size);
   const members = Array.from({ length: size }, (_, at) => ({
     name: `opensearch-${at + 1}`,
@@ -142,7 +148,7 @@ export async function startLocalOpenSearch(
     async start() {
       const discovery = size === 1 ? undefined : { ...cluster, "node.name": name };
       const paths = { folder: join(folder, name), logFile: join(folder, `${name}.log`) };
-      children.set(name, await startOpenSearch({ runtime, jvmOptions, discovery, ...ports, ...paths }));
+      children.set(name, await startOpenSearch({ ...options, runtime, discovery, ...ports, ...paths }));
     },
   }));
   const stop = async (): Promise<void> => void (await Promise.all(nodes.map((node) => node.kill())));

@@ -23,6 +23,26 @@ export async function listIndices(db: Pick<Tx, "query">): Promise<readonly Index
   return (await db.query<IndexRow>({ name: "opensearch.indices", text: LIST_INDICES })).rows;
 }
 
+// The key is random, never changes, and is in every backup of an installation that can use OpenSearch. An id from a newer
+// migration would change when an older backup is restored.
+const READ_CATALOG = `
+select left(encode(sha256('weir.installation'::bytea || key), 'hex'), 32) as installation,
+  array(select name::text from events.opensearch_index) as names
+from admin.cursor_key`;
+
+/** What tells this installation's indices from those of others. */
+export interface Catalog {
+  /** An id that only restores and copies of this database share. */
+  readonly installation: string;
+  /** The indices that are listed, or are being removed. */
+  readonly names: readonly string[];
+}
+
+/** See {@link Catalog}. */
+export async function readCatalog(db: Pick<Tx, "query">): Promise<Catalog> {
+  return (await db.query<Catalog>({ text: READ_CATALOG })).rows[0]!;
+}
+
 /** Records an index, unless one of its days has another. */
 export async function addIndex(db: Pick<Tx, "query">, { name, firstDay, endDay }: IndexRange): Promise<void> {
   await db.query({

@@ -1,5 +1,6 @@
 import { once } from "node:events";
 
+import { type Age } from "#core/store/age.ts";
 import { type Job, type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
@@ -9,7 +10,9 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
 import { spanOf } from "../index-ranges.ts";
-import { finishRemovals } from "../indices.ts";
+import { createUpcomingIndices, finishRemovals } from "../indices.ts";
+import { markIndices, readClusterIndices } from "../marks.ts";
+import { layoutOf } from "../writer.ts";
 import { expunge } from "./expunge.ts";
 import { listOffsets, removePeriod, retentionTime } from "./retention.ts";
 
@@ -19,6 +22,8 @@ export interface MaintenanceOptions {
   readonly db: Database;
   readonly telemetry: Telemetry;
   readonly log: Logger;
+  /** Decides how long new indices are. */
+  readonly retention?: Age | undefined;
 }
 
 const HOUR_MS = 3_600_000;
@@ -29,12 +34,13 @@ const IDLE: Job = {
   run: async (signal) => void (signal.aborted || (await once(signal, "abort"))),
 };
 
-/** Removes expired indices, and the bytes of erased events. */
+/** Creates the next index, and removes expired ones and the bytes of erased events. */
 export function createOpenSearchMaintenance({
   cluster,
   db,
   telemetry,
   log,
+  retention,
 }: MaintenanceOptions): StoreMaintenance<Tx> {
   let indices: number | undefined;
   telemetry.observe("weir.opensearch.indices", () => (indices === undefined ? [] : [[{}, indices]]));
@@ -55,6 +61,12 @@ export function createOpenSearchMaintenance({
       telemetry.count("weir.store.retention.partitions", { outcome });
     },
     tasks: [
+      {
+        name: "creating the next index",
+        everyMs: 0,
+        run: () => createUpcomingIndices(cluster, db, layoutOf(cluster, retention)),
+      },
+      { name: "marking indices", everyMs: 0, run: () => markListed(cluster, db) },
       { name: "counting indices", everyMs: 0, run: countIndices },
       { name: "finishing the removal of indices", everyMs: 0, run: () => finishRemovals(cluster, db) },
       { name: "expunging erased events", everyMs: HOUR_MS, run: (_, signal) => expunge(cluster, db, signal) },
@@ -62,4 +74,14 @@ export function createOpenSearchMaintenance({
     upkeep: IDLE,
     indexing: IDLE,
   };
+}
+
+/** Marks the indices that workers of Weir 0.3 have created since the last migration. */
+async function markListed(cluster: Cluster, db: Database): Promise<void> {
+  const found = await readClusterIndices(cluster, db.pool);
+  await markIndices(
+    cluster,
+    db.pool,
+    found.filter(({ owner }) => owner === "unmarked"),
+  );
 }

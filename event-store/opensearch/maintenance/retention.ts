@@ -16,8 +16,9 @@ import { logOf } from "../document.ts";
 import { MissingIndexError } from "../errors.ts";
 import { ALL, compareLong, type Query } from "../filter/query.ts";
 import { spanOf } from "../index-ranges.ts";
-import { finishRemovals, readAliases } from "../indices.ts";
+import { finishRemovals } from "../indices.ts";
 import { inRange } from "../log/positions.ts";
+import { assertOwn, readClusterIndices } from "../marks.ts";
 import { listHits, MAX_HITS, ORDERS } from "../search/hits.ts";
 import { openView, search, type View } from "../search/view.ts";
 
@@ -97,8 +98,10 @@ export async function removePeriod(
     (each) => spanOf(each).from === period.from && spanOf(each).before === period.before,
   );
   if (listed === undefined) return undefined;
-  const index = (await readAliases(cluster)).get(listed.name);
-  if (index === undefined) throw new MissingIndexError(listed.name);
+  const found = (await readClusterIndices(cluster, db.pool)).find(({ name }) => name === listed.name);
+  if (found === undefined) throw new MissingIndexError(listed.name);
+  assertOwn([found]);
+  const { index } = found;
   const earlier = await findLast(view, ALL);
   // First, because the retry of an event would follow its key into the removed period.
   await deleteTimelessKeysIn(db, period, signal);

@@ -30,3 +30,8 @@ export function useOpenSearch(config: Partial<OpenSearchConfig> = {}): {
     },
   };
 }
+
+/** Test databases are copies of one template. This makes one an installation of its own, with another mark. */
+export async function makeDistinct(db: Database): Promise<void> {
+  await db.pool.query("update admin.cursor_key set key = sha256(uuid_send(gen_random_uuid()))");
+}

@@ -219,7 +219,7 @@ test("after the cluster has lost its indices, the audit names the offsets, and a
   await suite.cluster.deleteIndices();
   expect(await rejectionOf(search(earlier))).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
 
-  await setUpOpenSearch(suite.cluster, db, silentLogger);
+  await setUpOpenSearch(suite.cluster, db, silentLogger, { acceptLoss: true });
   expect(await audit()).toEqual({ stored: 0, unaccounted: stored, contradicted: 0 });
   const partitions = await Array.fromAsync(fixture.clients.accounting.auditLog({}));
   expect(partitions.flatMap((each) => each.unaccountedRanges)).toContainEqual(

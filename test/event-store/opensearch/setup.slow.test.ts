@@ -22,7 +22,7 @@ import { silentLogger } from "../../support/logger.ts";
 import { createTestCluster } from "../../support/opensearch.ts";
 import { persistBatch } from "../../support/persist.ts";
 import { startWeir } from "../../support/weir.ts";
-import { useOpenSearch } from "./fixture.ts";
+import { makeDistinct, useOpenSearch } from "./fixture.ts";
 
 const suite = useOpenSearch();
 
@@ -41,9 +41,10 @@ test("an installation gets one store, and a prefix gets one installation", async
 
   await using database = await createTestDatabase();
   await using other = openDatabase(database.url);
+  await makeDistinct(other);
   const events = [sketchEvent({ offset: 0n })];
   await createOpenSearchWriter(suite.cluster, suite.db).write([{ events, logSince: "-infinity" }]);
-  await expect(setUp({}, other)).rejects.toThrow("that this database does not know");
+  await expect(setUp({}, other)).rejects.toThrow("belong to another installation");
 
   const claim = await takeOver(other, { group: "g", topic: "events", partition: 0, owner: "test" });
   await persistBatch(other, claim, { events, deadLetters: [], skips: [], nextOffset: 1n });
@@ -135,7 +136,7 @@ test("a template cannot make replicas lag behind a refresh, or a write return be
   await cluster.request({ method: "PUT", path, body });
   await using _ = { [Symbol.asyncDispose]: () => cluster.request<void>({ method: "DELETE", path }) };
   const alias = `${indexPrefix}-events-2026.01.01-2026.01.01`;
-  await createAliasedIndex(cluster, alias);
+  await createAliasedIndex(cluster, suite.db, alias);
   const indices = await cluster.request<object>({ method: "GET", path: `/${alias}/_settings` });
   expect(Object.values(indices)).toMatchObject([
     { settings: { index: { replication: { type: "DOCUMENT" }, translog: { durability: "request" } } } },
