@@ -34,9 +34,9 @@ function setUp(own: Partial<TenantLimits>) {
     }
     return total;
   };
-  const meter = async (id = "a") => {
+  const meter = async (id = "a", method: DescMethod = listSubscriptions) => {
     const call = new AbortController();
-    return limiter.charge({ id, limits }, listSubscriptions, call.signal).finally(() => call.abort());
+    return limiter.charge({ id, limits }, method, call.signal).finally(() => call.abort());
   };
   return { meter, clock, limiter, limits, start, allowed };
 }
@@ -60,6 +60,20 @@ test("work beyond a minute of the rate must be waited for, but only by calls tha
   (await meter("b")).charge();
   clock.ms += 3_000;
   work.charge();
+});
+
+test("pulls are rejected a minute before nacks, extensions and changes", async () => {
+  const { meter } = setUp({ requestsPerSecond: 10 });
+  const { pullDeliveries, nackDeliveries, extendLeases } = DeliveryService.method;
+  const pull = await meter("a", pullDeliveries);
+  const others = await Promise.all(
+    [nackDeliveries, extendLeases, pauseSubscription].map((each) => meter("a", each)),
+  );
+  pull.record({ ms: 1_200 });
+  expect(pull.charge).toThrow("Retry in 60 s.");
+  for (const { charge } of others) charge();
+  pull.record({ ms: 10 });
+  for (const { charge } of others) expect(charge).toThrow("Retry in 1 s.");
 });
 
 test("work that is recorded afterwards is remembered until it is paid for", async () => {

@@ -55,6 +55,12 @@ const LONG_CALLS = new Map<DescMethod, Limit>([
   [SubscriptionService.method.testSubscription, "tests"],
 ]);
 
+/** The calls that cause work for deliveries that were already pulled. */
+const LEASE_CALLS = new Set<DescMethod>([
+  DeliveryService.method.nackDeliveries,
+  DeliveryService.method.extendLeases,
+]);
+
 /** Enough for a page that asks about each of a tenant's subscriptions at once. */
 const QUEUE = 50;
 /** A change is written to the audit log, takes locks and may contact an endpoint. */
@@ -70,7 +76,7 @@ interface Bucket {
 interface Usage {
   readonly requestsPerSecond: Bucket;
   readonly testsPerMinute: Bucket;
-  /** Fills at `requests_per_second`, and holds a minute of it, and another for changes. */
+  /** Fills at `requests_per_second`, and holds a minute of it, and another for changes and for {@link LEASE_CALLS}. */
   readonly work: Bucket;
   readonly semaphores: Map<Limit, { readonly concurrency: number; readonly semaphore: Semaphore }>;
   openCalls: number;
@@ -173,8 +179,9 @@ export function createTenantLimiter(
       const permit = await semaphoreOf(usage, limit, concurrency, queue).acquire(signal);
       if (permit === undefined) throw tenantLimitReached(limit, concurrency, 1_000);
       onAbort(signal, () => permit[Symbol.dispose]());
-      // A consumer that uses up every refill must not keep its owner from pausing or repairing the subscription.
-      return meterOf(id, limits, needed === "subscriptions.write" ? 2 * MINUTE_MS : MINUTE_MS);
+      // Pulls are rejected first. So a consumer can finish what it holds, and its owner can pause the subscription.
+      const isPreferred = needed === "subscriptions.write" || LEASE_CALLS.has(method);
+      return meterOf(id, limits, isPreferred ? 2 * MINUTE_MS : MINUTE_MS);
     },
     get size() {
       return usages.size;

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 
+import { createWeirClient } from "../../sdk/index.ts";
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
@@ -93,6 +94,28 @@ test("operations write no more than tenants are charged for them", async () => {
   expect(backfill).toBeLessThan(planItem + delivery);
   expect(Math.max(lease, extension)).toBeLessThan(delivery);
   expect(nack).toBeLessThan(attempt);
+}, 120_000);
+
+test("a consumer whose errors exceed the burst is slowed down, and loses no lease", async () => {
+  const tenant = await createSubscriber(fixture);
+  await tenant.subscribe({ ...PULL, retry: RETRY });
+  await tenant.publish(...Array.from({ length: 180 }, () => TYPE));
+  await fixture.clients.tenants.updateTenant({
+    tenant: { name: tenant.parent, limits: { requestsPerSecond: 50 } },
+  });
+  const done = new AbortController();
+  const attempts: number[] = [];
+
+  await createWeirClient({ baseUrl: fixture.weir.baseUrl, token: tenant.token }).consume(
+    "main",
+    (_, { attempt }) => {
+      if (attempt === 1) throw new Error(noise());
+      if (attempts.push(attempt) === 180) done.abort();
+    },
+    { signal: done.signal },
+  );
+
+  expect(attempts).toEqual(Array.from({ length: 180 }, () => 2));
 }, 120_000);
 
 test("once its burst is spent, a tenant that writes all it can adds less than 5 MB a minute", async ({

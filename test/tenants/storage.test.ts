@@ -151,7 +151,7 @@ test("a delivery keeps 100 attempts, and a tenant's keeps the text of the first 
   await expect.poll(() => count(counted, tenant.id), SLOWLY).toBe(104);
 }, 120_000);
 
-test("a tenant whose nacks wrote too much must wait to pull, but can still acknowledge, read and pause", async () => {
+test("a tenant whose nacks wrote too much must wait to pull, but can finish its leases, read and pause", async () => {
   const tenant = await limitedTenant(5);
   const { deliveries, main: subscription } = tenant;
   await tenant.subscribe();
@@ -161,18 +161,18 @@ test("a tenant whose nacks wrote too much must wait to pull, but can still ackno
 
   await deliveries.nackDeliveries({ subscription, ackIds, error: "e".repeat(4_096) });
 
-  for (const call of [
-    () => deliveries.pullDeliveries({ subscription }),
-    () => deliveries.extendLeases({ subscription, ackIds: [last!] }),
-    () => deliveries.nackDeliveries({ subscription, ackIds: [last!] }),
-  ])
-    expect(await call().catch(weirErrorOf)).toMatchObject({
-      reason: "TENANT_LIMIT",
-      retryAfterMs: expect.any(Number) as number,
-    });
+  expect(await deliveries.pullDeliveries({ subscription }).catch(weirErrorOf)).toMatchObject({
+    reason: "TENANT_LIMIT",
+    retryAfterMs: expect.any(Number) as number,
+  });
+  await deliveries.extendLeases({ subscription, ackIds: [last!] });
   expect((await deliveries.ackDeliveries({ subscription, ackIds: [last!] })).expiredAckIds).toEqual([]);
   expect((await tenant.list(DeliveryState.RETRYING))[0]!.lastAttempt!.error).toBe(`${"e".repeat(1_310)}…`);
   await tenant.subscriptions.pauseSubscription({ name: subscription });
+
+  const again = () => deliveries.nackDeliveries({ subscription, ackIds, error: "e".repeat(4_096) });
+  await again();
+  expect((await rejectionOf(again())).reason).toBe("TENANT_LIMIT");
 });
 
 test("a tenant that has overspent gets new events, while its retries and recoveries wait", async () => {
