@@ -26,6 +26,10 @@ export interface HttpResult {
   readonly headers?: Readonly<IncomingHttpHeaders>;
   /** The start of the response body. */
   readonly preview?: string;
+  /** Set if the body goes on after the preview, or broke off. */
+  readonly isCut?: true;
+  /** Set once redaction has cut the Location header. */
+  readonly isLocationCut?: true;
   readonly error?: string;
   /** It was answered on a new connection while an earlier one was still not accepted, so the server is dropping some. */
   readonly isOverloaded?: boolean;
@@ -55,6 +59,9 @@ export const USER_AGENT = "Weir";
 const PREVIEW_BYTES = 4_096;
 /** 64 KiB of headers, and room for the status line. */
 const MAX_HEAD_BYTES = 65 * 1_024;
+/** An endpoint could otherwise keep the process parsing 1xx responses, or framing, until the timeout. */
+const MAX_INTERIM_RESPONSES = 100;
+const MAX_FRAMING_BYTES = 2 * MAX_HEAD_BYTES;
 const MAX_CHECKED_URLS = 10_000;
 
 // This is built on node:http because undici fails on a "100 Continue" that it did not ask for.
@@ -133,7 +140,9 @@ function exchange(
     if (response === undefined) return resolve({ error });
     const preview = size === 0 ? "" : Buffer.concat(chunks, Math.min(size, previewBytes)).toString();
     const isOverloaded = !outgoing!.reusedSocket && connecting.oldest(url.origin) < startedAt;
-    resolve({ status: response.statusCode!, headers: response.headers, preview, isOverloaded });
+    const isCut = size > previewBytes || !response.complete;
+    const { statusCode, headers } = response;
+    resolve({ status: statusCode!, headers, preview, isOverloaded, ...(isCut && { isCut }) });
   }
 
   function read(incoming: IncomingMessage): void {
@@ -151,6 +160,7 @@ function exchange(
     if (!current.reusedSocket) connecting.track(url.origin, current);
     let readBefore = 0;
     current.on("socket", (socket) => (readBefore = socket.bytesRead));
+    limitResponse(current, MAX_FRAMING_BYTES + previewBytes, end);
     current.on("upgrade", (_, socket) => {
       socket.destroy();
       end("The endpoint switched protocols instead of responding.");
@@ -171,6 +181,23 @@ function exchange(
     end(`The request cannot be sent: ${(error as Error).message}`);
   }
   return { result, abort: end };
+}
+
+function limitResponse(request: ClientRequest, maxBytes: number, end: (error: string) => void): void {
+  let [interim, bytes] = [0, 0];
+  request.on("information", () => {
+    interim += 1;
+    if (interim > MAX_INTERIM_RESPONSES)
+      end(`The endpoint sent over ${MAX_INTERIM_RESPONSES} interim (1xx) responses.`);
+  });
+  function count({ length }: Buffer): void {
+    bytes += length;
+    if (bytes > maxBytes) end("The endpoint sent too much data without a response.");
+  }
+  request.on("socket", (socket) => {
+    socket.on("data", count);
+    request.once("close", () => socket.off("data", count));
+  });
 }
 
 function optionsOf(

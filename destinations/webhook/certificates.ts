@@ -4,6 +4,10 @@ import { createSecureContext } from "node:tls";
 const MAX_PEM_BYTES = 65_536;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 
+const MAX_TENANT_KEY_BITS = 4_096;
+/** A little more than such a key has. A longer one has oversized exponents, which are as slow as a large modulus. */
+const MAX_TENANT_KEY_BYTES = 2_500;
+
 /** Returns why a text is not a list of certificates in PEM, or undefined if it is one. */
 export function checkCertificates(pem: string): string | undefined {
   if (pem.length > MAX_PEM_BYTES) return `The PEM is longer than ${MAX_PEM_BYTES} bytes.`;
@@ -27,6 +31,21 @@ export function checkClientKey(key: string, certificate: string): string | undef
     return "The key does not belong to the first certificate in client_certificate.";
   const failure = failureOf(() => createSecureContext({ key, cert: certificate }));
   return failure && `TLS cannot use this key and certificate: ${failure}`;
+}
+
+/**
+ * Returns why a usable private key is too slow for a tenant's webhook, or undefined if it is not. Each connection signs
+ * with it on the thread that sends everyone's webhooks, and twice the bits take eight times as long.
+ */
+export function checkTenantKey(pem: string): string | undefined {
+  const key = createPrivateKey(pem);
+  if (!["rsa", "rsa-pss", "dsa"].includes(key.asymmetricKeyType!)) return undefined;
+  const isSmall =
+    key.export({ type: "pkcs8", format: "der" }).length <= MAX_TENANT_KEY_BYTES &&
+    key.asymmetricKeyDetails!.modulusLength! <= MAX_TENANT_KEY_BITS;
+  return isSmall
+    ? undefined
+    : `The key is too large. Use an EC key, or RSA with at most ${MAX_TENANT_KEY_BITS} bits.`;
 }
 
 function failureOf(work: () => unknown): string | undefined {

@@ -12,7 +12,7 @@ import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscriptio
 
 import { type AddressPolicy, originOf } from "../address-policy.ts";
 import { type Check, type DestinationMessage, type FieldChecks, type Outbound } from "../driver.ts";
-import { checkCertificates, checkClientKey } from "./certificates.ts";
+import { checkCertificates, checkClientKey, checkTenantKey } from "./certificates.ts";
 import { type PlainWebhook, type WebhookCredentials } from "./secrets.ts";
 
 const TIMEOUT_RANGE = { min: 100, max: 60_000 };
@@ -61,8 +61,12 @@ export function readWebhook(
   if (tls !== undefined && ![url, oauth?.tokenUrl].some((each) => /^https:/i.test(each ?? "")))
     check("tls", "Certificates need an https URL. Change the URL, or remove them.");
   const { missing, ...credentials } = readCredentials(message, url, before, check);
-  if (credentials.clientKey !== undefined && checkCertificates(tls?.clientCertificate ?? "") === undefined)
-    check("tls.client_key", checkClientKey(credentials.clientKey, tls!.clientCertificate!));
+  const { clientKey: key } = credentials;
+  if (key !== undefined && checkCertificates(tls?.clientCertificate ?? "") === undefined) {
+    const isLimited = tenant !== undefined && key !== before?.secrets.clientKey;
+    const problem = checkClientKey(key, tls!.clientCertificate!);
+    check("tls.client_key", problem ?? (isLimited ? checkTenantKey(key) : undefined));
+  }
 
   const { maxInFlight, maxPerSecond, handshake } = message;
   const signature = SIGNATURES[message.signature];

@@ -1,4 +1,4 @@
-import { createSecureContext, getCACertificates, type SecureContext } from "node:tls";
+import { createSecureContext, type SecureContext } from "node:tls";
 
 import { originOf } from "../address-policy.ts";
 import { type Outbound } from "../driver.ts";
@@ -50,7 +50,11 @@ function createRequester(client: HttpClient, { destination, secrets }: PlainWebh
 
 /** The client certificate is for the webhook's origin only, and a token endpoint elsewhere is often a public one. */
 function alsoTrusting(ca: string | undefined): SecureContext | undefined {
-  return ca === undefined ? undefined : createSecureContext({ ca: [ca, ...getCACertificates()] });
+  if (ca === undefined) return undefined;
+  // The option `ca` replaces the usual authorities, and parsing them all again takes 30 times as long as this.
+  const secureContext = createSecureContext();
+  (secureContext.context as { addCACert(pem: string): void }).addCACert(ca);
+  return secureContext;
 }
 
 /** The parts of a URL that its origin does not show. */

@@ -1,4 +1,4 @@
-import { generateKeyPairSync, randomBytes, sign } from "node:crypto";
+import { createPublicKey, generateKeyPairSync, type KeyObject, randomBytes, sign } from "node:crypto";
 
 /** A certificate and its private key in PEM. */
 export interface TestCertificate {
@@ -9,9 +9,12 @@ export interface TestCertificate {
 /**
  * Creates a self-signed certificate for localhost and 127.0.0.1, by default valid for an hour (RFC 5280). Node has no API for
  * this.
+ *
+ * @param key a private key to certify instead of a new one. Nobody can verify such a certificate.
  */
-export function createCertificate(validForMs = 3_600_000): TestCertificate {
-  const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
+export function createCertificate(validForMs = 3_600_000, key?: KeyObject): TestCertificate {
+  const { privateKey: signer } = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
+  const privateKey = key ?? signer;
   const algorithm = sequence(oid("2a8648ce3d040302")); // ecdsa-with-SHA256
   const name = sequence(set(sequence(oid("550403"), tlv(0x0c, Buffer.from("localhost")))));
   const now = Date.now();
@@ -23,13 +26,13 @@ export function createCertificate(validForMs = 3_600_000): TestCertificate {
     name,
     sequence(time(now - 60_000), time(now + validForMs)),
     name,
-    publicKey.export({ type: "spki", format: "der" }),
+    createPublicKey(privateKey).export({ type: "spki", format: "der" }),
     tlv(
       0xa3,
       sequence(extension("551d13", sequence(tlv(0x01, Buffer.from([0xff])))), extension("551d11", names)),
     ),
   );
-  const signature = sign("sha256", body, privateKey);
+  const signature = sign("sha256", body, signer);
   const der = sequence(body, algorithm, tlv(0x03, Buffer.concat([Buffer.from([0]), signature])));
   const lines = (der.toString("base64").match(/.{1,64}/g) ?? []).join("\n");
   return {

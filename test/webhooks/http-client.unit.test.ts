@@ -68,8 +68,36 @@ describe("the webhook client", () => {
     expect(await post(client, receiver.url, 60_000)).toMatchObject({
       status: 500,
       preview: "x".repeat(4_096),
+      isCut: true,
     });
     await expect.poll(() => receiver.open.now).toBe(0);
+  });
+
+  it("says that a body was cut if it broke off, and not if it just fits", async () => {
+    await using receiver = await startReceiver(({ path }, response) => {
+      if (path === "/hook") response.end("x".repeat(4_096));
+      else response.write("sk_li", () => response.socket!.end());
+    });
+    await using client = clientFor(["127.0.0.1/32"]);
+    expect(await post(client, receiver.url)).not.toHaveProperty("isCut");
+    expect(await post(client, `${receiver.url}/broken`)).toMatchObject({ preview: "sk_li", isCut: true });
+  });
+
+  it.each([
+    ["HTTP/1.1 102 Processing\r\n\r\n".repeat(101), "The endpoint sent over 100 interim (1xx) responses."],
+    ["\r\n".repeat(100_000), "The endpoint sent too much data without a response."],
+  ])("hangs up on an endpoint that sends and sends, but no response (%#)", async (text, error) => {
+    using server = await listen(createTcpServer((socket) => socket.once("data", () => socket.write(text))));
+    await using client = clientFor(["127.0.0.1/32"]);
+    expect(await post(client, server.url)).toEqual({ error });
+  });
+
+  it("counts the bytes of each response on a connection by themselves", async () => {
+    await using receiver = await startReceiver(
+      (_, response) => void response.setHeader("x", "x".repeat(60_000)).end(),
+    );
+    await using client = clientFor(["127.0.0.1/32"]);
+    for (let count = 0; count < 15; count += 1) expect((await post(client, receiver.url)).status).toBe(200);
   });
 
   it("times out a silent endpoint and a lookup that never ends", async () => {

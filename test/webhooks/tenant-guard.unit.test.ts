@@ -93,6 +93,13 @@ test("a proxy is asked only for a tenant's address that was checked, and is not 
   expect((await through(["127.0.0.1/32"], url)).error).toMatch(/^No connection to the endpoint/);
 });
 
+test("only eight addresses of a tenant's host name are used", async () => {
+  const many = Array.from({ length: 200 }, (_, at) => `127.0.0.${at + 1}`);
+  const dns = Object.assign(new Resolver(), { resolve4: async () => many, resolve6: async () => ["::1"] });
+  const found = await createDnsResolver(dns)("hook.test");
+  expect(found.map(({ address }) => address)).toEqual([...many.slice(0, 8), "::1"]);
+});
+
 test("tenants' host names are resolved by DNS, even if only one kind of address exists", async () => {
   await using server = createSocket("udp4");
   // Answers the question for the A record of hook.test with 127.0.0.1, and any other with NXDOMAIN (RFC 1035, section 4.1).
