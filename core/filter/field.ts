@@ -49,15 +49,16 @@ const NAME = /(?:[^\s()"'=<>!:,[\]\\&|~.]|&(?!&)|\|(?!\|))+/y;
 /** Reads all path segments. Returns undefined if any of them is invalid. */
 function takePath(scanner: Scanner): Segment[] | undefined {
   const path: Segment[] = [];
-  let isValid = true;
-  for (;;) {
+  // The rest is read to report its errors too, but a text of nothing but errors would take long.
+  for (let errors = 0; errors <= MAX_PATH;) {
     const position = scanner.at;
     const sign = take(scanner, /[.[]/y);
-    if (sign === undefined) return isValid ? path : undefined;
+    if (sign === undefined) return errors === 0 ? path : undefined;
     const segment = sign === "." ? takeMember(scanner, position) : takeIndex(scanner, position);
-    if (segment === undefined) isValid = false;
+    if (segment === undefined) errors += 1;
     else path.push(segment);
   }
+  return undefined;
 }
 
 function takeMember(scanner: Scanner, position: number): string | undefined {

@@ -20,10 +20,8 @@ export function nodeTest(op: Operator, value: Comparison["value"]): (node: JsonN
     case "string":
       if (op === "=") return (node) => node === value.text;
       return (node) => typeof node === "string" && satisfies(compareStrings(node, value.text));
-    case "number": {
-      const order = comparerFor(value);
-      return (node) => isNumber(node) && satisfies(order(node));
-    }
+    case "number":
+      return numberTest(op, value);
     case "constant":
       return (node) => node === value.value;
     default:
@@ -31,20 +29,20 @@ export function nodeTest(op: Operator, value: Comparison["value"]): (node: JsonN
   }
 }
 
-function isNumber(node: JsonNode | undefined): node is number | Decimal {
-  return typeof node === "number" || (typeof node === "object" && node !== null && isDecimal(node));
-}
-
-/** Builds an exact three-way comparison of a node with the given number. */
-function comparerFor({ decimal }: NumberValue): (node: number | Decimal) => number {
+/** Builds a test for `node op number` that is exact. */
+function numberTest(op: Operator, { decimal }: NumberValue): (node: JsonNode | undefined) => boolean {
   const exact = decimalOf(decimal);
-  if (exact === undefined) return () => Number.NaN;
-  // Plain numbers in a payload are exact, and so is a double of up to 15 digits, so they can be compared directly.
-  const double = exact.digits.length <= 15 ? Number(decimal) : undefined;
+  if (exact === undefined) return () => false;
+  const satisfies = SATISFIES[op];
+  // Rounding keeps the order, so only a plain number that equals the nearest double needs its digits compared.
+  const double = Number(decimal);
+  const [ifBelow, ifAbove] = [satisfies(-1), satisfies(1)];
+  const ifNearest = satisfies(compareDecimals(decimalOf(String(double)) ?? exact, exact));
   return (node) => {
-    if (typeof node !== "number") return compareDecimals(node, exact);
-    if (double !== undefined) return node - double;
-    return compareDecimals(decimalOf(String(node)) ?? exact, exact);
+    if (typeof node === "number") return node < double ? ifBelow : node > double ? ifAbove : ifNearest;
+    return (
+      typeof node === "object" && node !== null && isDecimal(node) && satisfies(compareDecimals(node, exact))
+    );
   };
 }
 
@@ -66,16 +64,17 @@ export function someAt(
 ): boolean {
   const segment = path[depth];
   if (segment === undefined) return test(node);
-  if (typeof node !== "object" || node === null || isDecimal(node)) return false;
-  if (segment === ANY_ELEMENT)
-    return isArray(node) && node.some((element) => someAt(element, path, depth + 1, test));
+  if (typeof node !== "object" || node === null) return false;
   if (isArray(node)) {
+    if (segment === ANY_ELEMENT)
+      return node.some(depth + 1 === path.length ? test : (each) => someAt(each, path, depth + 1, test));
     const element = typeof segment === "number" ? node[segment] : undefined;
     return element !== undefined && someAt(element, path, depth + 1, test);
   }
   return (
     typeof segment === "string" &&
     Object.hasOwn(node, segment) &&
+    !isDecimal(node) &&
     someAt(node[segment]!, path, depth + 1, test)
   );
 }

@@ -5,7 +5,9 @@ export function nearest(typed: string, names: readonly string[]): string | undef
   let best: string | undefined;
   let fewest = Math.min(3, Math.ceil(plain.length / 2));
   for (const name of names) {
-    const edits = editDistance(plain, simplified(name));
+    const known = simplified(name);
+    if (Math.abs(known.length - plain.length) >= fewest) continue;
+    const edits = editDistance(plain, known);
     if (edits < fewest) [best, fewest] = [name, edits];
   }
   return best;

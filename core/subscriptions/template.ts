@@ -30,7 +30,7 @@ const PLACEHOLDER = /^((?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[^}"'])*)\}(.*)$/s
  * @param tenant applies the rules for a tenant's template: fewer fields, and fewer placeholders.
  */
 export function parseTemplate(text: string, tenant?: string): Result<Template> {
-  const problem = checkJson(text);
+  const problem = checkJson(text) ?? (tenant === undefined ? undefined : checkPlaceholderCount(text));
   if (problem !== undefined) return reject("template", "INVALID_REQUEST", problem);
   const violations = createViolationCollector();
   const invalid = (description: string): void => violations.add("template", "INVALID_REQUEST", description);
@@ -44,11 +44,6 @@ export function parseTemplate(text: string, tenant?: string): Result<Template> {
     copied = index + whole.length;
   }
   parts.push(text.slice(copied));
-  if (
-    tenant !== undefined &&
-    parts.filter((part) => typeof part !== "string").length > MAX_TENANT_PLACEHOLDERS
-  )
-    invalid(`At most ${MAX_TENANT_PLACEHOLDERS} placeholders are allowed.`);
   return violations.result(() => (event) => render(parts, event));
 }
 
@@ -63,6 +58,13 @@ function checkJson(text: string): string | undefined {
   } catch (error) {
     return `The template is not JSON: ${(error as Error).message}. Placeholders go inside quotes, as in "\${data.amount}".`;
   }
+}
+
+function checkPlaceholderCount(text: string): string | undefined {
+  const count = text.split("${", MAX_TENANT_PLACEHOLDERS + 2).length - 1;
+  return count > MAX_TENANT_PLACEHOLDERS
+    ? `At most ${MAX_TENANT_PLACEHOLDERS} placeholders are allowed.`
+    : undefined;
 }
 
 /** @param content what is between the quotes, still escaped. */

@@ -35,6 +35,10 @@ const LOCK_TIMEOUT = "2s";
 /** The version is random and so identifies one list of one database. The matcher is absent if the list is empty. */
 let cache: { readonly version: string; readonly matcher: Matcher<Recipient> | undefined } | undefined;
 
+/** Tenants' filters and their total length. Parsing a long one for each batch would cost more than evaluating it. */
+let prepared = { byText: new Map<string, Evaluator>(), length: 0 };
+const MAX_PREPARED_LENGTH = 256 * 1_024;
+
 /**
  * Returns what finds the subscriptions of each of these events, or undefined if they have none. Changes to those
  * subscriptions wait until `tx` ends.
@@ -96,14 +100,21 @@ async function tenantMatcher(
   });
   if (rows.length === 0) return undefined;
 
-  // Many tenants choose the same event types.
-  const evaluators = new Map<string, Evaluator>();
-  for (const row of rows)
-    if (!evaluators.has(row.filter)) evaluators.set(row.filter, createEvaluator(filterOf(row)));
+  const evaluators = new Map(rows.map((row) => [row.filter, evaluatorOf(row)]));
   const byTenant = Map.groupBy<string | undefined, Row>(rows, ({ tenant }) => tenant!);
   return (examined) =>
     byTenant.get(visibleTo(examined.stored))?.filter(({ filter }) => evaluators.get(filter)!(examined, 0)) ??
     [];
+}
+
+function evaluatorOf(row: Row): Evaluator {
+  const known = prepared.byText.get(row.filter);
+  if (known !== undefined) return known;
+  if (prepared.length > MAX_PREPARED_LENGTH) prepared = { byText: new Map(), length: 0 };
+  const evaluator = createEvaluator(filterOf(row));
+  prepared.byText.set(row.filter, evaluator);
+  prepared.length += row.filter.length;
+  return evaluator;
 }
 
 function filterOf({ id, filter }: Row): Filter | undefined {
