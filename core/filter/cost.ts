@@ -1,4 +1,6 @@
-import { type Filter } from "./tree.ts";
+import { ANY_ELEMENT } from "../search/terms.ts";
+import { fullTextOf } from "./full-text.ts";
+import { type Condition, type Filter } from "./tree.ts";
 
 /** How much of an event a condition must read: its attributes (0), its payload (1) or all of its text (2). */
 export type Cost = 0 | 1 | 2;
@@ -23,4 +25,36 @@ export function costOf(filter: Filter): Cost {
 /** Sorts filters by cost, so that short-circuit evaluation can skip the expensive ones. The sort is stable. */
 export function cheapestFirst(filters: readonly Filter[]): readonly Filter[] {
   return filters.toSorted((a, b) => costOf(a) - costOf(b));
+}
+
+/** The number of a filter's conditions that pass a test. */
+export function countConditions(filter: Filter, test: (condition: Condition) => boolean): number {
+  switch (filter.kind) {
+    case "and":
+    case "or":
+      return filter.of.reduce((sum, each) => sum + countConditions(each, test), 0);
+    case "not":
+      return countConditions(filter.of, test);
+    case "visible":
+      return 0;
+    default:
+      return Number(test(filter));
+  }
+}
+
+/**
+ * Returns why a filter has too many conditions that scan the payload, or undefined if it does not. The payload is parsed
+ * once for all conditions, and after that only these take time in proportion to its size.
+ */
+export function checkScans(filter: Filter, limit: number): string | undefined {
+  return countConditions(filter, isScan) > limit
+    ? `At most ${limit} conditions may scan the payload: with [*], with a pattern such as "*text*", or by searching for text other than one word.`
+    : undefined;
+}
+
+function isScan(condition: Condition): boolean {
+  if (condition.kind === "text") return !fullTextOf(condition.text).isPlainWord;
+  const { field } = condition;
+  if (field.kind !== "data") return false;
+  return field.path.includes(ANY_ELEMENT) || (condition.kind === "glob" && condition.runs.length > 2);
 }

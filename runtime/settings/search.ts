@@ -76,7 +76,7 @@ export const SEARCH: Group<SearchConfig> = {
       default: "4",
       unit: "exports",
       description:
-        "How many exports run concurrently. Each uses a connection of WEIR_READ_DATABASE_POOL while it fetches events. Further exports fail with UNAVAILABLE.",
+        "How many exports run concurrently. Each uses a connection of WEIR_READ_DATABASE_POOL while it fetches events. Further exports fail with UNAVAILABLE. A tenant's export counts only while it fetches, and eight times as many can be open.",
     },
     exportStatementTimeoutMs: {
       name: "WEIR_SEARCH_EXPORT_STATEMENT_TIMEOUT",

@@ -26,6 +26,8 @@ export interface AdapterOptions {
   readonly readLimitBytes: number;
   /** The size limit of the whole body. Needed where `readLimitBytes` is below the limit that connect-node enforces. */
   readonly maxBodyBytes?: number;
+  /** The most fields and elements in a message, if that is below MAX_PARTS. */
+  readonly maxParts?: number;
   readonly bodies: BodyBudget;
 }
 
@@ -57,6 +59,7 @@ export async function serveCall(
       method.input,
       options.readLimitBytes,
       reservation.hold,
+      options.maxParts,
     );
     const reply = await handler({ ...universal, body });
     if (reply.body === undefined)

@@ -14,8 +14,8 @@ import { findDuplicateKey } from "./duplicate-keys.ts";
  */
 export const MAX_PARTS = 150_000;
 
-/** A smaller message cannot exceed MAX_PARTS, because a part takes at least two bytes. */
-const SMALL = MAX_PARTS * 2;
+/** A smaller message cannot have too many parts, because a part takes at least two bytes. */
+const smallFor = (maxParts: number): number => maxParts * 2;
 
 interface WireFormat {
   /** Whether each message is prefixed with a flags byte and a four-byte length (gRPC, gRPC-Web, Connect streams). */
@@ -25,7 +25,7 @@ interface WireFormat {
 }
 
 /**
- * Passes a request body through after checking each message: it must have at most MAX_PARTS parts and, in JSON, be
+ * Passes a request body through after checking each message: it must have at most `maxParts` parts and, in JSON, be
  * UTF-8 without duplicate keys. Unparsable and oversized messages pass, for connect-node to reject. Data that cannot be
  * decompressed does not, because connect-node might get an unchecked message out of it.
  *
@@ -40,21 +40,23 @@ export function checkMessages(
   input: DescMessage,
   readLimitBytes: number,
   hold: Hold,
+  maxParts: number = MAX_PARTS,
 ): AsyncIterable<Uint8Array> {
   const wireFormat = wireFormatOf(header);
   if (wireFormat === undefined) return body;
   const { framed, json, coding } = wireFormat;
+  const small = smallFor(maxParts);
   // The common case. HTTP enforces the declared length.
-  if (!framed && !json && coding === undefined && Number(header.get("content-length") ?? SMALL) < SMALL)
+  if (!framed && !json && coding === undefined && Number(header.get("content-length") ?? small) < small)
     return body;
   const check = async (bytes: Uint8Array, isCompressed: boolean): Promise<void> => {
     if (isCompressed && coding === undefined) throw encodingMissing();
     const message =
       isCompressed && coding !== undefined ? await inflate(coding, bytes, readLimitBytes, hold) : bytes;
-    checkMessage(message, json, input);
+    checkMessage(message, json, input, maxParts);
   };
   return framed
-    ? checkFrames(body, check, json ? 0 : SMALL, readLimitBytes, hold)
+    ? checkFrames(body, check, json ? 0 : small, readLimitBytes, hold)
     : checkWholeBody(body, (bytes) => check(bytes, coding !== undefined), readLimitBytes);
 }
 
@@ -68,6 +70,7 @@ export async function checkQuery(
   input: DescMessage,
   readLimitBytes: number,
   hold: Hold,
+  maxParts: number = MAX_PARTS,
 ): Promise<void> {
   const { search, searchParams: query } = new URL(url);
   try {
@@ -85,19 +88,24 @@ export async function checkQuery(
     return;
   }
   const message = isCoding(coding) ? await inflate(coding, bytes, readLimitBytes, hold) : bytes;
-  checkMessage(message, query.get("encoding") === "json", input);
+  checkMessage(message, query.get("encoding") === "json", input, maxParts);
 }
 
 /** Applies the checks of {@link checkMessages} to one complete message. Throws a ConnectError if one fails. */
-export function checkMessage(message: Uint8Array, isJson: boolean, input: DescMessage): void {
+export function checkMessage(
+  message: Uint8Array,
+  isJson: boolean,
+  input: DescMessage,
+  maxParts: number = MAX_PARTS,
+): void {
   if (!isJson) {
-    if (hasTooManyParts(message, input)) throw tooManyParts();
+    if (hasTooManyParts(message, input, maxParts)) throw tooManyParts(maxParts);
     return;
   }
   // Replacing invalid UTF-8 with U+FFFD could make two different ids equal, and the second event would be dropped as a
   // duplicate.
   if (!isUtf8(message)) throw notUtf8("The message");
-  if (message.length >= SMALL && jsonParts(message) > MAX_PARTS) throw tooManyParts();
+  if (message.length >= smallFor(maxParts) && jsonParts(message) > maxParts) throw tooManyParts(maxParts);
   const name = findDuplicateKey(message);
   if (name !== undefined) throw duplicateKey(name);
 }
@@ -217,11 +225,11 @@ const COMMA = 0x2c;
 const OPEN_ARRAY = 0x5b;
 const OPEN_OBJECT = 0x7b;
 
-/** Whether a protobuf message has more than MAX_PARTS parts. An invalid one is counted up to its first error. */
-function hasTooManyParts(bytes: Uint8Array, desc: DescMessage): boolean {
-  if (bytes.length < SMALL) return false;
+/** Whether a protobuf message has more than `maxParts` parts. An invalid one is counted up to its first error. */
+function hasTooManyParts(bytes: Uint8Array, desc: DescMessage, maxParts: number): boolean {
+  if (bytes.length < smallFor(maxParts)) return false;
   const reader = new BinaryReader(bytes);
-  let left = MAX_PARTS;
+  let left = maxParts;
   const count = (end: number, { fields }: DescMessage, depth: number): void => {
     const inner = new Map(fields.map((field) => [field.number, field]));
     while (reader.pos < end && left >= 0) {
@@ -274,12 +282,12 @@ function duplicateKey(name: string): Error {
   });
 }
 
-function tooManyParts(): Error {
+function tooManyParts(maxParts: number): Error {
   return toConnectError({
     code: Code.InvalidArgument,
     reason: "TOO_LARGE",
-    message: `The message has more than ${String(MAX_PARTS)} fields, elements or values. The request was not processed.`,
-    metadata: { limit: String(MAX_PARTS), unit: "parts" },
+    message: `The message has more than ${String(maxParts)} fields, elements or values. The request was not processed.`,
+    metadata: { limit: String(maxParts), unit: "parts" },
   });
 }
 

@@ -74,6 +74,8 @@ export interface Rpc {
 const OPEN_MESSAGE_BYTES = 64 * 1024;
 /** Enough for a subscription with a template and certificates. With all its calls open, one tenant holds about 20 MiB. */
 const TENANT_MESSAGE_BYTES = 512 * 1024;
+/** Four times what a request with the most ack ids has. Each one is decoded, checked, and perhaps copied for the audit log. */
+const TENANT_MESSAGE_PARTS = 2_000;
 
 /**
  * Serves RPC methods over Connect, gRPC and gRPC-Web. For every method: the token is verified before the body is read,
@@ -107,8 +109,8 @@ export function createRpc(options: RpcOptions): Rpc {
       if (caller.tenant !== undefined && options.limitTenant !== undefined)
         values.set(workKey, await options.limitTenant(caller.tenant, method, call));
       if (context.requestMethod === "GET") {
-        const { readLimitBytes } = optionsFor(needed, header);
-        await checkQuery(context.url, method.input, readLimitBytes, call.reservation.hold);
+        const { readLimitBytes, maxParts } = optionsFor(needed, header);
+        await checkQuery(context.url, method.input, readLimitBytes, call.reservation.hold, maxParts);
       }
       if (method.methodKind === "unary") return;
       const drains = options.drains?.includes(method) === true;
@@ -150,6 +152,7 @@ export function createRpc(options: RpcOptions): Rpc {
     ...options,
     readLimitBytes: TENANT_MESSAGE_BYTES,
     maxBodyBytes: TENANT_MESSAGE_BYTES,
+    maxParts: TENANT_MESSAGE_PARTS,
     bodies: createBodyBudget(Math.ceil(options.bodies.limitBytes / 4)),
   };
   const optionsFor = (needed: Access | undefined, header: string | null | undefined): AdapterOptions =>

@@ -1,10 +1,8 @@
 import { type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import { Code, type ConnectError } from "@connectrpc/connect";
 import { type StoredEvent } from "#core/event.ts";
 import { type Continuation, cursorOf, type Page, type ScanQuery } from "#core/store/search.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { type ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
-import { toConnectError } from "../rpc/errors.ts";
 import { shownTo, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { type Viewer } from "../tenants/viewer.ts";
 import { type SearchQuery } from "./query.ts";
@@ -12,7 +10,6 @@ import { type SearchQuery } from "./query.ts";
 /** The size limit of an export message in protobuf bytes: a quarter of the default limit of gRPC clients. */
 const MESSAGE_BYTES = 1024 * 1024;
 const MESSAGE_EVENTS = 500;
-const RETRY_AFTER_MS = 10_000;
 
 /** Events, and where the export continues after them. */
 interface Part {
@@ -71,15 +68,4 @@ async function* partsOf(batches: AsyncIterable<Page<StoredEvent>>, json: boolean
     if (batch.next !== undefined) yield { events, next: batch.next };
     else if (last !== undefined) yield { events, next: continueAfter(last) };
   }
-}
-
-/** The error for an export over the concurrency limit. */
-export function exportCapacityReached(): ConnectError {
-  return toConnectError({
-    code: Code.Unavailable,
-    reason: "STREAM_CAPACITY",
-    message: "Too many concurrent exports. Retry after one has finished.",
-    metadata: { setting: "WEIR_SEARCH_EXPORTS" },
-    retryAfterMs: RETRY_AFTER_MS,
-  });
 }

@@ -3,6 +3,7 @@ import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { type ServerContext, shareReadPool } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
+import { createExportAdmission } from "./export-admission.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
 
@@ -21,8 +22,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     exportStore: context.storeOn(exportDatabase),
     schema,
     semaphore,
-    // No queue: an export that finds no permit is rejected at once.
-    exportSemaphore: createSharedSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }, tenantsOnly),
+    admitExport: createExportAdmission(exports, tenantsOnly),
     budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,

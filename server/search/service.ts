@@ -20,12 +20,14 @@ import { type ReadSource } from "../health/schema-watch.ts";
 import { createGetEventJourney, type JourneyOptions } from "../journey/journey.ts";
 import { notStored } from "../journey/not-found.ts";
 import { createWaitForEvent, type WaitForEventOptions } from "../journey/wait-for-event.ts";
-import { exportCapacityReached, exportMessages } from "./export.ts";
+import { exportMessages } from "./export.ts";
+import { type AdmitExport } from "./export-admission.ts";
 import { type SearchQuery, readQuery } from "./query.ts";
 import { createReadRunner } from "./reads.ts";
 import { readSummaries, summarize, type SummaryKind } from "./summaries.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
 import { type Viewer, type ViewerOf } from "../tenants/viewer.ts";
+import { workOf } from "../tenants/work.ts";
 import { fromMicros, shownTo, toEventMessage, toMicros, viewOf, withPreview } from "../rpc/mappers.ts";
 
 /** Dependencies of SearchService. */
@@ -40,7 +42,7 @@ export interface SearchServiceOptions {
   /** Limits concurrent reads: one permit per connection of `database`. */
   readonly semaphore: SharedSemaphore;
   /** Limits concurrent exports: one permit per connection of `exportStore`. */
-  readonly exportSemaphore: SharedSemaphore;
+  readonly admitExport: AdmitExport;
   /** The time budget of requests with allow_partial. */
   readonly budgetMs: number;
   /** The extension attributes that have a facet. */
@@ -59,7 +61,7 @@ const MAX_PAGE_SIZE = 500;
 
 /** Implements weir.v1.SearchService. */
 export function createSearchService(options: SearchServiceOptions): ServiceImpl<typeof SearchService> {
-  const { database, store, exportStore, schema, exportSemaphore, viewerOf } = options;
+  const { database, store, exportStore, schema, admitExport, viewerOf } = options;
   const runRead = createReadRunner(options);
   const summaries = { ...options, runRead };
   return {
@@ -134,10 +136,9 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const query = valueOf(readQuery(request, viewer));
       const { signal } = context;
       try {
-        using permit = await exportSemaphore.shareOf(viewer.visibility.tenant).acquire(signal);
-        if (permit === undefined) throw exportCapacityReached();
+        using turns = await admitExport(viewer.visibility.tenant, workOf(context), signal);
         const budgetMs = request.allowPartial ? options.budgetMs : undefined;
-        const read = (rest: ScanQuery) => exportStore.export({ ...rest, budgetMs }, signal);
+        const read = (rest: ScanQuery) => turns.inTurn(exportStore.export({ ...rest, budgetMs }, signal));
         yield* exportMessages(read, query, viewer, wantsJson(context));
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);

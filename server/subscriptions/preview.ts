@@ -9,6 +9,7 @@ import { readFormat } from "#destinations/webhook/message.ts";
 import { type SubscriptionService, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
 
 import { valueOf } from "../rpc/errors.ts";
+import { metered, workOf } from "../tenants/work.ts";
 import { readOwner } from "./names.ts";
 import { type FindSample } from "./sample-events.ts";
 import { fieldChecks } from "./validation.ts";
@@ -22,10 +23,13 @@ export function createPreviewWebhook(
   return async ({ parent, webhook = create(WebhookSchema), ...request }, context) => {
     const { owner } = valueOf(readOwner(context, parent));
     const violations = createViolationCollector();
-    const format = readFormat(webhook, owner, fieldChecks(violations, "webhook").check);
-    const encode = valueOf(createEncoder(valueOf(violations.result(() => format))));
+    workOf(context).charge();
+    const encode = metered(context, () => {
+      const format = readFormat(webhook, owner, fieldChecks(violations, "webhook").check);
+      return valueOf(createEncoder(valueOf(violations.result(() => format))));
+    });
     const sample = await findSample(request, qualifiedId(owner, "example"), context);
-    const { headers, body } = valueOf(encode(sample));
+    const { headers, body } = valueOf(metered(context, () => encode(sample)));
     const hidden = [
       ...SIGNATURE_HEADERS,
       ...Object.keys(webhook.headers),

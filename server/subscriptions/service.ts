@@ -37,7 +37,7 @@ import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { type TenantGate } from "../tenants/version-gate.ts";
-import { workOf } from "../tenants/work.ts";
+import { metered, workOf } from "../tenants/work.ts";
 import { type DestinationSetup, type Prepared, type PrepareRequest } from "./destination-setup.ts";
 import { found } from "./errors.ts";
 import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
@@ -118,7 +118,7 @@ export function createSubscriptionService(
           "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
         violations.add("subscription_id", "INVALID_NAME", description);
       }
-      const read = readSubscription(subscription, outboundFor(id), violations);
+      const read = metered(context, () => readSubscription(subscription, outboundFor(id), violations));
       const { spec } = read;
       checkSecret(given, spec, violations);
       valueOf(violations.result(() => spec));
@@ -156,10 +156,9 @@ export function createSubscriptionService(
           violations,
         );
         const before = setup.open(current);
-        const read = readSubscription(merged, outboundFor(id), violations, {
-          filter: current.filter,
-          plain: before,
-        });
+        const read = metered(context, () =>
+          readSubscription(merged, outboundFor(id), violations, { filter: current.filter, plain: before }),
+        );
         const { spec } = valueOf(violations.result(() => read));
         const { destination, secrets } = await prepare(read, { id, before }, context);
         const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {

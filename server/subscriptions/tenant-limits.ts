@@ -1,4 +1,4 @@
-import { costOf } from "#core/filter/cost.ts";
+import { checkScans, costOf, countConditions } from "#core/filter/cost.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
@@ -7,16 +7,25 @@ import { type Check } from "#destinations/driver.ts";
 
 // What a tenant chooses costs time and memory in workers that everyone shares, so its limits are lower than the operator's.
 
-/** Filters are evaluated while events are stored, and each of these may read a whole payload. */
+/** Filters are evaluated while events are stored. */
 const MAX_PAYLOAD_CONDITIONS = 8;
+const MAX_SCANS = 3;
 const MAX_RETRIES = 20;
 const MAX_TIMEOUT_MS = 30_000;
 
-/** Checks the limits of a tenant's subscription, whoever writes it. */
-export function checkTenantLimits({ filter, retry, destination }: SubscriptionSpec, check: Check): void {
+/**
+ * Checks the limits of a tenant's subscription, whoever writes it.
+ *
+ * @param storedFilter the filter before an update, which stays valid.
+ */
+export function checkTenantLimits(
+  { filter, retry, destination }: SubscriptionSpec,
+  check: Check,
+  storedFilter?: string,
+): void {
   const parsed = parseStoredFilter(filter);
-  if (parsed.ok && parsed.value !== undefined && payloadConditionsOf(parsed.value) > MAX_PAYLOAD_CONDITIONS)
-    check("filter", `At most ${MAX_PAYLOAD_CONDITIONS} conditions may test the payload or search for text.`);
+  if (parsed.ok && parsed.value !== undefined)
+    check("filter", checkFilter(parsed.value, filter !== storedFilter));
   if (retry.delaysMs.length > MAX_RETRIES)
     check("retry.delays", `At most ${MAX_RETRIES} delays are allowed.`);
   if (!isPush(destination)) return;
@@ -26,8 +35,8 @@ export function checkTenantLimits({ filter, retry, destination }: SubscriptionSp
     check(`${destination.kind}.max_in_flight`, `Must be at most ${MAX_TENANT_IN_FLIGHT}.`);
 }
 
-function payloadConditionsOf(filter: Filter): number {
-  if (filter.kind === "not") return payloadConditionsOf(filter.of);
-  if ("of" in filter) return filter.of.reduce((sum, each) => sum + payloadConditionsOf(each), 0);
-  return costOf(filter) === 0 ? 0 : 1;
+function checkFilter(filter: Filter, isNew: boolean): string | undefined {
+  if (countConditions(filter, (condition) => costOf(condition) > 0) > MAX_PAYLOAD_CONDITIONS)
+    return `At most ${MAX_PAYLOAD_CONDITIONS} conditions may test the payload or search for text.`;
+  return isNew ? checkScans(filter, MAX_SCANS) : undefined;
 }

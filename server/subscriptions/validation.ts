@@ -57,7 +57,7 @@ export function readSubscription(
   const fields = fieldChecks(violations, `subscription.${destination.case}`);
   const checked = (chosen: SubscriptionSpec["destination"]): SubscriptionSpec => {
     const spec = { description, filter, ordered, retry, destination: chosen };
-    if (outbound.tenant !== undefined) checkTenantLimits(spec, check);
+    if (outbound.tenant !== undefined) checkTenantLimits(spec, check, before?.filter);
     return spec;
   };
   if (destination.case === undefined || destination.case === "pull") {

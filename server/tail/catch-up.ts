@@ -3,6 +3,7 @@ import { type StoredLog, type LogFloor } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
+import { timeRead, type WorkMeter } from "../tenants/work.ts";
 import { atMost, furthest, hasReached } from "./offsets.ts";
 import { createChunk, type Chunk } from "./chunk.ts";
 import { type TailReader } from "./reader.ts";
@@ -36,7 +37,7 @@ export interface CatchUp {
    * it without holding it or reading it again.
    */
   read(
-    tail: { readonly tenant: string | undefined },
+    tail: { readonly tenant: string | undefined; readonly work?: WorkMeter | undefined },
     from: LogOffsets,
     to: LogOffsets,
     signal: AbortSignal,
@@ -95,6 +96,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       }
       using permit = await semaphore.shareOf(tail.tenant).acquire(signal);
       if (permit === undefined) return { outcome: "busy" };
+      using _ = tail.work && timeRead(tail.work);
       const stored = atMost(to, (await store.logProgress({ group, topic })).passed);
       if (hasReached(from, stored) && !hasReached(from, to)) return { outcome: "pending" };
       const canCache = makeRoom();

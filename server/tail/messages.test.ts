@@ -39,6 +39,34 @@ test("a tail stays open when the store cannot be read for a moment", async () =>
   expect((await messages.next()).value).toMatchObject({ message: { case: "heartbeat" } });
 });
 
+test("a tail whose tenant has read for too long sends heartbeats, and does not read", async () => {
+  const ring = createRing(1);
+  ring.begin(new Map([[0, 1n]]));
+  const from = { offsets: new Map([[0, 0n]]), since: 0 };
+  const messages = tailMessages(
+    {
+      reader: { ring, logs: { began: new Map(), since: 0 } },
+      catchUp: { read: () => Promise.reject(new Error("It has read.")) },
+      work: { charge() {}, record() {}, readWaitMs: () => 60_000 },
+      cursorOf: () => "",
+      telemetry: { count: () => {}, record: () => {} },
+    },
+    {
+      filter: undefined,
+      matching: { canonical: "", matches: () => true },
+      viewer: OPERATOR,
+      start: { at: "cursor", position: from },
+      skips: false,
+      heartbeatMs: 100,
+      withData: false,
+      from,
+      form: "summary",
+    },
+    new AbortController().signal,
+  );
+  expect((await messages.next()).value).toMatchObject({ message: { case: "heartbeat" } });
+});
+
 test("an idle tail sends a heartbeat exactly when the requested interval has passed", async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());

@@ -5,6 +5,7 @@ import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type TailEventsResponseSchema } from "#gen/weir/v1/tail_pb.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { fromMillis, shownTo } from "../rpc/mappers.ts";
+import { type WorkMeter } from "../tenants/work.ts";
 import { type CursorOf } from "./cursors.ts";
 import { distance, furthest, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
@@ -21,6 +22,8 @@ export interface TailMessagesOptions {
   readonly reader: Pick<TailReader, "ring" | "logs">;
   readonly catchUp: Pick<CatchUp, "read">;
   readonly cursorOf: CursorOf;
+  /** Paces the reads from the database, which are of everyone's events. */
+  readonly work?: WorkMeter;
   readonly telemetry: Pick<Telemetry, "count" | "record">;
 }
 
@@ -47,11 +50,11 @@ export async function* tailMessages(
 }
 
 function createTail(
-  { reader, catchUp, cursorOf, telemetry }: TailMessagesOptions,
+  { reader, catchUp, cursorOf, work, telemetry }: TailMessagesOptions,
   { from, form, matching, viewer, start, skips, heartbeatMs }: TailQuery & { from: TailPosition; form: Form },
   signal: AbortSignal,
 ): () => Promise<TailMessage> {
-  const self = { tenant: viewer.visibility.tenant };
+  const self = { tenant: viewer.visibility.tenant, work };
   const { ring } = reader;
   let { offsets, since } = from;
   // The number of the next chunk in the ring (undefined if the tail is outside the ring) and its first unread event.
@@ -198,6 +201,11 @@ function createTail(
         };
       if (chunkNumber !== undefined || ring.end === undefined) {
         await ring.wait(left, signal);
+        continue;
+      }
+      const waitMs = work?.readWaitMs() ?? 0;
+      if (waitMs > 0) {
+        await ring.wait(Math.min(waitMs, left), signal);
         continue;
       }
       try {

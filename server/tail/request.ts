@@ -1,3 +1,4 @@
+import { checkScans } from "#core/filter/cost.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { allowedFieldsOf } from "#core/filter/field.ts";
 import { type Filter } from "#core/filter/tree.ts";
@@ -38,6 +39,8 @@ interface RequestContext {
   readonly viewer: Viewer;
 }
 
+/** The server evaluates a filter for each of the tenant's events. */
+const MAX_TENANT_SCANS = 8;
 const MAX_LAST = 1_000;
 const DEFAULT_HEARTBEAT_MS = 15_000;
 const HEARTBEAT_MS = { min: 1_000, max: 60_000 };
@@ -53,6 +56,10 @@ export function readTailRequest(request: TailEventsRequest, context: RequestCont
   const { viewer } = context;
   const parsed = readFilter(request.filter, allowedFieldsOf(viewer.visibility.tenant));
   if (!parsed.ok) violations.push(...parsed.violations);
+  else if (viewer.visibility.tenant !== undefined && parsed.value.filter !== undefined) {
+    const problem = checkScans(parsed.value.filter, MAX_TENANT_SCANS);
+    if (problem !== undefined) invalid("filter", problem);
+  }
   const start = readStart(request.start, context, violations);
   const { onLag } = request;
   if (OnLagSchema.value[onLag] === undefined)

@@ -10,6 +10,7 @@ import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { wantsJson } from "../search/service.ts";
 import { type ViewerOf } from "../tenants/viewer.ts";
+import { workOf } from "../tenants/work.ts";
 import { createCursorOf, type CursorOf } from "./cursors.ts";
 import { tailMessages } from "./messages.ts";
 import { type TailReader } from "./reader.ts";
@@ -56,7 +57,7 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
     async *tailEvents(request, context) {
       const viewer = await options.viewerOf(context);
       const cursorOf: CursorOf = (position) => viewer.encrypt(plainCursorOf(position));
-      const parts = { ...options, catchUp, cursorOf, semaphore };
+      const parts = { ...options, catchUp, cursorOf, semaphore, work: workOf(context) };
       const parsed = readTailRequest(request, { topic, now: Date.now(), viewer });
       if (!parsed.ok) throw toInvalidArgument(parsed.violations);
       const { signal, responseHeader } = context;

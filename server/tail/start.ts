@@ -1,6 +1,7 @@
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
 import { type StoredLog } from "#core/store/log.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
+import { timeRead, type WorkMeter } from "../tenants/work.ts";
 import { type CursorOf } from "./cursors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { furthest, hasReached, validOffsets } from "./offsets.ts";
@@ -20,6 +21,7 @@ export interface TailStartOptions {
   readonly semaphore: SharedSemaphore;
   readonly reads: number;
   readonly cursorOf: CursorOf;
+  readonly work: WorkMeter;
 }
 
 /** How long to wait for the consumer group's progress to be known and to reach the cursor. */
@@ -97,7 +99,7 @@ async function untilReached(
 }
 
 async function search(
-  { store, topic, semaphore, reads }: TailStartOptions,
+  { store, topic, semaphore, reads, work }: TailStartOptions,
   { filter, start, viewer: { visibility } }: TailQuery,
   to: LogOffsets,
   now: number,
@@ -105,9 +107,10 @@ async function search(
 ): Promise<LogOffsets> {
   using permit = await semaphore.shareOf(visibility.tenant).acquire(signal);
   if (permit === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
-  if (start.at === "time") return store.offsetsSince(topic, { time: start.time, to }, signal);
+  using _ = timeRead(work);
+  if (start.at === "time") return await store.offsetsSince(topic, { time: start.time, to }, signal);
   if (start.at !== "last") return to;
-  return store.offsetsOfNewest(
+  return await store.offsetsOfNewest(
     topic,
     { filter, visibility, now, count: start.count, to, lookBack: LOOK_BACK },
     signal,

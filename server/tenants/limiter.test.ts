@@ -83,6 +83,29 @@ test("work that is recorded afterwards is remembered until it is paid for", asyn
   expect((await meter()).charge).toThrow("Retry in 240 s.");
 });
 
+test("reading events for too long delays streams and then rejects searches, but no cheap call", async () => {
+  const { clock, meter, start } = setUp({ requestsPerSecond: 10 });
+  const work = await meter();
+  const search = async (ms: number) => {
+    const call = start(searchEvents);
+    const result = await call.result;
+    clock.ms += ms;
+    call.end();
+    return result;
+  };
+  expect(await search(6_000)).toBe("ok");
+  expect(work.readWaitMs()).toBe(0);
+  work.record({ readMs: 400 });
+  expect(work.readWaitMs()).toBe(4_000);
+  expect(await search(1_000)).toBe("ok");
+  for (const method of [searchEvents, DeliveryService.method.listDeliveries, TailService.method.tailEvents])
+    expect(await start(method).result).toContain("Retry in 13 s.");
+  expect((await meter()).charge).not.toThrow();
+  expect((await meter("b")).readWaitMs()).toBe(0);
+  clock.ms += 8_000;
+  expect(await search(0)).toBe("ok");
+});
+
 test("tests are counted by the minute", async () => {
   const { clock, allowed } = setUp({ testsPerMinute: 7 });
   expect(await allowed(9, testSubscription)).toBe(7);

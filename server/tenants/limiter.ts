@@ -61,10 +61,21 @@ const LEASE_CALLS = new Set<DescMethod>([
   DeliveryService.method.extendLeases,
 ]);
 
+/** Besides searches, the calls that can keep PostgreSQL reading until a time limit. */
+const LONG_READS: ReadonlySet<DescMethod> = new Set([
+  DeliveryService.method.listDeliveries,
+  DeliveryService.method.startRecovery,
+  SubscriptionService.method.getSubscriptionStats,
+]);
+
 /** Enough for a page that asks about each of a tenant's subscriptions at once. */
 const QUEUE = 50;
 /** A change is written to the audit log, takes locks and may contact an endpoint. */
 const CHANGE_COST = 10;
+/** Reading events for this long counts as one request. By default, a tenant can keep one connection busy half the time. */
+const READ_MS_PER_REQUEST = 10;
+/** An export keeps its tenant just beyond the allowance for reading, which must not stop that tenant's searches. */
+const MAX_READ_DEBT_MS = 5_000;
 const BURST_MS = 10_000;
 const MINUTE_MS = 60_000;
 
@@ -78,6 +89,8 @@ interface Usage {
   readonly testsPerMinute: Bucket;
   /** Fills at `requests_per_second`, and holds a minute of it, and another for changes and for {@link LEASE_CALLS}. */
   readonly work: Bucket;
+  /** Fills at the same rate and holds a minute of it, for the time spent reading. */
+  readonly reading: Bucket;
   readonly semaphores: Map<Limit, { readonly concurrency: number; readonly semaphore: Semaphore }>;
   openCalls: number;
 }
@@ -115,10 +128,10 @@ export function createTenantLimiter(
   function usageOf(tenant: string): Usage {
     if (now() - sweptAt >= MINUTE_MS) {
       sweptAt = now();
-      for (const [id, { openCalls, requestsPerSecond, testsPerMinute, work }] of usages)
+      for (const [id, { openCalls, requestsPerSecond, testsPerMinute, work, reading }] of usages)
         if (
           openCalls === 0 &&
-          Math.max(requestsPerSecond.fullAt, testsPerMinute.fullAt, work.fullAt) <= sweptAt
+          Math.max(requestsPerSecond.fullAt, testsPerMinute.fullAt, work.fullAt, reading.fullAt) <= sweptAt
         )
           usages.delete(id);
     }
@@ -126,6 +139,7 @@ export function createTenantLimiter(
       requestsPerSecond: { fullAt: 0 },
       testsPerMinute: { fullAt: 0 },
       work: { fullAt: 0 },
+      reading: { fullAt: 0 },
       semaphores: new Map(),
       openCalls: 0,
     };
@@ -143,13 +157,17 @@ export function createTenantLimiter(
   }
 
   function meterOf(tenant: string, { requestsPerSecond }: TenantLimits, burstMs: number): WorkMeter {
-    const record: WorkMeter["record"] = ({ bytes = 0, ms = 0 }) => {
-      const { work } = usageOf(tenant);
-      const requests = bytes / BYTES_PER_REQUEST + ms;
-      work.fullAt = Math.max(work.fullAt, now()) + (requests * 1_000) / requestsPerSecond;
+    const take = (bucket: Bucket, requests: number): void => {
+      bucket.fullAt = Math.max(bucket.fullAt, now()) + (requests * 1_000) / requestsPerSecond;
+    };
+    const record: WorkMeter["record"] = ({ bytes = 0, ms = 0, readMs = 0 }) => {
+      const { work, reading } = usageOf(tenant);
+      take(work, bytes / BYTES_PER_REQUEST + ms);
+      take(reading, readMs / READ_MS_PER_REQUEST);
     };
     return {
       record,
+      readWaitMs: () => Math.max(0, Math.ceil(usageOf(tenant).reading.fullAt - now() - MINUTE_MS)),
       charge(work = {}) {
         const overdrawnMs = usageOf(tenant).work.fullAt - now() - burstMs;
         if (overdrawnMs > 0) throw tooMuchWork(requestsPerSecond, Math.ceil(overdrawnMs));
@@ -172,6 +190,13 @@ export function createTenantLimiter(
       const limit = LONG_CALLS.get(method) ?? (needed === "events.read" ? "searches" : "calls");
       spend(usage, limits, "requestsPerSecond", needed === "subscriptions.write" ? CHANGE_COST : 1);
       if (limit === "tests") spend(usage, limits, "testsPerMinute", 1);
+      // Pulls are rejected first. So a consumer can finish what it holds, and its owner can pause the subscription.
+      const isPreferred = needed === "subscriptions.write" || LEASE_CALLS.has(method);
+      const meter = meterOf(id, limits, isPreferred ? 2 * MINUTE_MS : MINUTE_MS);
+      const isRead = limit === "searches" || LONG_READS.has(method);
+      // Tails and exports are slowed down instead, but a tail may begin with a search.
+      const waitMs = isRead || method === TailService.method.tailEvents ? meter.readWaitMs() : 0;
+      if (waitMs > MAX_READ_DEBT_MS) throw tooMuchWork(limits.requestsPerSecond, waitMs);
       usage.openCalls += 1;
       onAbort(signal, () => (usage.openCalls -= 1));
       const concurrency = { ...FIXED_LIMITS, ...limits }[limit];
@@ -179,9 +204,11 @@ export function createTenantLimiter(
       const permit = await semaphoreOf(usage, limit, concurrency, queue).acquire(signal);
       if (permit === undefined) throw tenantLimitReached(limit, concurrency, 1_000);
       onAbort(signal, () => permit[Symbol.dispose]());
-      // Pulls are rejected first. So a consumer can finish what it holds, and its owner can pause the subscription.
-      const isPreferred = needed === "subscriptions.write" || LEASE_CALLS.has(method);
-      return meterOf(id, limits, isPreferred ? 2 * MINUTE_MS : MINUTE_MS);
+      if (isRead) {
+        const startedAt = now();
+        onAbort(signal, () => meter.record({ readMs: now() - startedAt }));
+      }
+      return meter;
     },
     get size() {
       return usages.size;

@@ -41,7 +41,8 @@ export function createCertificate(validForMs = 3_600_000, key?: KeyObject): Test
   };
 }
 
-function tlv(tag: number, content: Uint8Array): Buffer {
+/** Encodes a value in DER. */
+export function tlv(tag: number, content: Uint8Array): Buffer {
   const { length } = content;
   const size =
     length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];

@@ -11,6 +11,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { createErrorMapper } from "../../../server/rpc/error-mapper.ts";
+import { createExportAdmission } from "../../../server/search/export-admission.ts";
 import { createSearchService } from "../../../server/search/service.ts";
 import { OPERATOR } from "../../../server/tenants/viewer.ts";
 import { type SemaphoreOptions } from "../../../server/semaphore.ts";
@@ -95,7 +96,7 @@ async function serve(
               { concurrency: 8, queue: 64, waitMs: 5_000, ...options.limits },
               false,
             ),
-            exportSemaphore: createSharedSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }, false),
+            admitExport: createExportAdmission(1, false),
             facetExtensions: options.facetExtensions ?? [],
             telemetry: silentTelemetry,
             viewerOf: () => Promise.resolve(OPERATOR),
