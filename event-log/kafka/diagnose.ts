@@ -172,14 +172,22 @@ async function checkAccess(context: Context, { layout, needs }: UsedTopic): Prom
   return [loss ?? judgeRights(context.kafka, check, `--topic ${layout.name}`, needs, rights)];
 }
 
-/** Returns a problem if the workers have read the events topic, and it has since been deleted or replaced. */
+/** Returns a problem if the workers have read the events topic, and it or the dead-letter topic is gone since. */
 async function checkLoss(
   { admin, topics, workers, used }: Context,
   check: string,
   name: string,
   exists: boolean,
 ): Promise<Finding | undefined> {
-  if (used === undefined || name !== topics.events) return undefined;
+  if (used === undefined) return undefined;
+  if (name === topics.deadLetters && !exists)
+    return {
+      check,
+      status: "problem",
+      message: "It does not exist, although workers have run. If it was deleted, its dead letters are lost.",
+      remedy: `Check WEIR_TOPIC_DEAD_LETTERS. If it is right, create the topic with \`${weirCommand("migrate")}\`.`,
+    };
+  if (name !== topics.events) return undefined;
   const restart = `\`${weirCommand(`consumers restart ${workers.persistGroup} --to earliest`)}\``;
   const audit = `\`${weirCommand("audit")}\` gives the period whose events may be lost.`;
   if (!exists)

@@ -43,6 +43,7 @@ async function doctor(weir: Weir, check: string): Promise<Finding | undefined> {
     WEIR_KAFKA_BROKERS: weir.brokers,
     WEIR_DATABASE_URL: weir.databaseUrl,
     WEIR_TOPIC_EVENTS: weir.topic,
+    WEIR_TOPIC_DEAD_LETTERS: weir.deadLetterTopic,
     WEIR_PERSIST_GROUP: await groupOf(weir),
   };
   const { stdout } = await startCommand(["doctor", "--json"], { cwd: tmpdir(), env }).ended;
@@ -98,6 +99,11 @@ test("a deleted topic is a problem with a period, until the operator acknowledge
     stdout: expect.stringMatching(/may be lost \(acknowledged at .*\nEvery offset of the current log is/),
   });
   await expect.poll(() => readStatus(weir), soon).toEqual(GREEN);
+
+  await deleteTopics(weir.brokers, [weir.deadLetterTopic]);
+  await expect
+    .poll(() => doctor(weir, `Kafka topic ${weir.deadLetterTopic}`), soon)
+    .toMatchObject(problem("its dead letters are lost"));
 });
 
 test("a read-only database and a standby are named as the cause, and searches stay ready", async () => {
