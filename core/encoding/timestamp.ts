@@ -130,7 +130,20 @@ const [FIRST_MS, LAST_MS] = [-62_135_596_800_000, 253_402_300_799_999];
  * range.
  */
 export function toMicrosWithin(millis: number): bigint {
-  return BigInt(Math.max(FIRST_MS, Math.min(LAST_MS, millis))) * 1_000n;
+  return BigInt(clampMillis(millis)) * 1_000n;
+}
+
+/** Clamps milliseconds since 1970 to the years 0001 to 9999. */
+export function clampMillis(millis: number): number {
+  return Math.max(FIRST_MS, Math.min(LAST_MS, millis));
+}
+
+const [FIRST_MICROS, LAST_MICROS] = [-62_135_596_800_000_000n, 253_402_300_799_999_999n];
+
+/** Clamps microseconds since 1970 to the years 0001 to 9999. */
+export function clampMicros(micros: bigint): bigint {
+  if (micros < FIRST_MICROS) return FIRST_MICROS;
+  return micros > LAST_MICROS ? LAST_MICROS : micros;
 }
 
 /** Rounds a time or duration down to a multiple of `unit`, also for negative values. Both are in microseconds. */

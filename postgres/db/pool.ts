@@ -9,6 +9,9 @@ import { createListener, type Listener } from "./listener.ts";
 import { createNotifier, type Notifier } from "./notifier.ts";
 import { setUpSession } from "./session.ts";
 
+// In local time, pg drops the seconds of the offsets that zones had before standard time, and so sends another instant.
+pg.defaults.parseInputDatesAsUTC = true;
+
 /** The connection pools for one database. Code outside postgres/ only creates it, passes it on and disposes of it. */
 export interface Database extends AsyncDisposable {
   /** The main pool. */

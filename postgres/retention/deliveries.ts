@@ -1,3 +1,4 @@
+import { clampMillis } from "#core/encoding/timestamp.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { type EventRef } from "#core/store/steps.ts";
 
@@ -17,8 +18,10 @@ export interface DeliveryCursor {
   readonly key: readonly string[];
 }
 
-/** The cursor before all deliveries of events from a time on. */
-export function fromTime(time: string): DeliveryCursor {
+/** The cursor before all deliveries of events from a time on, in milliseconds since 1970. */
+export function fromTime(ms: number): DeliveryCursor {
+  // A period can start in the year 0, which PostgreSQL does not accept in this format.
+  const time = ms < clampMillis(ms) ? "-infinity" : new Date(ms).toISOString();
   return { by: "event", key: [time, "0".repeat(32), "0"] };
 }
 
@@ -98,7 +101,7 @@ export async function purgeFinished(
   { from, before, lastId }: Purge,
   signal: AbortSignal,
 ): Promise<void> {
-  for (let { key } = fromTime(from?.toISOString() ?? "-infinity"); !signal.aborted;) {
+  for (let { key } = fromTime(from?.getTime() ?? -Infinity); !signal.aborted;) {
     const { rows } = await db.pool.query<{ cursor: readonly string[] }>(PURGE, [
       key,
       encodeTimestamptz(before),

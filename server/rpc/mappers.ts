@@ -10,7 +10,7 @@ import { severityOf } from "#core/search/severity.ts";
 import { previewOf } from "#core/search/preview.ts";
 import { decodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
 import { tagsOf } from "#core/search/tags.ts";
-import { floorMicros, isTimestampInRange } from "#core/encoding/timestamp.ts";
+import { clampMicros, clampMillis, floorMicros, isTimestampInRange } from "#core/encoding/timestamp.ts";
 import { decodeUtf8 } from "#core/encoding/utf8.ts";
 import { type Visibility } from "#core/tenants/visibility.ts";
 import {
@@ -237,8 +237,12 @@ export function toMicros({ seconds, nanos }: TimestampMessage): bigint | undefin
   return seconds * 1_000_000n + BigInt(Math.floor(nanos / 1_000));
 }
 
-/** Converts epoch microseconds to a timestamp. */
-export function fromMicros(micros: bigint): TimestampMessage {
+/**
+ * Converts epoch microseconds to a timestamp. An event's time always fits, but a time that is derived from it, such as
+ * the start of its histogram bucket, is clamped to the years 0001 to 9999, because JSON can carry no others.
+ */
+export function fromMicros(time: bigint): TimestampMessage {
+  const micros = clampMicros(time);
   const whole = floorMicros(micros, 1_000_000n);
   return create(TimestampSchema, {
     seconds: whole / 1_000_000n,
@@ -246,13 +250,14 @@ export function fromMicros(micros: bigint): TimestampMessage {
   });
 }
 
-/** Converts epoch milliseconds to a timestamp. */
 /** As {@link fromMicros}, for a nullable column. */
 export function fromOptionalMicros(micros: bigint | null): TimestampMessage | undefined {
   return micros === null ? undefined : fromMicros(micros);
 }
 
-export function fromMillis(millis: number): TimestampMessage {
+/** Converts epoch milliseconds to a timestamp. It clamps like {@link fromMicros}: a record's timestamp can be any number. */
+export function fromMillis(time: number): TimestampMessage {
+  const millis = clampMillis(time);
   const seconds = Math.floor(millis / 1_000);
   return {
     $typeName: "google.protobuf.Timestamp",

@@ -9,6 +9,7 @@ import { testPayloads } from "./payloads.ts";
 import { testRetention } from "./retention.ts";
 import { testSearches } from "./searches.ts";
 import { testTenants } from "./tenants.ts";
+import { testTimes } from "./times.ts";
 import { testTypes } from "./types.ts";
 import { testWriting } from "./writing.ts";
 
@@ -25,6 +26,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     erasing: testErasing,
     tenants: testTenants,
     retention: testRetention,
+    times: testTimes,
   };
   describe.each(Object.entries(parts))("%s", (_, defineTests) => {
     defineTests(subject);

@@ -130,9 +130,7 @@ async function recordOffsets(
 /** Holds the period's events whose deliveries are unfinished or have failed. */
 async function holdNeededEvents({ events }: Expiry, { period, since, step }: Pass): Promise<void> {
   let cursor: DeliveryCursor | undefined =
-    since === undefined
-      ? fromTime(new Date(period.from).toISOString())
-      : { by: "id", key: [since.lastDelivery] };
+    since === undefined ? fromTime(period.from) : { by: "id", key: [since.lastDelivery] };
   while (cursor !== undefined) {
     const after: DeliveryCursor = cursor;
     const page = await step((tx) => findNeeded(tx, period, after));

@@ -122,7 +122,12 @@ function VolumePanel({ query }: { readonly query: Loadable<SearchEventsResponse>
   const data = useMemo(() => histogram && severityChartData(histogram), [histogram]);
   const since = countedSince(query.data, Summary.HISTOGRAM);
   const zoom = (fromMs: number, toMs: number): void =>
-    setParams({ from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString(), live: undefined });
+    setParams({
+      from: new Date(fromMs).toISOString(),
+      // The last bar can reach past the last year that a filter can name.
+      to: new Date(toMs).getUTCFullYear() > 9999 ? undefined : new Date(toMs).toISOString(),
+      live: undefined,
+    });
   return (
     <Panel
       title="Volume"

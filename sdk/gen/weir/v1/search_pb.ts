@@ -237,7 +237,8 @@ export type Histogram = Message<"weir.v1.Histogram"> & {
   interval?: Duration | undefined;
 
   /**
-   * At most 120, oldest first. Each starts at a whole multiple of the interval since 1970 (UTC).
+   * At most 120, oldest first. Each starts at a whole multiple of the interval since 1970 (UTC), but not before
+   * the year 1.
    *
    * @generated from field: repeated weir.v1.HistogramBucket buckets = 2;
    */
