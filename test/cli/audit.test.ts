@@ -194,6 +194,8 @@ test("detects a NO_RECORD skip at an offset that has a record", async () => {
 });
 
 test("does not audit a recreated log", async () => {
+  // In two steps, because going from one id straight to another means that the group has switched to a new log.
+  await db.query("update consumer.checkpoint set log_id = null where partition = 0");
   await db.query("update consumer.checkpoint set log_id = 'another' where partition = 0");
   const { stdout, code } = await audit();
   expect(stdout).toMatch(/^partition 0: not audited: this is not the log that the group read/m);
