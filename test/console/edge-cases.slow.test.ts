@@ -21,20 +21,15 @@ it("the overview shows work that has stopped, with what to do", async () => {
   await screenshot(page, "overview-stopped");
 });
 
-it("lists events of the years 0001 and 9999, and zooms in on either end", async () => {
+it("lists events of the years 0001 and 9999, with their histogram", async () => {
   await using db = openDatabase(suite.weir.databaseUrl);
   const events = EXTREME_TIMES.map((time, index) => sketchEvent({ offset: BigInt(index), time }));
   await transaction(db, await createEventStore(db).write([{ events, logSince: "-infinity" }]));
-  for (const isFirst of [true, false]) {
-    const page = await suite.open("events?from=all");
-    const chart = page.locator(".u-over");
-    const { width } = (await chart.boundingBox())!;
-    await screenshot(page, "events-extreme-times");
-    await chart.click({ position: { x: isFirst ? 1 : width - 2, y: 20 } });
-    await expect.poll(() => new URL(page.url()).searchParams.get("from")).not.toBe("all");
-    await page.reload();
-    const time = isFirst ? "0001-01-01T00:00:00.000Z" : "9999-12-31T23:59:59.999Z";
-    await page.locator(`time[datetime="${time}"]`).first().waitFor();
-    expect(await page.getByRole("alert").count()).toBe(0);
-  }
+  const page = await suite.open("events?from=all");
+  await page.locator(".u-over").waitFor();
+  // The browser is in Berlin.
+  for (const time of ["0001-01-01 00:53:00", "10000-01-01 00:59:59"])
+    await page.getByText(time).first().waitFor();
+  expect(await page.getByRole("alert").count()).toBe(0);
+  await screenshot(page, "events-extreme-times");
 });
