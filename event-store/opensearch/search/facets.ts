@@ -3,10 +3,11 @@ import { fieldSets, severityRange } from "#core/store/summaries.ts";
 
 import { and, anyOf, between, not, type Query } from "../filter/query.ts";
 import { leafOf } from "../filter/terms.ts";
+import { aggregate } from "./cacheable.ts";
 import { listHits, ORDERS } from "./hits.ts";
 import { exactQuery } from "./scan.ts";
 import { type Buckets, SEVERITIES } from "./summaries.ts";
-import { narrow, search, searchEach, type View } from "./view.ts";
+import { narrow, searchEach, type View } from "./view.ts";
 
 /** How many values each shard reports. With more, the counts that OpenSearch adds up may be too low. */
 export const SHARD_VALUES = 5_000;
@@ -76,7 +77,7 @@ async function countValues(
 ): Promise<readonly Facet[]> {
   if (fields.length === 0) return [];
   const aggs = Object.fromEntries(fields.map((field, at) => [at, { terms: termsOf(field, values) }]));
-  const { aggregations } = await search<never, Record<number, Buckets<string>>>(view, { query, aggs });
+  const { aggregations } = await aggregate<Record<number, Buckets<string>>>(view, query, { aggs });
   return fields.map((field, at) => {
     const { buckets = [], doc_count_error_upper_bound: error = 0 } = aggregations?.[at] ?? {};
     const found = buckets.map(({ key, doc_count: count }) => ({

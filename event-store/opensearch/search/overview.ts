@@ -2,6 +2,7 @@ import { type Overview, type OverviewQuery, type TopValues, type TypeQuery } fro
 import { overviewBuckets } from "#core/store/summaries.ts";
 
 import { ALL, and, anyOf, between, MAX_PATTERN, patternOf } from "../filter/query.ts";
+import { aggregate } from "./cacheable.ts";
 import { SHARD_VALUES } from "./facets.ts";
 import { MAX_HITS } from "./hits.ts";
 import { type Buckets, countByTime } from "./summaries.ts";
@@ -29,8 +30,7 @@ export async function readOverview(
   });
   const [histogram, { aggregations }] = await Promise.all([
     countByTime(view, query, overviewBuckets(request)),
-    search<never, Record<"types" | "sources", Buckets<string>>>(view, {
-      query,
+    aggregate<Record<"types" | "sources", Buckets<string>>>(view, query, {
       aggs: { types: top("type"), sources: top("source") },
     }),
   ]);

@@ -6,10 +6,11 @@ import { summarizeWithin } from "#runtime/budget.ts";
 
 import { visibleTo } from "../filter/compile.ts";
 import { and, between, type Query } from "../filter/query.ts";
+import { aggregate } from "./cacheable.ts";
 import { listHits, MAX_HITS, ORDERS } from "./hits.ts";
 import { boundsOf } from "./pages.ts";
 import { exactQuery } from "./scan.ts";
-import { narrow, openView, type Reader, search, type View } from "./view.ts";
+import { narrow, openView, type Reader, type View } from "./view.ts";
 
 /**
  * Summarizes the visible matches, or as many of them as the query's budget allows.
@@ -56,10 +57,7 @@ export async function countMatches(
   view: View,
   query: SearchQuery & { readonly limit: number },
 ): Promise<number> {
-  const { hits } = await search(view, {
-    query: await exactQuery(view, query),
-    track_total_hits: query.limit,
-  });
+  const { hits } = await aggregate(view, await exactQuery(view, query), { track_total_hits: query.limit });
   return Math.min(hits?.total?.value ?? 0, query.limit);
 }
 
@@ -89,17 +87,14 @@ export interface Buckets<Key, Inside = object> {
 /** Counts what a query selects, which must be within the range, by time and severity. */
 export async function countByTime(view: View, query: Query, range: BucketRange): Promise<Histogram> {
   const { interval } = range;
-  const { aggregations } = await search<never, { times: Buckets<number, { severities: Buckets<number> }> }>(
+  const times = {
+    histogram: { field: "second", interval, min_doc_count: 1 },
+    aggs: { severities: { terms: { field: "severity", size: SEVERITIES } } },
+  };
+  const { aggregations } = await aggregate<{ times: Buckets<number, { severities: Buckets<number> }> }>(
     view,
-    {
-      query,
-      aggs: {
-        times: {
-          histogram: { field: "second", interval, min_doc_count: 1 },
-          aggs: { severities: { terms: { field: "severity", size: SEVERITIES } } },
-        },
-      },
-    },
+    query,
+    { aggs: { times } },
   );
   const counts = aggregations?.times.buckets.flatMap(({ key, doc_count: all, severities }) => {
     const bucket = key / interval;

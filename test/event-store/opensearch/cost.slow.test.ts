@@ -16,7 +16,7 @@ import { useOpenSearch } from "./fixture.ts";
 const suite = useOpenSearch({ indexDays: 1 });
 const store = () => createOpenSearchStore(suite.cluster, suite.db);
 const DAY_MS = 86_400_000;
-const now = Date.now();
+const now = Math.floor(Date.now() / DAY_MS) * DAY_MS + DAY_MS / 2;
 const DAYS = [-1, 0, 1, 2, 3, 4, 5, 6];
 const ALL = { visibility: ALL_EVENTS, filter: undefined, now, order: "time desc", after: undefined } as const;
 
@@ -54,12 +54,13 @@ async function tail(from: bigint): Promise<readonly bigint[]> {
 interface Statistics {
   readonly search: { readonly query_total: number };
   readonly refresh: { readonly external_total: number };
+  readonly request_cache: { readonly miss_count: number };
 }
 
 async function readStatistics(): Promise<ReadonlyMap<number, Statistics>> {
   const { indices } = await suite.cluster.request<{ indices: Record<string, { total: Statistics }> }>({
     method: "GET",
-    path: `/${suite.cluster.config.indexPrefix}-*/_stats/search,refresh`,
+    path: `/${suite.cluster.config.indexPrefix}-*/_stats/search,refresh,request_cache`,
   });
   const startOf = (index: string): number =>
     Date.parse(/\d{4}\.\d\d\.\d\d/.exec(index)![0].replaceAll(".", "-"));
@@ -74,15 +75,17 @@ async function readStatistics(): Promise<ReadonlyMap<number, Statistics>> {
 async function measure<T>(read: () => Promise<T>) {
   const before = await readStatistics();
   const result = await read();
-  const changes = [...(await readStatistics())].map(([day, { search, refresh }]) => ({
+  const changes = [...(await readStatistics())].map(([day, { search, refresh, request_cache: cache }]) => ({
     day,
     queries: search.query_total - before.get(day)!.search.query_total,
     refreshes: refresh.external_total - before.get(day)!.refresh.external_total,
+    misses: cache.miss_count - before.get(day)!.request_cache.miss_count,
   }));
   return {
     result,
     searched: changes.filter(({ queries }) => queries > 0).map(({ day }) => day),
     refreshed: changes.filter(({ refreshes }) => refreshes > 0).map(({ day }) => day),
+    uncached: changes.filter(({ misses }) => misses > 0).map(({ day }) => day),
     queries: changes.reduce((sum, { queries }) => sum + queries, 0),
   };
 }
@@ -93,6 +96,18 @@ beforeAll(async () => {
   await commit(...DAYS.flatMap((day) => (day < 0 ? [next(day)] : [next(day), next(day), next(day)])));
   await count();
 }, 120_000);
+
+test("when a summary's range moves, only the index at its edge is counted again", async () => {
+  const start = now - 5 * DAY_MS;
+  const summarize = async (from: number) => {
+    const query = { ...ALL, filter: filterOf(`time >= "${new Date(from).toISOString()}"`) };
+    const total = await store().count({ ...query, limit: 99 });
+    const facets = await store().facets({ ...query, fields: ["type"], values: 1 });
+    return [total.value, facets.value[0]!.values[0]!.count];
+  };
+  expect(await summarize(start)).toEqual([19, 19]);
+  expect(await measure(() => summarize(start + 1))).toMatchObject({ result: [16, 16], uncached: [5] });
+});
 
 test("a read refreshes only the indices that were written to", async () => {
   await commit(next(0), next(4));
