@@ -58,6 +58,30 @@ export async function runClient<T>(
   };
 }
 
+/** A client process that works until it is told to stop. Disposing of it ends the process. */
+export interface ClientTask extends AsyncDisposable {
+  /** Sends it a message, and returns its reply. */
+  finish(): Promise<unknown>;
+}
+
+/** Starts a client process, and waits for its first reply. `entry` is relative to bench/. */
+export async function startClient(entry: string, taskOptions: object): Promise<ClientTask> {
+  const child = start(entry);
+  const exited = once(child, "exit");
+  child.send(taskOptions);
+  await replyFrom(child, entry);
+  return {
+    finish() {
+      child.send({});
+      return replyFrom(child, entry);
+    },
+    async [Symbol.asyncDispose]() {
+      child.kill();
+      await exited;
+    },
+  };
+}
+
 function start(entry: string): ChildProcess {
   return fork(join(import.meta.dirname, "..", entry), {
     execArgv: ["--disable-warning=TimeoutNegativeWarning"],

@@ -2,19 +2,23 @@ import { randomInt } from "node:crypto";
 import { loadavg } from "node:os";
 import { parseArgs } from "node:util";
 
-import { DELIVER_SETTINGS, tortureDelivery } from "./deliver.ts";
-import { type KillOptions } from "./kills.ts";
-import { OPENSEARCH_PARTS, tortureOpenSearch } from "./opensearch.ts";
-import { OUTBOX_PARTS, tortureOutbox } from "./outbox.ts";
-import { type Part, startPlatform } from "./platform.ts";
-import { torture, type TortureOptions } from "./torture.ts";
+import { DELIVER_SETTINGS, tortureDelivery } from "../test/faults/deliver.ts";
+import { type KillOptions } from "../test/faults/kills.ts";
+import { OPENSEARCH_PARTS, tortureOpenSearch } from "../test/faults/opensearch.ts";
+import { OUTBOX_PARTS, tortureOutbox } from "../test/faults/outbox.ts";
+import { type Part, startPlatform } from "../test/faults/platform.ts";
+import { torture, type TortureOptions } from "../test/faults/torture.ts";
+import { tortureTenant } from "./noisy-tenant/run.ts";
 
 // `npm run torture -- NAME`: a long fault-injection run that prints its results as JSON. It exits with 1 if an event
 // was lost, duplicated, altered or invented, a poison record was not dead-lettered, an offset is unaccounted for, or a
-// tail or webhook missed or reordered an event. For `outbox`, --events counts transactions.
+// tail or webhook missed or reordered an event. For `outbox`, --events counts transactions. `tenant` kills nothing: it exits
+// with 1 if a noisy tenant costs its neighbour too much, and its --events are the deliveries that wait for that tenant.
 
 interface Options extends KillOptions<Part> {
   readonly events: number;
+  /** How long `tenant` measures each of its periods. */
+  readonly seconds: number;
 }
 
 interface Torture extends Pick<Options, "events" | "kills" | "parts"> {
@@ -52,6 +56,7 @@ const TORTURES: Readonly<Record<string, Torture>> = {
   },
   outbox: { events: 200_000, kills: 50, parts: OUTBOX_PARTS, run: tortureOutbox },
   opensearch: { events: 200_000, kills: 30, parts: OPENSEARCH_PARTS, run: tortureOpenSearch },
+  tenant: { events: 1_000_000, kills: 0, parts: [], run: tortureTenant },
 };
 
 async function tortureLog(
@@ -80,13 +85,18 @@ async function tortureLog(
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
-  options: { events: { type: "string" }, kills: { type: "string" }, seed: { type: "string" } },
+  options: {
+    events: { type: "string" },
+    kills: { type: "string" },
+    seed: { type: "string" },
+    seconds: { type: "string" },
+  },
 });
 const [name = ""] = positionals;
 const chosen = Object.hasOwn(TORTURES, name) ? TORTURES[name] : undefined;
 if (chosen === undefined || !Object.values(values).every((value) => /^\d+$/.test(value))) {
   process.stderr.write(
-    `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
+    `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N] [--seconds N]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
   );
   process.exit(2);
 }
@@ -98,6 +108,7 @@ const { isWell, ...result } = await chosen.run({
   events: Number(values.events ?? chosen.events),
   kills: Number(values.kills ?? chosen.kills),
   parts: chosen.parts,
+  seconds: Number(values.seconds ?? 120),
   seed,
   say,
 });
