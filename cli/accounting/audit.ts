@@ -126,7 +126,7 @@ function describeLoss({ startTime, endTime, acknowledgeTime }: Loss): string {
   const loss = `the topic was recreated or truncated: events accepted ${period} may be lost`;
   if (acknowledgeTime !== null) return `${loss} (acknowledged at ${acknowledgeTime})`;
   return endTime === null
-    ? loss
+    ? `${loss}; this can be acknowledged once the group reads the new log: see weir status`
     : `${loss}; have their producers send them again, then run: weir audit --acknowledge-loss`;
 }
 

@@ -22,6 +22,7 @@ import { formatTenantName } from "#core/tenants/name.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
 import { endEntry, startEntry } from "#postgres/audit/entries.ts";
+import { isReadOnly } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
 import { callerOf, tenantIdOf } from "../auth/auth.ts";
@@ -253,7 +254,9 @@ function entryNotWritten(cause: unknown): ConnectError {
     {
       code: Code.Unavailable,
       reason: "DATABASE_UNAVAILABLE",
-      message: "The audit entry could not be written, so nothing was done. Retry later.",
+      message: isReadOnly(cause)
+        ? "The database is read-only, so nothing was done. Retry once an operator has fixed that."
+        : "The audit entry could not be written, so nothing was done. Retry later.",
       retryAfterMs: 1_000,
     },
     cause,

@@ -1,4 +1,5 @@
 import { type Finding } from "#runtime/finding.ts";
+import { weirCommand } from "#runtime/installation.ts";
 import { hideCredentials } from "#runtime/log.ts";
 
 const LABEL_WIDTH = "problem  ".length;
@@ -18,7 +19,8 @@ export function formatText(findings: readonly Finding[]): string {
     const { length } = findings.filter((finding) => finding.status === status);
     return `${length} ${status}${length === 1 ? "" : "s"}`;
   };
-  return `${lines.map(printable).join("\n")}\n\n${count("problem")}, ${count("note")}.\n`;
+  const scope = `This checks the set-up. To see whether work has stopped, run \`${weirCommand("status")}\`.`;
+  return `${lines.map(printable).join("\n")}\n\n${scope}\n${count("problem")}, ${count("note")}.\n`;
 }
 
 /** One JSON object on one line. */

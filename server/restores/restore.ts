@@ -45,7 +45,10 @@ export async function holdRestored(db: Database, erased: readonly ErasedItem[] |
   });
   await fenceSenders(db);
   const since = await lastAuditedBefore(db, hold);
-  const changes = since === undefined ? "every change" : `each change since ${formatTime(since)}`;
+  const changes =
+    since === undefined
+      ? "every change"
+      : `each change since ${formatTime(since)}, and any that was under way then`;
   return [
     `${describeHold(hold)} Ingest and storing go on.`,
     describeList(hold, erased),
@@ -53,7 +56,8 @@ export async function holdRestored(db: Database, erased: readonly ErasedItem[] |
     (await listForReview(db)).map(describeReview).join("\n"),
     `Next:
   1. Start the servers and workers.
-  2. Repeat ${changes}. The servers' logs have them, as "Audited change".
+  2. Repeat ${changes}. The servers' logs have them, as
+     "Audited change". docs/backup.md says how.
   3. Run ${command("restore --release")}.`,
   ].join("\n\n");
 }

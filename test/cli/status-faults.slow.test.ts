@@ -117,7 +117,7 @@ test("a read-only database and a standby are named as the cause, and searches st
   const name = new URL(databaseUrl).pathname.slice(1);
   const fixture = stack.use(await startDeliveryFixture({ databaseUrl, workers: false }));
   const { weir } = fixture;
-  await fixture.pull();
+  const pulled = await fixture.pull();
 
   async function expectCause(cause: string): Promise<void> {
     await expect.poll(async () => (await readStatus(weir)).problems["postgresql"], soon).toContain(cause);
@@ -142,6 +142,9 @@ test("a read-only database and a standby are named as the cause, and searches st
   writeFileSync(join(folder, "postgres", "standby.signal"), "", { mode: 0o666 });
   await postgres.start();
   await expectCause("the server is a standby");
+  await expect(fixture.clients.subscriptions.pauseSubscription({ name: pulled.name })).rejects.toThrow(
+    "The database is read-only",
+  );
 });
 
 test("missing delivery topics are a problem until they are created", async () => {

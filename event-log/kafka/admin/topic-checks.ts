@@ -54,7 +54,7 @@ export function createTopicChecks(
 function describeSingleReplicas(topics: readonly FoundTopic[]): string | undefined {
   const single = topics.filter(({ replication }) => replication === 1).map(({ name }) => name);
   if (single.length === 0) return undefined;
-  return `one replica: ${single.join(", ")} are stored on one broker each, so losing its disk loses their records`;
+  return `one replica: ${single.join(", ")} would lose records with the disk of one broker`;
 }
 
 function logChanges(log: Logger, topics: readonly EnsuredTopic[]): void {
