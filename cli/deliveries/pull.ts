@@ -1,6 +1,7 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Option } from "commander";
 
-import { type Event } from "../../sdk/index.ts";
+import { type Event, weirErrorOf } from "../../sdk/index.ts";
 import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connectionNotices } from "../command/connection-notices.ts";
@@ -77,21 +78,43 @@ function follow(
 }
 
 async function takeDue(
-  { client, options }: Context<Options>,
+  { client, options, url }: Context<Options>,
   subscription: string,
   print: Print,
   signal: AbortSignal,
 ): Promise<void> {
+  const { onLost } = connectionNotices(url);
+  /** Repeats a call that a tenant's limit rejected, after the time that the server names. */
+  async function withinLimits<T>(call: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await call();
+      } catch (error) {
+        const failure = weirErrorOf(error);
+        if (failure?.reason !== "TENANT_LIMIT" || failure.retryAfterMs === undefined || signal.aborted)
+          throw error;
+        onLost(failure);
+        await sleep(failure.retryAfterMs, undefined, { signal }).catch(() => {});
+      }
+    }
+  }
+
   let taken = 0;
   while (taken < options.limit && !signal.aborted) {
     const maxCount = Math.min(options.limit - taken, BATCH);
-    const { deliveries } = await client.deliveries.pullDeliveries({ subscription, maxCount });
+    const { deliveries } = await withinLimits(async () =>
+      signal.aborted
+        ? { deliveries: [] }
+        : await client.deliveries.pullDeliveries({ subscription, maxCount }),
+    );
     if (deliveries.length === 0) break;
     taken += deliveries.length;
     const [printed, left]: [string[], string[]] = [[], []];
     for (const { ackId, event } of deliveries) ((await print(event!)) ? printed : left).push(ackId);
     if (printed.length > 0 && options.ack) {
-      const { expiredAckIds } = await client.deliveries.ackDeliveries({ subscription, ackIds: printed });
+      const { expiredAckIds } = await withinLimits(() =>
+        client.deliveries.ackDeliveries({ subscription, ackIds: printed }),
+      );
       if (expiredAckIds.length > 0)
         process.stderr.write(
           "Some leases expired while printing, so those events will be handed out again.\n",
@@ -100,5 +123,6 @@ async function takeDue(
     if (left.length > 0)
       await client.deliveries.nackDeliveries({ subscription, ackIds: left, error: NOT_PRINTED, delay: {} });
   }
-  if (taken === 0) process.stderr.write("No deliveries are due. To wait for some, add --follow.\n");
+  if (taken === 0 && !signal.aborted)
+    process.stderr.write("No deliveries are due. To wait for some, add --follow.\n");
 }

@@ -109,3 +109,18 @@ test("a tenant searches, exports, tails, pulls and listens with its token, and c
   expect(await listen.ended).toMatchObject({ code: 0 });
   expect(await count()).toBe(1);
 });
+
+test("weir deliveries pull waits at a tenant's limit, and acknowledges all that it prints", async () => {
+  const { secret } = await operator.tenants.createTenantToken({ parent: "tenants/limited" });
+  await run("tenants update limited --set-limit requests_per_second=1");
+  await run("subscriptions create queue --pull --tenant limited");
+  // Seven pulls and seven acknowledgements, of which ten calls are allowed at once.
+  const event = { source: "/shop", type: TYPE, extensions: { tenant: "limited" }, data: {} };
+  await Promise.all(Array.from({ length: 70 }, () => operator.publish(event)));
+  const backlog = (): Promise<string> => outputOf("subscriptions get queue --tenant limited");
+  await vi.waitFor(async () => expect(await backlog()).toMatch(/^Backlog +70\b/m), PATIENT);
+
+  const { code, stdout } = await run("deliveries pull queue --limit 70", secret);
+  expect([code, stdout.trimEnd().split("\n").length]).toEqual([0, 70]);
+  expect(await backlog()).toMatch(/^Backlog +0\b/m);
+});
