@@ -115,5 +115,6 @@ const { isWell, ...result } = await chosen.run({
 const seconds = Math.round((Date.now() - began) / 1_000);
 process.stdout.write(
   `${JSON.stringify({ isWell, seed, ...result, seconds, load: loadavg()[0] }, undefined, 2)}\n`,
+  // In case a library left a timer or socket open.
+  () => process.exit(isWell ? 0 : 1),
 );
-process.exitCode = isWell ? 0 : 1;

@@ -14,22 +14,21 @@ export interface CostlyEndpoint extends Disposable {
 }
 
 /**
- * Takes 20 headers of 4 KiB, each of 455 parts to redact. It answers a delivery's first request by repeating them in its
- * body and in a Location of 60 kB, and the second with success, so that its circuit stays closed.
+ * Takes 20 headers of 4 KiB, each of 455 parts to redact. It repeats them in each response's body, and in a
+ * Location of 60 kB. Only every other response is a redirect, so that its circuit stays closed.
  */
 export async function startRedirecting(onRequest: () => void): Promise<CostlyEndpoint> {
   const values = Array.from({ length: 20 }, () =>
     Array.from({ length: 455 }, () => `aaaa${randomBytes(2).toString("hex")}`).join("."),
   );
   const echo = values.join(".").slice(0, 60_000);
-  const redirected = new Set<unknown>();
+  let isRedirect = false;
   const server = await listen(
     createServer({ maxHeaderSize: 128 * 1_024 }, (request, response) => {
       onRequest();
-      const id = request.resume().headers["webhook-id"];
-      const isRepeat = redirected.delete(id);
-      if (!isRepeat) redirected.add(id);
-      response.writeHead(isRepeat ? 200 : 302, { location: echo }).end(echo);
+      request.resume();
+      isRedirect = !isRedirect;
+      response.writeHead(isRedirect ? 302 : 200, { location: echo }).end(echo);
     }),
   );
   const headers = Object.fromEntries(values.map((value, at) => [`x-key-${at}`, value]));
