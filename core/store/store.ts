@@ -32,4 +32,6 @@ export class StoreUnavailableError extends Error {
   override readonly name = "StoreUnavailableError";
   /** What is unavailable, if it is not the database. */
   readonly service: string | undefined;
+  /** What to tell a client, if waiting will not help. Tenants see it too, so it names nothing in the store. */
+  readonly clientMessage: string | undefined;
 }

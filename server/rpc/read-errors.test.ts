@@ -1,6 +1,8 @@
 import { Code } from "@connectrpc/connect";
 import { expect, test } from "vitest";
 
+import { StoreUnavailableError } from "#core/store/store.ts";
+
 import { reasonOf } from "./errors.ts";
 import { toReadError } from "./read-errors.ts";
 
@@ -14,4 +16,13 @@ test.each(["28P01", "53300", "25006", "40001"])("a read that fails with SQLSTATE
 
 test("an invalid query is a bug, not a client error", () => {
   expect(toReadError(withCode("42601"))).toBeUndefined();
+});
+
+test("a store that knows that waiting will not help says so, without the details for its log", () => {
+  class LostError extends StoreUnavailableError {
+    override readonly clientMessage = "An index is lost.";
+  }
+  const rejection = toReadError(new LostError("There is no index weir-events-1."));
+  expect(rejection).toMatchObject({ code: Code.Unavailable, rawMessage: "An index is lost." });
+  expect(reasonOf(rejection!)).toBe("DATABASE_UNAVAILABLE");
 });

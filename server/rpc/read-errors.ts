@@ -40,12 +40,14 @@ export function toReadError(
     );
   }
   if (!(error instanceof StoreUnavailableError) && !isTransientReadError(error)) return undefined;
-  const service = error instanceof StoreUnavailableError ? error.service : undefined;
+  const { service, clientMessage } = error instanceof StoreUnavailableError ? error : {};
   return toConnectError(
     {
       code: Code.Unavailable,
       reason: "DATABASE_UNAVAILABLE",
-      message: `${service ?? source?.name ?? "PostgreSQL"} is unavailable. Events are still being accepted. Retry later.`,
+      message:
+        clientMessage ??
+        `${service ?? source?.name ?? "PostgreSQL"} is unavailable. Events are still being accepted. Retry later.`,
       retryAfterMs: RETRY_AFTER_MS,
     },
     error,
