@@ -143,7 +143,7 @@ function Problem({ endpoint }: { readonly endpoint: Subscription }) {
       </strong>{" "}
       {health.lastError && `Last error: ${health.lastError.replace(/\.?$/, ".")} `}
       {health.backlog > 0n && "We keep retrying. "}
-      Examples do not count as deliveries.
+      {webhookOf(endpoint) && "Examples do not count as deliveries."}
     </Notice>
   );
 }
