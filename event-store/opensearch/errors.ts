@@ -36,6 +36,12 @@ export class MissingIndexError extends ClusterUnavailableError {
   }
 }
 
+/** The cluster's settings forbid a query that a filter needs. */
+class ForbiddenQueryError extends ClusterUnavailableError {
+  override readonly clientMessage =
+    "OpenSearch rejects filters with ranges, prefixes and wildcards, until an operator sets search.allow_expensive_queries to true.";
+}
+
 /** The cluster has no room for a request or a document at the moment. It did nothing with it. */
 export class OverloadedError extends ClusterUnavailableError {}
 
@@ -63,6 +69,7 @@ export function toError(status: number, failure: Failure = {}): Error {
     return new ClusterUnavailableError("OpenSearch refused the login. Check the WEIR_OPENSEARCH_ settings.");
   if (status === 413) return new RequestTooLargeError();
   const detail = reason === "" ? type : `${type}: ${reason.slice(0, MAX_REASON_LENGTH)}`;
+  if (reason.includes("search.allow_expensive_queries")) return new ForbiddenQueryError(detail);
   if (status === 400 && !STATE_FAILURES.has(type))
     return new OpenSearchError(type, `OpenSearch rejected a request (${detail}).`);
   const message = `OpenSearch cannot serve the request (${detail}).`;

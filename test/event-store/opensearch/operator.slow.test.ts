@@ -150,7 +150,7 @@ test.each<readonly [string, (shards: number) => object, string, () => Promise<un
     [Symbol.asyncDispose]: () => put(Object.fromEntries(Object.keys(settings).map((name) => [name, null]))),
   };
   expect(await remedies()).toEqual([expect.stringContaining(remedy)]);
-  await expect(attempt()).rejects.toThrow(Error);
+  await expect(attempt()).rejects.toThrow(attempt === searchPattern ? remedy : Error);
 });
 
 test("doctor warns of a shard that is heading beyond the limit", async () => {
