@@ -5,6 +5,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { openCluster } from "./opensearch/cluster.ts";
+import { findIndexProblem, type IndexProblem } from "./opensearch/diagnose.ts";
 import { type ClusterHealth, readHealth } from "./opensearch/health.ts";
 import { createOpenSearchMaintenance, createOpenSearchStore } from "./opensearch/index.ts";
 import { createEventStore, createStoreMaintenance } from "./postgres/index.ts";
@@ -22,6 +23,8 @@ export interface StoreProvider extends AsyncDisposable {
   readonly createMaintenance: (options: MaintenanceOptions) => StoreMaintenance<Tx>;
   /** Absent if PostgreSQL keeps the events. It never rejects. */
   readonly clusterHealth?: () => Promise<ClusterHealth>;
+  /** Absent if PostgreSQL keeps the events. See {@link findIndexProblem}. */
+  readonly findIndexProblem?: (db: Database) => Promise<IndexProblem | undefined>;
 }
 
 /** Chooses OpenSearch if it is configured, and otherwise PostgreSQL. Neither needs to be available yet. */
@@ -38,6 +41,7 @@ export async function openStoreProvider(opensearch: OpenSearchConfig | undefined
     storeOn: (db, options) => createOpenSearchStore(cluster, db, options),
     createMaintenance: (options) => createOpenSearchMaintenance({ ...options, cluster }),
     clusterHealth: () => readHealth(cluster),
+    findIndexProblem: (db) => findIndexProblem(cluster, db),
     [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
   };
 }

@@ -73,6 +73,7 @@ export interface ServerContext extends ServerProcess {
   readonly adminDatabase: Database;
   /** Undefined if PostgreSQL keeps the events. */
   readonly clusterHealth: StoreProvider["clusterHealth"];
+  readonly findIndexProblem: StoreProvider["findIndexProblem"];
   /** The event store, using the connections of a pool. */
   readonly storeOn: (database: Database) => EventStore<Tx>;
   readonly schema: SchemaWatch;
@@ -108,7 +109,9 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   const readDatabase = openPool(process, "read", { ...reading, probes: adminDatabase.probes });
   const progressDatabase = openPool(process, "progress", { ...reading, probes: readDatabase.probes });
 
-  const { storeOn, clusterHealth } = resources.use(await openStoreProvider(config.opensearch.cluster));
+  const { storeOn, clusterHealth, findIndexProblem } = resources.use(
+    await openStoreProvider(config.opensearch.cluster),
+  );
   const schema = createSchemaWatch(readDatabase, config.search.databaseUrl !== undefined);
   const persist = { group: config.workers.persistGroup, topic: eventsTopic.name };
   const publicTypes = createPublicTypes(adminDatabase);
@@ -133,6 +136,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     progressDatabase,
     adminDatabase,
     clusterHealth,
+    findIndexProblem,
     storeOn,
     schema,
     outboxes: openOutboxes(process),

@@ -5,10 +5,14 @@ import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { type Cluster, openCluster } from "./cluster.ts";
 import { checkClusterSettings, checkShardSize } from "./diagnose-limits.ts";
+import { ClusterUnavailableError } from "./errors.ts";
 import { readHealth } from "./health.ts";
 import { compareIndices } from "./indices.ts";
 import { readSizes } from "./maintenance/usage.ts";
 import { describeOthers, listNames } from "./marks.ts";
+
+/** What is wrong with indices, and what to do. */
+export type IndexProblem = Readonly<Record<"message" | "remedy", string>>;
 
 const SUPPORTED_VERSION = 3;
 const TIMEOUT_MS = 5_000;
@@ -24,10 +28,7 @@ export async function diagnoseOpenSearch(
   db: Database | undefined,
 ): Promise<readonly Finding[]> {
   await using connection = await openCluster(config);
-  const cluster: Cluster = {
-    ...connection,
-    request: (request) => connection.request({ ...request, timeoutMs: request.timeoutMs ?? TIMEOUT_MS }),
-  };
+  const cluster = withTimeout(connection, TIMEOUT_MS);
   const health = await readHealth(cluster);
   if (health.status === "unreachable") {
     const remedy = "Check the WEIR_OPENSEARCH_ settings, and that this machine can reach the cluster.";
@@ -45,6 +46,22 @@ export async function diagnoseOpenSearch(
     ...(db === undefined ? [] : await attempt("OpenSearch indices", checkIndices(cluster, db))),
     ...(db === undefined ? [] : await attempt("OpenSearch shard size", checkShardSize(cluster, db))),
   ];
+}
+
+/** Finds indices that are lost, blocked or another installation's. It finds nothing while the cluster does not answer at once. */
+export async function findIndexProblem(cluster: Cluster, db: Database): Promise<IndexProblem | undefined> {
+  const finding = await checkIndices(withTimeout(cluster, 2_000), db).catch((error: unknown) => {
+    if (error instanceof ClusterUnavailableError) return undefined;
+    throw error;
+  });
+  return finding?.status === "problem" ? finding : undefined;
+}
+
+function withTimeout(cluster: Cluster, timeoutMs: number): Cluster {
+  return {
+    ...cluster,
+    request: (request) => cluster.request({ ...request, timeoutMs: request.timeoutMs ?? timeoutMs }),
+  };
 }
 
 /** Reports a check that fails, such as for lack of a permission, without losing the others. */

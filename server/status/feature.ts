@@ -19,6 +19,7 @@ export function statusFeature(context: ServerContext): FeatureParts {
     admin: eventLog.admin,
     clientId: eventLog.clientId,
     checkpointAges,
+    findIndexProblem: context.findIndexProblem,
     withPermit: context.adminLimiter,
   });
 

@@ -1,5 +1,6 @@
 import { type ServiceImpl } from "@connectrpc/connect";
 
+import { type StoreProvider } from "#event-store/index.ts";
 import { type StatusService } from "#gen/weir/admin/v1/status_pb.ts";
 import { listFaults } from "#postgres/consumers/worker-faults.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -15,6 +16,7 @@ import { checkWorkers } from "./workers.ts";
 /** Options for {@link createStatusService}. */
 export interface StatusServiceOptions extends StoringSources {
   readonly withPermit: AdminLimiter;
+  readonly findIndexProblem: StoreProvider["findIndexProblem"];
 }
 
 /** Implements weir.admin.v1.StatusService, the one place that judges whether work has stopped. */
@@ -25,7 +27,7 @@ export function createStatusService(options: StatusServiceOptions): ServiceImpl<
   };
 }
 
-async function listProblems(sources: StoringSources, signal: AbortSignal): Promise<Problem[]> {
+async function listProblems(sources: StatusServiceOptions, signal: AbortSignal): Promise<Problem[]> {
   const { database } = sources;
   const readOnly = await findReadOnlyCause(database);
   // It stops all work, so the other checks would only name false causes.
@@ -37,11 +39,19 @@ async function listProblems(sources: StoringSources, signal: AbortSignal): Promi
   const found = await Promise.all([
     checkHold(database),
     checkStoring(sources, signal),
+    checkIndices(sources),
     checkWebhooks(database, signal),
     checkWorkers(database, signal),
     checkFaults(database, signal),
   ]);
   return found.flat();
+}
+
+async function checkIndices({ database, findIndexProblem }: StatusServiceOptions): Promise<Problem[]> {
+  const found = await findIndexProblem?.(database);
+  if (found === undefined) return [];
+  const detail = `${found.message} ${found.remedy}`;
+  return [{ part: "indices", title: "Some OpenSearch indices cannot be used", detail }];
 }
 
 async function checkFaults(database: Database, signal: AbortSignal): Promise<Problem[]> {

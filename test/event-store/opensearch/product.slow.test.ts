@@ -15,6 +15,7 @@ import {
   startDeliveryFixture,
   type TestSubscription,
 } from "../../deliveries/fixture.ts";
+import { readStatus } from "../../cli/status.ts";
 import { type Receiver, startReceiver } from "../../deliveries/receiver.ts";
 import { erase, rewind, textOf } from "../../erasures/fixture.ts";
 import { createProxy, openDatabase, type Proxy } from "../../postgres/fixture.ts";
@@ -218,8 +219,13 @@ test("after the cluster has lost its indices, the audit names the offsets, and a
   const { stored } = await audit();
   await suite.cluster.deleteIndices();
   expect(await rejectionOf(search(earlier))).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
+  const problems = async () => (await readStatus(fixture.weir)).problems;
+  await expect
+    .poll(problems, { timeout: 30_000 })
+    .toHaveProperty("indices", expect.stringContaining("--accept-loss"));
 
   await setUpOpenSearch(suite.cluster, db, silentLogger, { acceptLoss: true });
+  expect(await problems()).not.toHaveProperty("indices");
   expect(await audit()).toEqual({ stored: 0, unaccounted: stored, contradicted: 0 });
   const partitions = await Array.fromAsync(fixture.clients.accounting.auditLog({}));
   expect(partitions.flatMap((each) => each.unaccountedRanges)).toContainEqual(

@@ -56,8 +56,8 @@ export const ListProblemsResponseSchema: GenMessage<ListProblemsResponse> = /*@_
  */
 export type Problem = Message<"weir.admin.v1.Problem"> & {
   /**
-   * The part of Weir: "postgresql", "restore", "events topic", "storing", "webhooks", "secret keys", "clock", or a
-   * worker's role, such as "maintain role". More may be added.
+   * The part of Weir: "postgresql", "restore", "events topic", "storing", "indices", "webhooks", "secret keys", "clock",
+   * or a worker's role, such as "maintain role". More may be added.
    *
    * @generated from field: string part = 1;
    */
@@ -99,6 +99,7 @@ export const StatusService: GenService<{
    * - The events topic was deleted or replaced, until AccountingService.AcknowledgeLoss is called.
    * - A partition has an event that has waited for a minute, and has stored nothing in that time. A paused or stopped
    *   group does not count.
+   * - An OpenSearch index is lost, rejects writes, or is marked as another installation's.
    * - Webhooks have been due for a minute, and no worker is sending them. Paused, failing and throttled endpoints, pull
    *   subscriptions and tenants' subscriptions do not count.
    * - A worker that sends webhooks lacks a key in WEIR_SECRET_KEYS, or its clock is over 30 s from PostgreSQL's.
