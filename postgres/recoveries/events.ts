@@ -11,6 +11,8 @@ import { type RecoveryRow } from "./store.ts";
 
 /** The most rows in one step of a recovery. */
 export const STEP_ROWS = 1_000;
+/** The same for a tenant: a step delays the worker's other work only briefly, and overspends a budget by much less than a minute. */
+export const TENANT_STEP_ROWS = 250;
 
 /** An event that a recovery can queue. */
 export interface Recoverable {

@@ -1,3 +1,5 @@
+import { setImmediate } from "node:timers/promises";
+
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
@@ -28,7 +30,12 @@ export interface PlanPage {
   readonly items: readonly (PlanItem & Pick<Recoverable, "existing">)[];
   /** Where the next page starts; undefined after the last. */
   readonly next: PlanCursor | undefined;
+  /** What it read to find them. */
+  readonly read: { readonly events: number; readonly payloadBytes: number };
 }
+
+/** Filtering a page of large payloads would otherwise hold up storing and sending. */
+const MAX_BUSY_MS = 3;
 
 /** Reads a limited number of rows, and returns what a recovery would do for them. It changes nothing. */
 export function planPage(
@@ -87,6 +94,7 @@ async function planFailed(
         : [],
     ),
     next: last && [String(last.createdAt), String(last.item.sequence)],
+    read: { events: 0, payloadBytes: 0 },
   };
 }
 
@@ -111,12 +119,15 @@ async function planEvents(
     keys,
   );
   const mayRepeat = await readPurges(orm(tx), subscription);
-  return {
-    items: found.flatMap(({ stored, ...event }) =>
-      matches(examine(stored), 0)
-        ? { ...event, sequence: stored.position.offset, mayRepeat: mayRepeat(event) }
-        : [],
-    ),
-    next,
-  };
+  const items: PlanPage["items"][number][] = [];
+  let busySince = performance.now();
+  for (const { stored, ...event } of found) {
+    if (matches(examine(stored), 0))
+      items.push({ ...event, sequence: stored.position.offset, mayRepeat: mayRepeat(event) });
+    if (performance.now() - busySince < MAX_BUSY_MS) continue;
+    await setImmediate();
+    busySince = performance.now();
+  }
+  const payloadBytes = found.reduce((sum, { dataSize }) => sum + dataSize, 0);
+  return { items, next, read: { events: keys.length, payloadBytes } };
 }

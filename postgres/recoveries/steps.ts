@@ -1,6 +1,6 @@
 import { withinStep } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
-import { type TenantLimits } from "#core/tenants/limits.ts";
+import { BYTES_PER_REQUEST, type TenantLimits } from "#core/tenants/limits.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { and, eq, inArray, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
@@ -14,7 +14,7 @@ import { readVisibility } from "../event-types/public-types.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
 import { isOverBudget, spendBudgets } from "../tenants/budget.ts";
-import { loadRecoverable, STEP_ROWS } from "./events.ts";
+import { loadRecoverable, STEP_ROWS, TENANT_STEP_ROWS } from "./events.ts";
 import { addToCounts, type PlanItem, planPage } from "./plan.ts";
 import { IS_RUNNING, type RecoveryRow } from "./store.ts";
 
@@ -38,8 +38,8 @@ const COMPLETED: Step = { progress: { state: "COMPLETED", endedAt: sql`now()` },
 /** A queued delivery will be leased and attempted. That is paid for now, so that pulling and acknowledging it is free. */
 const QUEUED_BYTES = 2 * WRITTEN_BYTES.delivery + WRITTEN_BYTES.attempt;
 
-/** Small enough that one step overspends a tenant's budget by much less than a minute. */
-const TENANT_STEP_ROWS = 250;
+/** Reading writes nothing, but takes time. As for a tenant's calls, a millisecond counts as one request's bytes. */
+const READ_BYTES = { perEvent: BYTES_PER_REQUEST / 10, perPayloadByte: BYTES_PER_REQUEST / 10_000 };
 
 /** The ids of the running recoveries. */
 export async function listRunning(db: Database): Promise<readonly bigint[]> {
@@ -127,14 +127,17 @@ async function plan(
   subscription: SubscriptionRow,
   recovery: RecoveryRow,
 ): Promise<Step> {
-  const { items, next } = await planPage(tx, store, subscription, recovery, recovery.cursor);
+  const { items, next, read } = await planPage(tx, store, subscription, recovery, recovery.cursor);
   if (items.length > 0)
     await orm(tx)
       .insert(recoveryItems)
       .values(items.map((item) => ({ ...item, recovery: recovery.id })));
   return {
     progress: { cursor: next ?? null, planned: next === undefined },
-    bytes: items.length * WRITTEN_BYTES.planItem,
+    bytes:
+      items.length * WRITTEN_BYTES.planItem +
+      read.events * READ_BYTES.perEvent +
+      read.payloadBytes * READ_BYTES.perPayloadByte,
   };
 }
 

@@ -2,12 +2,14 @@ import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { Stage } from "#gen/weir/v1/event_pb.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { openPool } from "../faults/query.ts";
 import { type Clients, rejectionOf } from "../server/clients.ts";
+import { sketch, toMessage } from "../server/events.ts";
 import { createSubscriber, PULL, type Subscriber } from "./subscriber.ts";
 
 const TYPE = "com.example.public";
@@ -208,6 +210,26 @@ test("a tenant that has overspent gets new events, while its retries and recover
   await tenant.subscriptions.resumeSubscription({ name: tenant.main });
   await expect.poll(() => tenant.list(DeliveryState.DELIVERED), SLOWLY).toHaveLength(1);
   await expect.poll(getRecovery, SLOWLY).toMatchObject({ state: RecoveryState.COMPLETED });
+}, 120_000);
+
+test("a recovery that finds nothing pays for the payloads that it reads", async () => {
+  const tenant = await createSubscriber(fixture);
+  await tenant.subscribe({ ...PULL, filter: "data.n = 1" });
+  const data = JSON.stringify({ text: "a".repeat(600_000) });
+  const event = toMessage(
+    sketch({ type: TYPE, tenant: tenant.id, datacontenttype: "application/json", data }),
+  );
+  await operator.ingest.createEvent({ event, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
+  const before = new Date(Date.now() - 60_000);
+  await pool.query("insert into admin.tenant_budget values ($1, $2)", [tenant.id, before]);
+
+  const { recovery } = await recover(tenant, RecoveryMode.MISSING);
+
+  await expect
+    .poll(async () => (await tenant.deliveries.getRecovery({ name: recovery!.name })).recovery, SLOWLY)
+    .toMatchObject({ state: RecoveryState.COMPLETED, counts: { created: 0n } });
+  const spent = "admin.tenant_budget where tenant = $1 and spent_until > $2::timestamptz + interval '1 s'";
+  expect(await count(spent, tenant.id, before)).toBe(1);
 }, 120_000);
 
 test("the audit log keeps a tenant's latest 1,000 calls that changed nothing, and all its changes", async () => {
