@@ -4,12 +4,12 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
+import { cloudEvent } from "../../sdk/index.ts";
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { openPool } from "../faults/query.ts";
 import { type Clients, rejectionOf } from "../server/clients.ts";
-import { sketch, toMessage } from "../server/events.ts";
 import { createSubscriber, PULL, type Subscriber } from "./subscriber.ts";
 
 const TYPE = "com.example.public";
@@ -215,10 +215,8 @@ test("a tenant that has overspent gets new events, while its retries and recover
 test("a recovery that finds nothing pays for the payloads that it reads", async () => {
   const tenant = await createSubscriber(fixture);
   await tenant.subscribe({ ...PULL, filter: "data.n = 1" });
-  const data = JSON.stringify({ text: "a".repeat(600_000) });
-  const event = toMessage(
-    sketch({ type: TYPE, tenant: tenant.id, datacontenttype: "application/json", data }),
-  );
+  const [extensions, data] = [{ tenant: tenant.id }, { text: "a".repeat(600_000) }];
+  const event = cloudEvent({ id: "large", source: "shop", type: TYPE, time: new Date(), extensions, data });
   await operator.ingest.createEvent({ event, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
   const before = new Date(Date.now() - 60_000);
   await pool.query("insert into admin.tenant_budget values ($1, $2)", [tenant.id, before]);
