@@ -214,6 +214,7 @@ test("a tenant that has overspent gets new events, while its retries and recover
 
 test("a recovery that finds nothing pays for the payloads that it reads", async () => {
   const tenant = await createSubscriber(fixture);
+  await operator.tenants.updateTenant({ tenant: { name: tenant.parent, limits: { requestsPerSecond: 50 } } });
   await tenant.subscribe({ ...PULL, filter: "data.n = 1" });
   const [extensions, data] = [{ tenant: tenant.id }, { text: "a".repeat(600_000) }];
   const event = cloudEvent({ id: "large", source: "shop", type: TYPE, time: new Date(), extensions, data });
