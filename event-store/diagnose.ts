@@ -1,27 +1,17 @@
 import { diagnoseOpenSearch } from "./opensearch/diagnose.ts";
 import { describeMismatch, readStoreChoice } from "./installation.ts";
-import { createDatabase } from "#postgres/db/pool.ts";
+import { openDoctorPool } from "#postgres/diagnose.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
-import { silentLogger } from "#runtime/log.ts";
 
 export { DATABASE_CHECKS } from "./postgres/diagnose.ts";
-
-const TIMEOUT_MS = 5_000;
 
 /** Checks that the settings choose the installation's event store, and then OpenSearch if they choose that. */
 export async function checkStore({
   database,
   opensearch: { cluster },
 }: Pick<Config, "database" | "opensearch">): Promise<readonly Finding[]> {
-  await using db = createDatabase({
-    url: database.url,
-    poolSize: 1,
-    applicationName: "weir doctor",
-    statementTimeoutMs: TIMEOUT_MS,
-    connectTimeoutMs: TIMEOUT_MS,
-    logger: silentLogger,
-  });
+  await using db = openDoctorPool(database.url);
   // The PostgreSQL checks report a database that is unavailable or not migrated.
   const state = await readStoreChoice(db.pool).then(
     (installed) => ({ mismatch: describeMismatch(installed, cluster) }),

@@ -2,9 +2,11 @@ import pg from "pg";
 
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
+import { silentLogger } from "#runtime/log.ts";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
 import { certificateRemedy, isPermissionDenied } from "./db/errors.ts";
+import { createDatabase, type Database } from "./db/pool.ts";
 import { maxConnections, serverPools, workerPools } from "./db/pools.ts";
 import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
@@ -213,6 +215,18 @@ export function inspect<Row extends pg.QueryResultRow>(client: pg.Client, text: 
 }
 
 /** SQL: whether a table exists. Unlike to_regclass, it needs no right on the schema. */
+/** A pool for a check of `weir doctor` that reads Weir's tables. It gives up quickly, and logs nothing. */
+export function openDoctorPool(url: string): Database {
+  return createDatabase({
+    url,
+    poolSize: 1,
+    applicationName: "weir doctor",
+    statementTimeoutMs: STEP_TIMEOUT_MS,
+    connectTimeoutMs: STEP_TIMEOUT_MS,
+    logger: silentLogger,
+  });
+}
+
 function hasTable(schema: string, table: string): string {
   return `exists (select from pg_tables where schemaname = '${schema}' and tablename = '${table}')`;
 }

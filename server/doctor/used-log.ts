@@ -1,11 +1,8 @@
 import { type UsedLog } from "#event-log/log.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
-import { createDatabase } from "#postgres/db/pool.ts";
+import { openDoctorPool } from "#postgres/diagnose.ts";
 import { ConfigError, loadConfig } from "#runtime/config.ts";
-import { silentLogger } from "#runtime/log.ts";
-
-const TIMEOUT_MS = 5_000;
 
 /**
  * What the database knows about the events topic. Undefined if no worker has read it, or if that cannot be told: the
@@ -14,14 +11,7 @@ const TIMEOUT_MS = 5_000;
 export async function findUsedLog(): Promise<UsedLog | undefined> {
   try {
     const { database, topics, workers } = loadConfig(["database", "topics", "workers"]);
-    await using db = createDatabase({
-      url: database.url,
-      poolSize: 1,
-      applicationName: "weir doctor",
-      statementTimeoutMs: TIMEOUT_MS,
-      connectTimeoutMs: TIMEOUT_MS,
-      logger: silentLogger,
-    });
+    await using db = openDoctorPool(database.url);
     const all = await listCheckpoints(db, workers.persistGroup).catch(() => []);
     const own = all.filter(({ topic }) => topic === topics.events);
     if (own.length === 0) return undefined;

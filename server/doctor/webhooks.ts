@@ -1,27 +1,18 @@
 import { misconfigurationsOf, MISSING_KEY_REMEDY } from "#core/deliveries/misconfiguration.ts";
 import { createKeyring } from "#destinations/keyring.ts";
-import { createDatabase, type Database } from "#postgres/db/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { openDoctorPool } from "#postgres/diagnose.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
 import { listUsedKeys } from "#postgres/subscriptions/missing-keys.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
-import { silentLogger } from "#runtime/log.ts";
-
-const TIMEOUT_MS = 5_000;
 
 /** Checks that these settings can decrypt every webhook's secrets, and that the running workers' keys and clocks are right. */
 export async function checkWebhooks({
   database,
   webhooks,
 }: Pick<Config, "database" | "webhooks">): Promise<Finding[]> {
-  await using db = createDatabase({
-    url: database.url,
-    poolSize: 1,
-    applicationName: "weir doctor",
-    statementTimeoutMs: TIMEOUT_MS,
-    connectTimeoutMs: TIMEOUT_MS,
-    logger: silentLogger,
-  });
+  await using db = openDoctorPool(database.url);
   // The PostgreSQL checks report a database that is unavailable or not migrated.
   const findings = await Promise.all(
     [checkKeys(db, webhooks.secretKeys ?? []), checkWorkers(db)].map((check) => check.catch(() => [])),
