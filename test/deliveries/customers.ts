@@ -6,6 +6,7 @@ import { createKeyring } from "#destinations/keyring.ts";
 
 import { openPool } from "../faults/query.ts";
 import { type Clients } from "../server/clients.ts";
+import { sketch, toMessage } from "../server/events.ts";
 
 /** The WEIR_SECRET_KEYS that {@link createCustomerWebhooks} needs. */
 export const SECRET_KEY: string = randomBytes(32).toString("base64");
@@ -65,4 +66,23 @@ export async function createCustomerWebhooks(
   const copies = others.map((id) => keyring.encrypt(secrets, id));
   await pool.query(COPY, [rows[0]!.key, prefix, url, others, copies]);
   return secret;
+}
+
+/** Sends events to the webhooks in turn while storing is paused, and then resumes it. Event N has the id N. */
+export async function sendBacklog(
+  { consumers, ingest }: Clients,
+  { prefix, count }: Pick<Customers, "prefix" | "count">,
+  total: number,
+): Promise<void> {
+  const { name } = (await consumers.listConsumers({})).consumers[0]!;
+  await consumers.pauseConsumer({ name, wait: { seconds: 25n } });
+  for (let sent = 0; sent < total; sent += 250) {
+    const events = Array.from({ length: 250 }, (_, at) =>
+      toMessage(
+        sketch({ id: String(sent + at), subject: String(at), customer: `${prefix}-${(sent + at) % count}` }),
+      ),
+    );
+    await ingest.batchCreateEvents({ events }, { timeoutMs: 25_000 });
+  }
+  await consumers.resumeConsumer({ name });
 }

@@ -4,8 +4,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
 
 import { queryOnce } from "../faults/query.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { createCustomerWebhooks, SECRET_KEY } from "./customers.ts";
+import { createCustomerWebhooks, SECRET_KEY, sendBacklog } from "./customers.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
 import { type Receiver, startReceiver } from "./receiver.ts";
 
@@ -150,18 +149,7 @@ it("20,000 events over 4,000 webhooks arrive once each, and no idle webhook is l
   const target = { clients, databaseUrl: weir.databaseUrl };
   await createCustomerWebhooks(target, { prefix: "idle", count: 100, url: receiver.url });
   await createCustomerWebhooks(target, { prefix: "c", count: WEBHOOKS, url: receiver.url, webhook });
-  const { name } = (await clients.consumers.listConsumers({})).consumers[0]!;
-
-  await clients.consumers.pauseConsumer({ name, wait: millis(25_000) });
-  for (let sent = 0; sent < EVENTS; sent += 250) {
-    const events = Array.from({ length: 250 }, (_, at) =>
-      toMessage(
-        sketch({ id: String(sent + at), subject: String(at), customer: `c-${(sent + at) % WEBHOOKS}` }),
-      ),
-    );
-    await clients.ingest.batchCreateEvents({ events }, { timeoutMs: 25_000 });
-  }
-  await clients.consumers.resumeConsumer({ name });
+  await sendBacklog(clients, { prefix: "c", count: WEBHOOKS }, EVENTS);
 
   await expect.poll(() => receiver.requests.length, SLOWLY).toBeGreaterThanOrEqual(EVENTS);
   await allRecorded();

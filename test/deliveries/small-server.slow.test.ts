@@ -3,9 +3,9 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { expect, it } from "vitest";
 
+import { findProgram } from "../deploy/programs.ts";
 import { queryOnce } from "../faults/query.ts";
-import { sketch, toMessage } from "../server/events.ts";
-import { createCustomerWebhooks, SECRET_KEY } from "./customers.ts";
+import { createCustomerWebhooks, SECRET_KEY, sendBacklog } from "./customers.ts";
 import { millis, startDeliveryFixture } from "./fixture.ts";
 
 // It has a listen queue of five, and closes each connection. It prints its port, and then each request's id.
@@ -28,44 +28,40 @@ print(server.server_port, flush=True)
 server.serve_forever()
 `;
 
-it("a backlog of 2,000 webhooks does not overwhelm the small server that they share", async () => {
-  const [WEBHOOKS, EVENTS] = [2_000, 6_000];
-  using python = spawn("python3", ["-c", SERVER], { stdio: ["ignore", "pipe", "inherit"] });
-  const lines = createInterface(python.stdout);
-  const [port] = await once(lines, "line");
-  const ids: string[] = [];
-  lines.on("line", (id) => ids.push(id));
+const hasPython = findProgram("--version", ["python3"]) !== undefined;
 
-  await using fixture = await startDeliveryFixture({
-    env: { WEIR_SECRET_KEYS: SECRET_KEY, WEIR_DELIVERY_LEASE: "30s" },
-  });
-  const { clients, weir } = fixture;
-  await createCustomerWebhooks(
-    { clients, databaseUrl: weir.databaseUrl },
-    {
-      prefix: "c",
-      count: WEBHOOKS,
-      url: `http://127.0.0.1:${port}/hook`,
-      retry: { delays: Array.from({ length: 9 }, () => millis(1_000)) },
-    },
-  );
-  const { name } = (await clients.consumers.listConsumers({})).consumers[0]!;
-  await clients.consumers.pauseConsumer({ name, wait: millis(25_000) });
-  for (let sent = 0; sent < EVENTS; sent += 250) {
-    const events = Array.from({ length: 250 }, (_, at) =>
-      toMessage(
-        sketch({ id: String(sent + at), subject: String(at), customer: `c-${(sent + at) % WEBHOOKS}` }),
-      ),
+it.runIf(hasPython)(
+  "a backlog of 2,000 webhooks does not overwhelm the small server that they share",
+  async () => {
+    const [WEBHOOKS, EVENTS] = [2_000, 6_000];
+    using python = spawn("python3", ["-c", SERVER], { stdio: ["ignore", "pipe", "inherit"] });
+    const lines = createInterface(python.stdout);
+    const [port] = await once(lines, "line");
+    const ids: string[] = [];
+    lines.on("line", (id) => ids.push(id));
+
+    await using fixture = await startDeliveryFixture({
+      env: { WEIR_SECRET_KEYS: SECRET_KEY, WEIR_DELIVERY_LEASE: "30s" },
+    });
+    const { clients, weir } = fixture;
+    await createCustomerWebhooks(
+      { clients, databaseUrl: weir.databaseUrl },
+      {
+        prefix: "c",
+        count: WEBHOOKS,
+        url: `http://127.0.0.1:${port}/hook`,
+        retry: { delays: Array.from({ length: 9 }, () => millis(1_000)) },
+      },
     );
-    await clients.ingest.batchCreateEvents({ events }, { timeoutMs: 25_000 });
-  }
-  await clients.consumers.resumeConsumer({ name });
+    await sendBacklog(clients, { prefix: "c", count: WEBHOOKS }, EVENTS);
 
-  const count = async (from: string) => (await queryOnce(weir.databaseUrl, `select from ${from}`)).length;
-  await expect.poll(() => new Set(ids).size, { timeout: 240_000, interval: 250 }).toBe(EVENTS);
-  await expect
-    .poll(() => count("delivery.delivery where state = 'DELIVERED'"), { timeout: 60_000 })
-    .toBe(EVENTS);
-  // The limit is found by filling the listen queue, so the kernel may still drop a connection now and then.
-  expect(await count("delivery.attempt where outcome <> 'SUCCEEDED'")).toBeLessThan(EVENTS / 100);
-}, 400_000);
+    const count = async (from: string) => (await queryOnce(weir.databaseUrl, `select from ${from}`)).length;
+    await expect.poll(() => new Set(ids).size, { timeout: 240_000, interval: 250 }).toBe(EVENTS);
+    await expect
+      .poll(() => count("delivery.delivery where state = 'DELIVERED'"), { timeout: 60_000 })
+      .toBe(EVENTS);
+    // The limit is found by filling the listen queue, so the kernel may still drop a connection now and then.
+    expect(await count("delivery.attempt where outcome <> 'SUCCEEDED'")).toBeLessThan(EVENTS / 100);
+  },
+  400_000,
+);
