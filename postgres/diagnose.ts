@@ -214,7 +214,6 @@ export function inspect<Row extends pg.QueryResultRow>(client: pg.Client, text: 
   return queryRow(client, text, STEP_TIMEOUT_MS);
 }
 
-/** SQL: whether a table exists. Unlike to_regclass, it needs no right on the schema. */
 /** A pool for a check of `weir doctor` that reads Weir's tables. It gives up quickly, and logs nothing. */
 export function openDoctorPool(url: string): Database {
   return createDatabase({
@@ -227,6 +226,7 @@ export function openDoctorPool(url: string): Database {
   });
 }
 
+/** SQL: whether a table exists. Unlike to_regclass, it needs no right on the schema. */
 function hasTable(schema: string, table: string): string {
   return `exists (select from pg_tables where schemaname = '${schema}' and tablename = '${table}')`;
 }
