@@ -37,7 +37,7 @@ const LARGE_EVENTS_PER_SECOND = 5;
 const CALLS_PER_SECOND = 25;
 const WARM_UP_SECONDS = 8;
 /** Long enough to spend what the tenant may do at once, and for its hanging endpoints to reach the slow lane. */
-const BURST_SECONDS = 15;
+const BURST_SECONDS = 60;
 /** A call that is turned away, as after a stall, counts as this slow. */
 const REJECTED_MS = 10_000;
 const MAX_P99_RATIO = 2;
