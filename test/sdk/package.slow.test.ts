@@ -76,7 +76,7 @@ console.log(JSON.stringify([
     "events/%2Fshop:1",
     "not Weir's",
     expect.any(Number),
-    ["accounting", "audit", "consumers", "deadLetters", "erasures", "outboxes", "overview"],
+    ["accounting", "audit", "consumers", "deadLetters", "erasures", "outboxes", "overview", "status"],
     ["TailError", "createWeirTailClient"],
   ]);
 });
