@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
+import { weirErrorOf } from "../../sdk/index.ts";
 import { createCustomerWebhooks, SECRET_KEY } from "../../test/deliveries/customers.ts";
 import { queryOnce } from "../../test/faults/query.ts";
 import { TYPES } from "../persist/events.ts";
@@ -117,7 +118,14 @@ async function whileEditing<T>({ clients }: Installation, work: () => Promise<T>
       name: `tenants/t-${tenant}/subscriptions/hook`,
       filter: `type = "com.acme.order.*" id != "${Date.now()}"`,
     };
-    edits.push(clients.subscriptions.updateSubscription({ subscription }));
+    const edit = clients.subscriptions.updateSubscription({ subscription });
+    // A saturated machine can turn some away, and they load it all the same.
+    edits.push(
+      edit.catch((error: unknown) => {
+        if (weirErrorOf(error)?.retryAfterMs === undefined) throw error;
+        process.stderr.write("An edit was turned away.\n");
+      }),
+    );
   }, 1_000 / EDITS_PER_SECOND);
   const result = await work().finally(() => clearInterval(timer));
   await Promise.all(edits);

@@ -36,8 +36,10 @@ const STOCK = 1_000;
 const LARGE_EVENTS_PER_SECOND = 5;
 const CALLS_PER_SECOND = 25;
 const WARM_UP_SECONDS = 8;
-/** Long enough to spend what the tenant may do at once, and for its hanging endpoints to reach the slow lane. */
-const BURST_SECONDS = 60;
+/** The burst is measured in parts of this length, until the tenant has spent what it may do at once. */
+const BURST_SECONDS = 20;
+const MAX_BURST_PARTS = 15;
+const IS_SPENT = "select count(*) from admin.tenant_budget where spent_until > now() - interval '20 s'";
 /** A call that is turned away, as after a stall, counts as this slow. */
 const REJECTED_MS = 10_000;
 const MAX_P99_RATIO = 2;
@@ -87,6 +89,8 @@ export async function tortureTenant({
     since,
   } satisfies TenantOptions);
   const burst = await measure("burst", BURST_SECONDS);
+  for (let part = 1; part < MAX_BURST_PARTS && (await weir.count(IS_SPENT)) === 0; part++)
+    await measure("burst", BURST_SECONDS);
   const noisy = await measure("noisy", seconds);
   const outcomes = await tenant.finish();
 
