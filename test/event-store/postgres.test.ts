@@ -11,7 +11,9 @@ const MIN_EVENTS = 70;
 
 const suite = useDatabase();
 let searching: Database;
-beforeAll(() => {
+beforeAll(async () => {
+  // Retention waits a second for this partition's lock and then leaves it for its next run, but these tests run it once.
+  await suite.db.pool.query("alter table events.event_default set (autovacuum_enabled = false)");
   searching = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
   return () => searching[Symbol.asyncDispose]();
 });
