@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { ConfigError, type ConfigProblem, type Environment, loadConfig } from "./config.ts";
 import { SETTINGS } from "./settings.ts";
+import { eventLogKind } from "./settings/kafka/connection.ts";
 
 type GroupName = keyof typeof SETTINGS;
 
@@ -39,8 +40,14 @@ describe("loadConfig", () => {
     expect(namesOf(["process", "http", "process"], env)).toEqual(["WEIR_LOG_LEVEL"]);
   });
 
-  it("requires four variables and has defaults for the rest", () => {
-    expect(namesOf(ALL, {})).toEqual(["WEIR_JWT_ALGORITHM", "WEIR_KAFKA_BROKERS", "WEIR_DATABASE_URL"]);
+  it("means Kafka as the event log if brokers are set, and otherwise PostgreSQL", () => {
+    expect(eventLogKind(loadConfig(["kafka"], MINIMAL))).toBe("kafka");
+    expect(eventLogKind(loadConfig(["kafka"], {}))).toBe("postgres");
+    expect(eventLogKind(loadConfig(["kafka"], { WEIR_KAFKA_BROKERS: "" }))).toBe("postgres");
+  });
+
+  it("requires three variables and has defaults for the rest", () => {
+    expect(namesOf(ALL, {})).toEqual(["WEIR_JWT_ALGORITHM", "WEIR_DATABASE_URL"]);
     const config = loadConfig(ALL, MINIMAL);
     expect(config.http).toMatchObject({
       port: 8080,

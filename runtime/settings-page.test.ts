@@ -68,7 +68,7 @@ describe("npm run config", () => {
     const { status, stdout, stderr } = list({ WEIR_PORT: "99999" });
     expect(stdout).toContain("  WEIR_PORT = 99999\n");
     expect(stderr).toContain("  WEIR_PORT must be from 0 to 65535\n");
-    expect(stderr).toContain("  WEIR_KAFKA_BROKERS is not set.");
+    expect(stderr).toContain("  WEIR_DATABASE_URL is not set.");
     expect(status).toBe(1);
   });
 

@@ -13,7 +13,7 @@ import { type Group } from "../setting.ts";
 /** How to connect to the brokers. Times are in milliseconds. */
 export interface KafkaConfig {
   readonly client: "kafkajs" | "platformatic";
-  /** Bootstrap brokers as `host:port`. */
+  /** Bootstrap brokers as `host:port`. Empty if the event log is in PostgreSQL. */
   readonly brokers: readonly string[];
   /** Identifies this client in broker logs and quotas. */
   readonly clientId: string;
@@ -32,7 +32,16 @@ export interface KafkaConfig {
   readonly requestTimeoutMs: number;
 }
 
-interface Values extends Omit<KafkaConfig, "tls" | "sasl">, LoginValues {
+/** Where an installation keeps its event log. */
+export type EventLogKind = "kafka" | "postgres";
+
+/** Returns the event log that a configuration means: Kafka if brokers are set, and otherwise PostgreSQL. */
+export function eventLogKind(config: { readonly kafka: Pick<KafkaConfig, "brokers"> }): EventLogKind {
+  return config.kafka.brokers.length > 0 ? "kafka" : "postgres";
+}
+
+interface Values extends Omit<KafkaConfig, "brokers" | "tls" | "sasl">, LoginValues {
+  readonly brokers: readonly string[] | undefined;
   readonly tls: boolean;
   readonly ca: string | undefined;
 }
@@ -52,9 +61,9 @@ export const KAFKA: Group<Values, KafkaConfig> = {
     brokers: {
       name: "WEIR_KAFKA_BROKERS",
       schema: listOf(hostPort).refine((brokers) => brokers.length > 0, "must name at least one broker"),
-      required: true,
       unit: "list of host:port",
-      description: "The bootstrap brokers, such as kafka-1:9092,kafka-2:9092.",
+      description:
+        "The bootstrap brokers, such as kafka-1:9092,kafka-2:9092. If unset, the event log is in PostgreSQL.",
     },
     clientId: {
       name: "WEIR_KAFKA_CLIENT_ID",
@@ -103,7 +112,7 @@ export const KAFKA: Group<Values, KafkaConfig> = {
     ...LOGIN_RULES,
   ],
   build(values, report) {
-    const { client, brokers, clientId, ca, connectTimeoutMs, requestTimeoutMs } = values;
+    const { client, brokers = [], clientId, ca, connectTimeoutMs, requestTimeoutMs } = values;
     const tls = values.tls ? { ca, clientCertificate: clientCertificateOf(values, report) } : undefined;
     return { client, brokers, clientId, tls, sasl: saslLoginOf(values), connectTimeoutMs, requestTimeoutMs };
   },
