@@ -21,12 +21,15 @@ let serial = 0;
 /** A valid event with the current time and a unique id. Pass undefined to omit an attribute. */
 export function sketch(attributes: Readonly<Record<string, string | undefined>> = {}, data?: string): Sketch {
   serial += 1;
+  // Never a whole second: a Protobuf timestamp would come back without its ".000".
+  const now = Date.now();
+  const time = new Date(now % 1_000 === 0 ? now + 1 : now).toISOString();
   const all = {
     specversion: "1.0",
     id: `e-${process.pid}-${serial}`,
     source: "/test/server",
     type: "com.example.tested",
-    time: new Date().toISOString(),
+    time,
     ...attributes,
   };
   return { attributes: Object.fromEntries(Object.entries(all).filter(isGiven)), data };
