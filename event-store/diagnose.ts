@@ -1,10 +1,28 @@
 import { diagnoseOpenSearch } from "./opensearch/diagnose.ts";
 import { describeMismatch, readStoreChoice } from "./installation.ts";
+import { describeConflict, describeLogMismatch, LOG_NAMES, readLogChoice } from "./log-choice.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 export { DATABASE_CHECKS } from "./postgres/diagnose.ts";
+
+/** Says which event log the settings choose, and checks that it is the installation's. */
+export async function checkLogChoice(
+  config: Pick<Config, "database" | "kafka" | "opensearch">,
+): Promise<readonly Finding[]> {
+  const [check, kind] = ["Event log", eventLogKind(config)];
+  await using db = openDoctorPool(config.database.url);
+  // The PostgreSQL checks report a database that is unavailable or not migrated.
+  const installed = await readLogChoice(db.pool).catch(() => undefined);
+  const remedy = describeConflict(kind, config.opensearch.cluster) ?? describeLogMismatch(installed, kind);
+  const chosen = `These settings choose ${LOG_NAMES[kind]}`;
+  if (remedy !== undefined)
+    return [{ check, status: "problem", message: `${chosen}, so no process would start.`, remedy }];
+  const message = installed === undefined ? `${chosen}.` : `It is in ${LOG_NAMES[kind]}.`;
+  return [{ check, status: "ok", message }];
+}
 
 /** Checks that the settings choose the installation's event store, and then OpenSearch if they choose that. */
 export async function checkStore({

@@ -8,6 +8,7 @@ import { OperatorError } from "#runtime/service.ts";
 import { openCluster } from "./opensearch/cluster.ts";
 import { assertCanBegin } from "./opensearch/setup.ts";
 import { readStoreChoice } from "./installation.ts";
+import { readLogChoice } from "./log-choice.ts";
 import { lockMove, type Move, readMove } from "./opensearch/catalog/move.ts";
 import { type DeadLetterEvents, formatCount, type MoveContext, oldStore } from "./move/context.ts";
 import { cancelMove, cleanUp, copyAndVerify, switchStores } from "./move/move.ts";
@@ -114,6 +115,11 @@ export async function runStoreCommand(
     return say(begun === undefined ? "OpenSearch keeps the events already." : AFTER_SWITCH);
   }
   if (command === "cancel" && begun === undefined) return say("There is no move to cancel.");
+
+  if ((await readLogChoice(db.pool))?.kind === "postgres")
+    throw new OperatorError(
+      `OpenSearch needs Kafka, and this installation's event log is in PostgreSQL. Run \`${weirCommand("log move")}\` first.`,
+    );
 
   const target = config.opensearch.cluster;
   if (target === undefined)

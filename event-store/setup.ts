@@ -2,9 +2,11 @@ import { type Age } from "#core/store/age.ts";
 import { applyMigrations, type MigrationOptions, openMigrationPool } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
+import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { describeMismatch, readStoreChoice, USES_OPENSEARCH } from "./installation.ts";
+import { chooseLog, LOG_NAMES } from "./log-choice.ts";
 import { openCluster } from "./opensearch/cluster.ts";
 import { setUpOpenSearch, type SetUpOptions } from "./opensearch/setup.ts";
 import { areEventsHidden, setUpStore } from "./postgres/index.ts";
@@ -28,6 +30,13 @@ export function migrate(options: MigrateOptions): Promise<readonly string[]> {
       if (!(await areEventsHidden(db))) await setUpStore(db, now, logger, retention);
     },
   });
+}
+
+/** Runs {@link chooseLog} on a migrated database. */
+export async function recordLog(url: string, kind: EventLogKind, log: Logger): Promise<void> {
+  await using db = openMigrationPool(url, log);
+  await chooseLog(db, kind);
+  log.info(`The event log is in ${LOG_NAMES[kind]}`);
 }
 
 /** Sets OpenSearch up if it is configured, and otherwise checks that the installation does not use it. */

@@ -1,31 +1,54 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Database } from "#postgres/db/pool.ts";
+import { type Config } from "#runtime/config.ts";
 import { OperatorError, type Service } from "#runtime/service.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { describeMismatch, readStoreChoice } from "./installation.ts";
+import { describeConflict, describeLogMismatch, readLogChoice, useKafka } from "./log-choice.ts";
 import { readMove } from "./opensearch/catalog/move.ts";
 import { openCluster } from "./opensearch/cluster.ts";
 import { assertOwn, readClusterIndices } from "./opensearch/marks.ts";
 
 const CHECK_INTERVAL_MS = 5_000;
+/** Short, because a server on the wrong log accepts events until it can read the choice. */
+const FIRST_CHECK_RETRY_MS = 1_000;
 const CLUSTER_TIMEOUT_MS = 2_000;
 
+const STRANDED =
+  "This process ran before it could tell. No worker reads the events that it published to Kafka, so send them again.";
+
+/** Options for {@link createChoiceWatch}. */
+export interface ChoiceWatchOptions {
+  /** Lets the process start before it has read the database. A server must, because ingest into Kafka needs no database. */
+  readonly startsUnchecked?: boolean;
+  /** Lets a running process outlive the switch of a move, while the database fails its reads. It is called once. */
+  readonly onMoved?: (mismatch: string) => void;
+}
+
 /**
- * Ends the process if its event store is not the installation's, at the start or later, or if it starts on indices with
- * another installation's mark. It does not wait for a database or cluster that is unavailable, because ingest needs neither.
- *
- * @param onMoved lets a running process outlive the switch of a move, while the database fails its reads. It is called once.
+ * Ends the process if its event log or event store is not the installation's, at the start or later, or if it starts on
+ * indices with another installation's mark. It does not wait for a cluster that is unavailable.
  */
-export function createStoreWatch(
+export function createChoiceWatch(
   db: Database,
-  configured: OpenSearchConfig | undefined,
-  onMoved?: (mismatch: string) => void,
+  config: Pick<Config, "kafka" | "opensearch">,
+  { startsUnchecked = false, onMoved }: ChoiceWatchOptions = {},
 ): Service {
   const ready = Promise.withResolvers<void>();
-  let [hasMatched, hasMoved] = [false, false];
-  async function findMismatch(): Promise<string | undefined> {
+  const [log, configured] = [eventLogKind(config), config.opensearch.cluster];
+  let [hasStarted, hasReadLog, hasMatched, hasMoved] = [false, false, false, false];
+  async function findLogMismatch(): Promise<string | undefined> {
+    let installed = await readLogChoice(db.probes);
+    hasReadLog = true;
+    if (log === "kafka" && installed?.isUsed !== true)
+      installed = await useKafka(db.probes).catch(() => installed);
+    const mismatch = describeLogMismatch(installed, log);
+    return mismatch !== undefined && hasStarted && log === "kafka" ? `${mismatch} ${STRANDED}` : mismatch;
+  }
+  async function findStoreMismatch(): Promise<string | undefined> {
     const mismatch = describeMismatch(await readStoreChoice(db.probes), configured);
     hasMatched ||= mismatch === undefined;
     if (mismatch === undefined || onMoved === undefined || !hasMatched) return mismatch;
@@ -35,16 +58,21 @@ export function createStoreWatch(
     return undefined;
   }
   return {
-    name: "event store",
+    name: "event log and store",
     ready: ready.promise,
     async run(signal) {
       let unchecked = configured;
       while (!signal.aborted) {
-        const mismatch = await findMismatch().catch(() => undefined);
+        const mismatch =
+          describeConflict(log, configured) ??
+          (await findLogMismatch().catch(() => undefined)) ??
+          (await findStoreMismatch().catch(() => undefined));
         if (mismatch !== undefined) throw new OperatorError(mismatch);
         if (unchecked !== undefined && (await checkMarks(db, unchecked))) unchecked = undefined;
-        ready.resolve();
-        await sleep(CHECK_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+        hasStarted = hasReadLog || startsUnchecked;
+        if (hasStarted) ready.resolve();
+        const delayMs = hasReadLog ? CHECK_INTERVAL_MS : FIRST_CHECK_RETRY_MS;
+        await sleep(delayMs, undefined, { signal }).catch(() => undefined);
       }
     },
   };

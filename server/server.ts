@@ -1,4 +1,4 @@
-import { createStoreWatch } from "#event-store/watch.ts";
+import { createChoiceWatch } from "#event-store/watch.ts";
 import { type Service } from "#runtime/service.ts";
 
 import { createAuthorize } from "./auth/auth.ts";
@@ -126,11 +126,13 @@ export async function createServer(process: ServerProcess, features: readonly Fe
   );
 
   return [
-    createStoreWatch(context.adminDatabase, config.opensearch.cluster, (reason) =>
-      context.log.error("The events have moved. This server accepts new ones, but cannot read any", {
-        reason,
-      }),
-    ),
+    createChoiceWatch(context.adminDatabase, config, {
+      startsUnchecked: true,
+      onMoved: (reason) =>
+        context.log.error("The events have moved. This server accepts new ones, but cannot read any", {
+          reason,
+        }),
+    }),
     topics,
     health.readiness,
     context.progress,

@@ -1,4 +1,4 @@
-import { createStoreWatch } from "#event-store/watch.ts";
+import { createChoiceWatch } from "#event-store/watch.ts";
 import { probe } from "#postgres/db/pool.ts";
 import { describeReadOnly } from "#postgres/db/read-only.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
@@ -44,11 +44,7 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
   );
   const schema = createSchemaGate(db, log.scope("schema"));
   // The roles stop concurrently, so one that is finishing a long statement does not delay the release of partitions.
-  const services = [
-    schema,
-    createStoreWatch(db, config.opensearch.cluster),
-    [...roles, createFaultReporter(context, roles)],
-  ];
+  const services = [schema, createChoiceWatch(db, config), [...roles, createFaultReporter(context, roles)]];
   if (config.workers.port === undefined) return services;
   const page = createStatusPage({
     host: config.process.host,

@@ -6,9 +6,11 @@ import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type ReceivedRecord } from "#event-log/log.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { encodeRecord } from "#event-log/record.ts";
+import { describeLogMismatch } from "#event-store/log-choice.ts";
 import { type DeadLetterEvents, runStoreCommand } from "#event-store/move-command.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { toIndexEntry } from "./persist/index-entry.ts";
@@ -20,6 +22,9 @@ const CONNECT_MS = 30_000;
 /** Few moves need the event log, so it is opened only here. */
 const deadLetter: DeadLetterEvents = async (group, rejected) => {
   const config = loadConfig([...LOG_SETTINGS, "producer"]);
+  // OpenSearch needs Kafka, so that is the installation's log.
+  const mismatch = describeLogMismatch({ kind: "kafka", isUsed: true }, eventLogKind(config));
+  if (mismatch !== undefined) throw new Error(mismatch);
   await using eventLog = await openEventLog(config, silentLogger);
   const [, topic] = eventLog.topics;
   const telemetry = createTelemetry(silentLogger);

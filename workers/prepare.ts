@@ -4,9 +4,11 @@ import { type Age } from "#core/store/age.ts";
 import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
 import { RequestRefusedError, TopicMismatchError, TopicsMissingError } from "#event-log/errors.ts";
 import { type EventLog } from "#event-log/log.ts";
-import { migrate, prepareStore } from "#event-store/setup.ts";
+import { describeConflict } from "#event-store/log-choice.ts";
+import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
 import { certificateRemedy, classify } from "#postgres/db/errors.ts";
 import { type Logger } from "#runtime/log.ts";
+import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 /** Options for {@link prepare}. */
@@ -21,6 +23,8 @@ export interface PrepareOptions {
   /** Creates the indices that the cluster has lost again, empty. */
   readonly acceptLoss?: boolean;
   readonly eventLog: EventLog;
+  /** What `eventLog` is. Default: Kafka. */
+  readonly logKind?: EventLogKind;
   /** How long to wait for a service that is still starting, in milliseconds. */
   readonly waitMs: number;
   readonly log: Logger;
@@ -29,55 +33,60 @@ export interface PrepareOptions {
 const RETRY_MS = 500;
 
 /**
- * Migrates the database, prepares the event store and creates missing topics. The database and the log are
- * handled concurrently, and each is waited for. Safe to run again, and from several processes at once.
+ * Migrates the database, records the event log, prepares the event store and creates missing topics. The database and
+ * Kafka are handled concurrently, and each is waited for. Safe to run again, and from several processes at once.
  *
  * Returns one error message for each service that failed.
  */
-export async function prepare({
-  databaseUrl,
-  retention,
-  opensearch,
-  takeOver,
-  acceptLoss,
-  eventLog,
-  waitMs,
-  log,
-}: PrepareOptions): Promise<readonly string[]> {
-  const errors = await Promise.all([
-    withRetries(
-      "PostgreSQL",
-      {
-        waitMs,
-        log,
-        isTransient: (error) => classify(error) === "unavailable",
-        remedy: (error) => certificateRemedy(error, "WEIR_DATABASE_URL"),
-      },
-      async () => {
-        const applied = await migrate({ url: databaseUrl, logger: log, retention });
-        log.info("Database is up to date", { applied: applied.length });
-      },
-    ).then(
-      (error) =>
-        error ??
-        withRetries(
-          opensearch === undefined ? "PostgreSQL" : "OpenSearch",
-          { waitMs, log, isTransient: isOutage },
-          () => prepareStore(databaseUrl, opensearch, log, { retention, takeOver, acceptLoss }),
-        ),
-    ),
-    withRetries(
-      eventLog.name,
-      {
-        waitMs,
-        log,
-        isTransient: (error) =>
-          !(error instanceof TopicMismatchError || error instanceof RequestRefusedError),
-      },
-      () => eventLog.ensureTopics(log, { isVerbose: true }),
-    ),
-  ]);
+export async function prepare(options: PrepareOptions): Promise<readonly string[]> {
+  const { logKind = "kafka", opensearch } = options;
+  const conflict = describeConflict(logKind, opensearch);
+  if (conflict !== undefined) return [conflict];
+  const errors =
+    logKind === "kafka"
+      ? await Promise.all([prepareDatabase(options, logKind), prepareTopics(options)])
+      : [(await prepareDatabase(options, logKind)) ?? (await prepareTopics(options))];
   return errors.filter((error) => error !== undefined);
+}
+
+async function prepareDatabase(
+  { databaseUrl, retention, opensearch, takeOver, acceptLoss, waitMs, log }: PrepareOptions,
+  logKind: EventLogKind,
+): Promise<string | undefined> {
+  const error = await withRetries(
+    "PostgreSQL",
+    {
+      waitMs,
+      log,
+      isTransient: (cause) => classify(cause) === "unavailable",
+      remedy: (cause) => certificateRemedy(cause, "WEIR_DATABASE_URL"),
+    },
+    async () => {
+      const applied = await migrate({ url: databaseUrl, logger: log, retention });
+      log.info("Database is up to date", { applied: applied.length });
+      await recordLog(databaseUrl, logKind, log);
+    },
+  );
+  return (
+    error ??
+    withRetries(
+      opensearch === undefined ? "PostgreSQL" : "OpenSearch",
+      { waitMs, log, isTransient: isOutage },
+      () => prepareStore(databaseUrl, opensearch, log, { retention, takeOver, acceptLoss }),
+    )
+  );
+}
+
+function prepareTopics({ eventLog, waitMs, log }: PrepareOptions): Promise<string | undefined> {
+  return withRetries(
+    eventLog.name,
+    {
+      waitMs,
+      log,
+      isTransient: (error) => !(error instanceof TopicMismatchError || error instanceof RequestRefusedError),
+    },
+    () => eventLog.ensureTopics(log, { isVerbose: true }),
+  );
 }
 
 function isOutage(error: unknown): boolean {

@@ -1,6 +1,7 @@
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { ConfigError, loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 import { prepare } from "./prepare.ts";
 
@@ -21,6 +22,7 @@ async function setup(): Promise<readonly string[]> {
       takeOver: process.argv.includes("--take-over"),
       acceptLoss: process.argv.includes("--accept-loss"),
       eventLog,
+      logKind: eventLogKind(config),
       waitMs: WAIT_MS,
       log,
     });

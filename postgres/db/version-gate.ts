@@ -14,6 +14,7 @@ const FEATURES = [
   "tenant ids with special characters", // level 2
   "erasure by text", // level 3
   "the hold after a restore", // level 4
+  "the event log in PostgreSQL", // level 5
 ] as const;
 
 /** A feature that needs every process to know it. */

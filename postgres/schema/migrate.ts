@@ -45,11 +45,17 @@ const MIGRATIONS = fileURLToPath(new URL("../../migrations/", import.meta.url));
 const APPLICATION_NAME = "weir migrate";
 const CONNECT_TIMEOUT_MS = 10_000;
 
+// The table new_database tells the migration that records the event log that no earlier release has used this database, even
+// if the first run is interrupted. That migration drops it.
 const CREATE_HISTORY = `
-create schema if not exists migration;
-create table if not exists migration.applied (
-  name text primary key, sha256 text not null, applied_at timestamptz not null default now()
-)`;
+do $$ begin
+  if to_regclass('migration.applied') is not null then return; end if;
+  create schema if not exists migration;
+  create table migration.applied (
+    name text primary key, sha256 text not null, applied_at timestamptz not null default now()
+  );
+  create table if not exists migration.new_database ();
+end $$`;
 
 /**
  * Applies the pending migrations, sets up the event store, and returns the names of the files applied.

@@ -12,7 +12,7 @@ import { type Finding } from "#runtime/finding.ts";
 import { RESTORE_CHECKS } from "../restores/diagnose.ts";
 import { checkIssuerClock } from "./issuer-clock.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
-import { checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
+import { checkLogChoice, checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
 import { checkTokens } from "./tokens.ts";
 import { findUsedLog } from "./used-log.ts";
 import { checkWebhooks } from "./webhooks.ts";
@@ -27,6 +27,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     run("PostgreSQL", ["database", "search", "tail", "admin", "delivery"], (config) =>
       diagnosePostgres(config, { ...RESTORE_CHECKS, ...DATABASE_CHECKS }),
     ),
+    run("Event log", ["database", "kafka", "opensearch"], checkLogChoice),
     run("Event store", ["database", "opensearch"], checkStore),
     run("Webhooks", ["database", "webhooks"], checkWebhooks),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
