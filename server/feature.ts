@@ -2,7 +2,7 @@ import { type DescMethod, type DescService } from "@bufbuild/protobuf";
 import { type ConnectRouter, type ServiceImpl } from "@connectrpc/connect";
 import { type Service } from "#runtime/service.ts";
 import { type ServerContext } from "./context.ts";
-import { type HttpRoute } from "./http/http-routes.ts";
+import { type DocumentedRoute } from "./openapi/routes.ts";
 import { type FastPath } from "./rpc/fast-path.ts";
 
 /** Wires one feature of the server. Each folder exports its own from `feature.ts`, and `main.ts` lists them. */
@@ -11,7 +11,7 @@ export type Feature = (context: ServerContext) => FeatureParts;
 /** What a feature adds to the server. */
 export interface FeatureParts {
   readonly rpcServices?: readonly RpcService[];
-  readonly httpRoutes?: readonly HttpRoute[];
+  readonly httpRoutes?: readonly DocumentedRoute[];
   /** Background tasks. They start before the port opens and stop after it closes. */
   readonly tasks?: readonly Service[];
   /** A warning for operators, if there is one. /readyz shows it, but it does not affect readiness. */

@@ -12,6 +12,7 @@ import { createCors } from "./http/cors.ts";
 import { createDispatch } from "./http/dispatch.ts";
 import { createHttpRoutes, type HttpRoute } from "./http/http-routes.ts";
 import { createServing } from "./http/serving.ts";
+import { openApiRoute } from "./openapi/serve.ts";
 import { addReflection } from "./rpc/reflection.ts";
 import { createRpc } from "./rpc/rpc.ts";
 import { createTenantLimiter } from "./tenants/limiter.ts";
@@ -96,11 +97,12 @@ export async function createServer(process: ServerProcess, features: readonly Fe
         ...health.statusRoutes,
         ...(http.metricsPort === undefined ? [health.metricsRoute] : []),
       ];
+  const reference = openApiRoute({ methods: rpc.methods, routes: mainRoutes, tenantsOnly });
   const mainPort = createServing({
     ...serving,
     name: "port",
     listener: { ...listener, port: http.port, tls: http.tls },
-    handler: createDispatch(createCors(http.corsOrigins), httpRoutes(mainRoutes), rpc),
+    handler: createDispatch(createCors(http.corsOrigins), httpRoutes([...mainRoutes, reference]), rpc),
     stopDelayMs: http.stopDelayMs,
   });
   const metricsPort = (port: number): Service =>

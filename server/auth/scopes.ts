@@ -48,6 +48,7 @@ const OPEN_PATHS: ReadonlySet<string> = new Set([
   "/healthz",
   "/readyz",
   "/metrics",
+  "/openapi.json",
   "/",
   "/console",
   "/console/*",

@@ -4,7 +4,7 @@ import { describeReadOnly } from "#postgres/db/read-only.ts";
 import { type TokenKeys } from "../auth/token-keys.ts";
 import { type ServerContext } from "../context.ts";
 import { type Dependency, type RpcService } from "../feature.ts";
-import { type HttpRoute } from "../http/http-routes.ts";
+import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type TopicSetup } from "../topic-setup.ts";
 import { watchCluster } from "./opensearch.ts";
 import { createReadiness, type Readiness } from "./readiness.ts";
@@ -17,10 +17,10 @@ export interface HealthParts {
   /** Registers grpc.health.v1. */
   readonly register: (router: ConnectRouter) => void;
   /** /healthz and /readyz. */
-  readonly statusRoutes: readonly HttpRoute[];
+  readonly statusRoutes: readonly DocumentedRoute[];
   /** The same paths for the public internet, without the reasons, which name hosts and topics. */
-  readonly publicRoutes: readonly HttpRoute[];
-  readonly metricsRoute: HttpRoute;
+  readonly publicRoutes: readonly DocumentedRoute[];
+  readonly metricsRoute: DocumentedRoute;
 }
 
 /** What health reports on. */

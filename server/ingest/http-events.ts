@@ -9,9 +9,11 @@ import { type Arrival, decodeBatch, decodeEvent, isBatch } from "./event-formats
 import { type BatchLimits, batchSizeViolations, toEventResult } from "./event-results.ts";
 import { type HttpResponse } from "../http/exchange.ts";
 import { jsonResponse } from "../http/response.ts";
-import { type HttpCall, type HttpRoute } from "../http/http-routes.ts";
+import { type HttpCall } from "../http/http-routes.ts";
+import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type Validate } from "./validate.ts";
 import { receiptJson } from "./receipt-json.ts";
+import { batchDoc, handshakeDoc, publishDoc, validateDoc } from "./route-docs.ts";
 
 /** Options of {@link createEventRoutes}. */
 export interface EventRoutesOptions {
@@ -36,7 +38,7 @@ export function createEventRoutes({
   validate,
   limits,
   maxBodyBytes,
-}: EventRoutesOptions): readonly HttpRoute[] {
+}: EventRoutesOptions): readonly DocumentedRoute[] {
   const shared = { method: "POST", scope: "events.write", maxBodyBytes } as const;
   async function admitBatch(call: HttpCall): Promise<HttpResponse> {
     throwIfInvalid(batchSizeViolations({ bytes: call.body.byteLength }, limits, ""));
@@ -48,6 +50,7 @@ export function createEventRoutes({
     {
       ...shared,
       path: "/v1/events",
+      doc: publishDoc,
       async handle(call) {
         if (isBatch(call)) return admitBatch(call);
         const admitted = await admission.admit(submissionsOf(call)(decodeEvent(call)), call.signal);
@@ -55,11 +58,12 @@ export function createEventRoutes({
         return jsonResponse(200, { receipt: receiptJson(admitted.acceptance) });
       },
     },
-    { method: "OPTIONS", path: "/v1/events", handle: handshake },
-    { ...shared, path: "/v1/events:batchCreate", handle: admitBatch },
+    { method: "OPTIONS", path: "/v1/events", doc: handshakeDoc, handle: handshake },
+    { ...shared, path: "/v1/events:batchCreate", doc: batchDoc, handle: admitBatch },
     {
       ...shared,
       path: "/v1/events:validate",
+      doc: validateDoc,
       async handle(call) {
         const validation = await validate(decodeEvent(call), call.signal);
         // Protobuf JSON omits false, but here it is the result.

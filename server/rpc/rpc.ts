@@ -64,6 +64,8 @@ export interface RpcOptions {
 export interface Rpc {
   /** Serves the request if a method has its path, and returns whether one does. Never throws. */
   readonly serve: (request: ServerRequest, response: ServerResponse) => boolean;
+  /** Every method that is served. */
+  readonly methods: readonly DescMethod[];
   /** The number of open streams. */
   readonly streams: number;
 }
@@ -177,6 +179,7 @@ export function createRpc(options: RpcOptions): Rpc {
         void serveCall(optionsFor(needed, request.headers.authorization), handler, request, response, span);
       return true;
     },
+    methods: [...access.keys()],
     get streams() {
       return streams.open.size + streams.scoped.size;
     },

@@ -1,7 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { Code } from "@connectrpc/connect";
 import { type HttpResponse } from "../http/exchange.ts";
-import { type HttpCall, type HttpRoute } from "../http/http-routes.ts";
+import { type HttpCall } from "../http/http-routes.ts";
+import { type DocumentedRoute } from "../openapi/routes.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { type BuiltFiles } from "./files.ts";
 
@@ -26,7 +27,7 @@ export interface WebApp {
 const COMMON_HEADERS = { "x-content-type-options": "nosniff", "referrer-policy": "no-referrer" };
 
 /** An application's pages, assets and configuration. Every link is relative, so any path prefix works. */
-export function createWebAppRoutes(app: WebApp, files: BuiltFiles): readonly HttpRoute[] {
+export function createWebAppRoutes(app: WebApp, files: BuiltFiles): readonly DocumentedRoute[] {
   const { name, head = "", connectOrigins = [], imageOrigins = [], frameOrigins = [] } = app;
 
   async function page(): Promise<HttpResponse> {
@@ -74,14 +75,18 @@ export function createWebAppRoutes(app: WebApp, files: BuiltFiles): readonly Htt
     throw notFound(`The ${name} has no such page.`);
   }
 
-  return [redirectTo(name, `/${name}`), { method: "GET", path: `/${name}/*`, handle: serve }];
+  return [
+    redirectTo(name, `/${name}`),
+    { method: "GET", path: `/${name}/*`, doc: "web page", handle: serve },
+  ];
 }
 
 /** A route that redirects a top-level path to an application. */
-export function redirectTo(name: WebApp["name"], path: string): HttpRoute {
+export function redirectTo(name: WebApp["name"], path: string): DocumentedRoute {
   return {
     method: "GET",
     path,
+    doc: "web page",
     handle: () => ({ status: 302, headers: { location: `${name}/` }, body: "" }),
   };
 }

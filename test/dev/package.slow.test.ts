@@ -78,6 +78,7 @@ describe("the package, installed from a tarball without install scripts", () => 
       const [script] = /assets\/[\w-]+\.js/.exec(await (await fetch(`${env.WEIR_URL}/console/`)).text())!;
       expect((await fetch(`${env.WEIR_URL}/console/${script}`)).status).toBe(200);
       expect((await fetch(`${env.WEIR_URL}/portal/`)).status).toBe(200);
+      expect(await (await fetch(`${env.WEIR_URL}/openapi.json`)).text()).toContain("Creates a subscription.");
 
       await launcher.stop();
       expect(launcher.exit()).toEqual({ code: 0, signal: null });

@@ -8,6 +8,7 @@ import { type Receiver, startReceiver } from "../../deliveries/receiver.ts";
 import { createTenantClients } from "../../support/tenants.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { publish, sql } from "../dead-letters/poison.ts";
+import { loadReference, type Reference } from "../openapi/reference.ts";
 import { CANCELLED_ERASURE, ERASURE_METHODS } from "./erasure-methods.ts";
 import { OUTBOX_METHODS, poisonedOutbox } from "./outbox-methods.ts";
 import { TENANT_METHODS } from "./tenant-methods.ts";
@@ -262,6 +263,18 @@ const SOURCES = [
   ["--schema ., the whole workspace", ["--schema", "."]],
   ["--schema proto, over h2c", ["--schema", "proto", "--http2-prior-knowledge"]],
 ] as const;
+
+describe("plain JSON, as /openapi.json describes it", () => {
+  let reference: Reference;
+  beforeAll(async () => void (reference = await loadReference(weir.baseUrl)));
+
+  const own = Object.entries(METHODS).filter(([method]) => method.startsWith("weir."));
+  it.each(own)("calls %s", async (method, [message, expected]) => {
+    const request = typeof message === "function" ? (message as () => object)() : message;
+    expect(reference.requestFaults(`/${method}`, request)).toEqual([]);
+    expect(await reference.post(`/${method}`, token, request)).toMatchObject({ status: 200, body: expected });
+  });
+});
 
 describe("buf curl", () => {
   it("lists every method, and each has a test", async () => {

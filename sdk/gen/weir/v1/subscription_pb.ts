@@ -281,7 +281,7 @@ export type WebhookOAuth = Message<"weir.v1.WebhookOAuth"> & {
   clientId: string;
 
   /**
-   * Required, and write-only. In an update, an empty value keeps the stored one.
+   * Input only. Required. In an update, an empty value keeps the stored one.
    *
    * @generated from field: string client_secret = 3;
    */
@@ -324,7 +324,7 @@ export type WebhookTls = Message<"weir.v1.WebhookTls"> & {
   clientCertificate: string;
 
   /**
-   * Its private key, without a passphrase. Write-only. In an update, an empty value keeps the stored one.
+   * Input only. Its private key, without a passphrase. In an update, an empty value keeps the stored one.
    *
    * @generated from field: string client_key = 3;
    */
