@@ -1,4 +1,5 @@
 import {
+  BookOpen,
   Building2,
   Eraser,
   Gauge,
@@ -19,8 +20,8 @@ import { type Scope } from "../auth/session.ts";
 export interface PageRoute {
   readonly path: string;
   readonly page: ComponentType;
-  /** The scope without which the page has nothing to show. */
-  readonly scope: Scope;
+  /** The scope without which the page has nothing to show, if there is one. */
+  readonly scope?: Scope;
   readonly link?: {
     readonly label: string;
     readonly icon: LucideIcon;
@@ -48,6 +49,11 @@ export const ROUTES: readonly PageRoute[] = [
     page: lazy(() => import("../event-types/page.tsx")),
     scope: "events.read",
     link: { label: "Event types", icon: Shapes, group: "Explore" },
+  },
+  {
+    path: "/api",
+    page: lazy(() => import("../api-reference/page.tsx")),
+    link: { label: "API reference", icon: BookOpen, group: "Explore" },
   },
   {
     path: "/dead-letters",
