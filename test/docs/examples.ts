@@ -57,6 +57,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "record_event", after: stored("id = shipment-1"), prints: /COMMIT[^]*com\.acme\.order\.shipped/ },
   ],
   "docs/ingest.md": [{ has: "ce-specversion", prints: /"receipt".*reading-7/ }],
+  "docs/api.md": [
+    { has: "-o openapi.json", after: "head -c 100 openapi.json", prints: /"openapi":"3\.1/ },
+    { has: "SearchEvents", prints: /"events":.*events\/%2Fshop:order-1/ },
+  ],
   "docs/cli.md": [
     { has: "weir publish", prints: /^events\/%2Fshop:[^]*order-1/ },
     { has: "weir completion", after: "complete -p weir", prints: /^complete .* weir$/m },
@@ -116,7 +120,17 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /Format +template/,
     },
     { has: "create orders", before: "weir subscriptions delete orders --yes", prints: /whsec_/ },
+    {
+      has: "Service/CreateSubscription",
+      before: "weir subscriptions delete orders --yes",
+      prints: /"secret":"whsec_/,
+    },
     { has: "subscriptions test", prints: /\b20\d\b/ },
+    {
+      has: "Service/ListDeliveries",
+      before: "weir publish --source /shop --type com.acme.order.listed --wait",
+      prints: /"deliveries":\[\{"name":"subscriptions\/orders\//,
+    },
     {
       has: "weir listen",
       before: "while weir publish --source /shop --type com.acme.order.heard > /dev/null; do :; done &",
@@ -140,6 +154,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /<iframe src="http:.*#token=weir_tt_/,
     },
     { has: "tenants whoami", prints: /com\.acme\.invoice\.sent[^]*read and write[^]*their data team/ },
+    { has: "Service/CreateTenantToken", prints: /"secret":"weir_tt_.*"portalUrl":"http/ },
     { has: "tenants update", prints: /Globex Ltd[^]*subscriptions +100/ },
     { has: "tenants delete", prints: /Deleted tenants\/globex with \d tokens/ },
   ],
