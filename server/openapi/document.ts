@@ -16,7 +16,7 @@ export interface ServedApi {
   readonly tenantsOnly: boolean;
 }
 
-const INTRODUCTION = `Each method is a POST with a JSON body, as in the Connect protocol. The same paths also serve gRPC and gRPC-Web. The commands take the server's URL from \`WEIR_URL\` and the token from \`WEIR_TOKEN\`. Replace what they have in upper case, such as \`ID\`.
+const INTRODUCTION = `Each method is a POST with a JSON body, as in the Connect protocol. The same paths also serve gRPC and gRPC-Web. The commands take the server's URL from \`WEIR_URL\` and the token from \`WEIR_TOKEN\`. Replace their placeholders, such as \`ID\`.
 
 - Responses omit a field that has its default value: 0, false, an empty string or list, or the first value of an enum.
 - 64-bit integers are strings, and bytes are base64. A duration is seconds, such as \`"1.5s"\`.
