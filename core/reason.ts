@@ -96,6 +96,10 @@ export const REASONS = [
   "TENANT_LIMIT",
   "TENANT_NOT_FOUND",
   "TENANT_TOKEN_NOT_FOUND",
+  // API keys
+  "API_KEY_NOT_FOUND",
+  "API_KEY_EXISTS",
+  "API_KEY_LIMIT",
   // Any request
   "INVALID_REQUEST",
   "UNIMPLEMENTED",

@@ -25,6 +25,8 @@ export const ALL_SCOPES = [
   "tenants.read",
   "tenants.write",
   "events.erase",
+  "keys.read",
+  "keys.write",
 ] as const;
 
 const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope SCOPES] [--sub NAME] [--ttl DURATION]

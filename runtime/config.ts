@@ -50,14 +50,22 @@ export function loadConfig<G extends keyof Config>(
   return Object.fromEntries(entries) as Pick<Config, G>;
 }
 
-/** Leaves out the groups that this environment has no use for: a server for tenants only verifies no JSON Web Tokens. */
+/**
+ * Leaves out the groups that this environment has no use for. JSON Web Tokens are verified if any setting speaks of them,
+ * so that an incomplete set is an error, but never by a server for tenants only.
+ */
 export function groupsInUse<G extends keyof Config>(
   groups: readonly G[],
   env: Environment = process.env,
 ): readonly G[] {
   const { tenantsOnly } = SETTINGS.tenants.settings;
   const isTenantsOnly = tenantsOnly.schema.safeParse(settingText(tenantsOnly, env)).data === true;
-  return groups.filter((group) => !(isTenantsOnly && group === "jwt"));
+  const jwtSettings: readonly Setting[] = [
+    ...Object.values(SETTINGS.jwt.settings),
+    SETTINGS.console.settings.oidcIssuer,
+  ];
+  const usesJwt = !isTenantsOnly && jwtSettings.some((setting) => settingText(setting, env) !== undefined);
+  return groups.filter((group) => usesJwt || group !== "jwt");
 }
 
 /** Returns what this process exports over OTLP, according to its tracing settings and the OTEL_ variables. */

@@ -42,9 +42,17 @@ const SECRET_PATHS = ["", "*.", "*.*."].flatMap((prefix) => SECRET_NAMES.map((na
 const CREDENTIALS =
   /\bBearer\s+[\w.~+/=-]+|\beyJ[\w-]{8,}\.[\w-]+\.[\w-]*|(?<=:\/\/[^\s:@/"\\]*:)[^\s@/"\\]+(?=@)/gi;
 
-/** Replaces bearer tokens, JWTs and the passwords of URLs in a text. */
+/** Matches the secrets of API keys and tenant tokens. */
+const ISSUED_TOKENS = /weir_(?:ak_|tt_x?)[0-9a-f]{16,}/g;
+
+/** Replaces the secrets of API keys and tenant tokens in a text. */
+export function hideIssuedTokens(text: string): string {
+  return text.replace(ISSUED_TOKENS, "[hidden]");
+}
+
+/** Replaces bearer tokens, JWTs, the tokens that Weir issues and the passwords of URLs in a text. */
 export function hideCredentials(text: string): string {
-  return text.replace(CREDENTIALS, "[hidden]");
+  return hideIssuedTokens(text.replace(CREDENTIALS, "[hidden]"));
 }
 
 /** A logger that discards everything. */

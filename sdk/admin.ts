@@ -1,6 +1,7 @@
 import { fromJsonString, type JsonValue, type Message, type MessageInitShape } from "@bufbuild/protobuf";
 import { type Client, createClient } from "@connectrpc/connect";
 import { AccountingService } from "./gen/weir/admin/v1/accounting_pb.ts";
+import { ApiKeyService } from "./gen/weir/admin/v1/api_key_pb.ts";
 import { AuditService } from "./gen/weir/admin/v1/audit_pb.ts";
 import { ConsumerAdminService, type RestartConsumerRequestSchema } from "./gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "./gen/weir/admin/v1/dead_letter_pb.ts";
@@ -13,6 +14,7 @@ import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
 export { AccountingService, AuditService, ConsumerAdminService, DeadLetterAdminService, OverviewService };
 export { type GetStorageResponse, type LossPeriod } from "./gen/weir/admin/v1/accounting_pb.ts";
+export { type ApiKey, ApiKeyService } from "./gen/weir/admin/v1/api_key_pb.ts";
 export { type AuditEntry } from "./gen/weir/admin/v1/audit_pb.ts";
 export {
   type ClearedCheckpoint,
@@ -55,6 +57,8 @@ export type RestartTarget = NonNullable<MessageInitShape<typeof RestartConsumerR
 export interface WeirAdminClient {
   /** Proves that every event is accounted for, and measures the store: auditLog, acknowledgeLoss, getStorage. */
   readonly accounting: Client<typeof AccountingService>;
+  /** Manages API keys: createApiKey, listApiKeys, deleteApiKey. Requires the scope `keys.read` or `keys.write`. */
+  readonly apiKeys: Client<typeof ApiKeyService>;
   /** The audit trail of admin actions: listAuditEntries. */
   readonly audit: Client<typeof AuditService>;
   /** Controls the consumer groups that store events: getConsumer, pauseConsumer, restartConsumer and others. */
@@ -91,6 +95,7 @@ export function createWeirAdminClient(options: WeirClientOptions): WeirAdminClie
   const transport = createTransport(options);
   return {
     accounting: createClient(AccountingService, transport),
+    apiKeys: createClient(ApiKeyService, transport),
     audit: createClient(AuditService, transport),
     consumers: createClient(ConsumerAdminService, transport),
     deadLetters: createClient(DeadLetterAdminService, transport),
@@ -108,6 +113,7 @@ export function createWeirAdminClient(options: WeirClientOptions): WeirAdminClie
 export function toApiJson(message: Message): JsonValue {
   const services = [
     AccountingService,
+    ApiKeyService,
     AuditService,
     ConsumerAdminService,
     DeadLetterAdminService,

@@ -8,6 +8,7 @@ import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
 import { createPublicTypes, type PublicTypes } from "#postgres/event-types/public-types.ts";
+import { loadKeys, saveUses } from "#postgres/keys/keys.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { findOwnLimits } from "#postgres/tenants/tenants.ts";
@@ -18,6 +19,8 @@ import { type ProcessContext } from "#runtime/process.ts";
 import { createSchemaRunner, type SchemaRunner } from "./event-types/schema-runner.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";
+import { createKeyUses, type KeyUses } from "./keys/uses.ts";
+import { createKeyVerifier, type KeyVerifier } from "./keys/verifier.ts";
 import { openOutboxes, type Outboxes } from "./outbox/outboxes.ts";
 import { createAdminLimiter, type AdminLimiter } from "./rpc/admin-limiter.ts";
 import { createErrorMapper, type ErrorMapper } from "./rpc/error-mapper.ts";
@@ -50,7 +53,7 @@ export const SETTINGS = [
   "outbox",
 ] as const;
 
-/** The settings, logger, telemetry and lifecycle of the server process. One for tenants only has no `jwt`. */
+/** The settings, logger, telemetry and lifecycle of the server process. It has `jwt` if it accepts JSON Web Tokens. */
 export type ServerProcess = ProcessContext<Exclude<(typeof SETTINGS)[number], "jwt">> & {
   readonly config: Partial<Pick<Config, "jwt">>;
 };
@@ -83,6 +86,8 @@ export interface ServerContext extends ServerProcess {
   readonly adminLimiter: AdminLimiter;
   /** Runs the JSON Schemas of event types. */
   readonly schemaRunner: SchemaRunner;
+  readonly apiKeys: KeyVerifier;
+  readonly keyUses: KeyUses;
   readonly tenantTokens: TenantTokens;
   /** Reads the current limits of a tenant from the admin pool. */
   readonly tenantLimits: (tenant: string, signal?: AbortSignal) => Promise<TenantLimits>;
@@ -115,6 +120,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   const schema = createSchemaWatch(readDatabase, config.search.databaseUrl !== undefined);
   const persist = { group: config.workers.persistGroup, topic: eventsTopic.name };
   const publicTypes = createPublicTypes(adminDatabase);
+  const keyUses = createKeyUses((uses) => saveUses(adminDatabase, uses), log.scope("keys"));
   const streamsEnd = new AbortController();
   stopping.addEventListener("abort", () => streamsEnd.abort(shuttingDown()), { once: true });
 
@@ -148,6 +154,13 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
       schema,
     ),
     schemaRunner: resources.use(createSchemaRunner()),
+    apiKeys: createKeyVerifier({
+      load: () => loadKeys(adminDatabase),
+      onUse: keyUses.note,
+      hasJwt: config.jwt !== undefined,
+      log: log.scope("keys"),
+    }),
+    keyUses,
     tenantTokens: createTenantTokens(
       createTokenLookup((hashes) => findTokens(adminDatabase, hashes), log.scope("tokens")),
       config.tenants.limits,

@@ -14,6 +14,7 @@ import { erasuresFeature } from "./erasures/feature.ts";
 import { eventTypesFeature } from "./event-types/feature.ts";
 import { type Feature } from "./feature.ts";
 import { ingestFeature } from "./ingest/feature.ts";
+import { keysFeature } from "./keys/feature.ts";
 import { outboxFeature } from "./outbox/feature.ts";
 import { portalFeature } from "./portal/feature.ts";
 import { searchFeature } from "./search/feature.ts";
@@ -36,6 +37,7 @@ const FEATURES: readonly Feature[] = [
   subscriptionsFeature,
   deliveriesFeature,
   tenantsFeature,
+  keysFeature,
   consoleFeature,
   portalFeature,
   deliveryMonitorFeature,

@@ -34,9 +34,10 @@ export async function createServer(process: ServerProcess, features: readonly Fe
     jwt && createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: log.scope("tokens") });
 
   const context = await createServerContext(process);
-  const authorize = createAuthorize(
-    context.tenantTokens.authenticateOr(jwt && keys ? createJwtAuthenticate({ ...jwt, keys }) : rejectOthers),
-  );
+  const operators = tenantsOnly
+    ? rejectOthers
+    : context.apiKeys.authenticateOr(jwt && keys && createJwtAuthenticate({ ...jwt, keys }));
+  const authorize = createAuthorize(context.tenantTokens.authenticateOr(operators));
   const tenantLimiter = createTenantLimiter(config.search.queueWaitMs);
   const topics = createTopicSetup({ eventLog: context.eventLog, log: log.scope("topics") });
   const parts = features.map((feature) => feature(context));
@@ -66,6 +67,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
       context.tenantTokens.watch(tenant, call);
       return tenantLimiter.charge(tenant, method, call.signal);
     },
+    watchKey: context.apiKeys.watch,
     fastPaths: parts.flatMap((part) => part.fastPath ?? []),
     readLimitBytes: http.readLimitBytes,
     deadlines: {

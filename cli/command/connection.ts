@@ -50,7 +50,8 @@ function tokenOf(options: ConnectionOptions): string {
   const token = (options.token ?? process.env["WEIR_TOKEN"] ?? "").trim();
   if (token === "") {
     throw new UsageError(
-      "A token is required: set WEIR_TOKEN or pass --token. For a local Weir, `weir token` prints one (in a clone, `npm run --silent token`).",
+      "A token is required: set WEIR_TOKEN or pass --token. For a local Weir, `weir token` prints one (in a clone, `npm run --silent token`). " +
+        "Elsewhere, `weir keys create admin --local` prints the first API key.",
     );
   }
   if (!/^[!-~]+$/.test(token)) {

@@ -51,6 +51,15 @@ const JSON_HELP = "print one line of JSON for each result, as the API returns it
 export function createHandle<Client>(
   createClient: (options: WeirClientOptions) => Client,
   toJson: (message: Message) => unknown,
+  isNotDone?: (error: WeirError | undefined) => boolean,
+): Handle<Client> {
+  return createHandleWith((options) => connect(options, createClient), toJson, isNotDone);
+}
+
+/** Like {@link createHandle}, for subcommands whose options decide how they connect. */
+export function createHandleWith<Client>(
+  open: (options: ConnectionOptions) => { readonly url: string; readonly client: Client },
+  toJson: (message: Message) => unknown,
   isNotDone = (error: WeirError | undefined): boolean =>
     hasCode(error, Code.NotFound, Code.AlreadyExists, Code.FailedPrecondition, Code.Aborted),
 ): Handle<Client> {
@@ -61,7 +70,7 @@ export function createHandle<Client>(
       .connectionOptions(scopes)
       .exitCodes({ ...EXIT_CODES, ...exitCodes })
       .handler(async (options: Context["options"] & ConnectionOptions, ...args: unknown[]) => {
-        const { url, client } = connect(options, createClient);
+        const { url, client } = open(options);
         const format: Context["format"] = (messages, text) =>
           options.json ? messages.map((each) => jsonLine(toJson(each))).join("") : text;
         const print: Context["print"] = async (messages, text) => {

@@ -15,6 +15,7 @@ const FEATURES = [
   "erasure by text", // level 3
   "the hold after a restore", // level 4
   "the event log in PostgreSQL", // level 5
+  "API keys", // level 6
 ] as const;
 
 /** A feature that needs every process to know it. */

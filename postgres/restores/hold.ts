@@ -13,6 +13,11 @@ export type Hold = typeof restores.$inferSelect;
 /** SQL: whether the database is on hold. */
 export const IS_HELD = "exists (select from admin.restore where released_at is null)";
 
+/** SQL: whether the database is on hold, and this time is before the hold began. What is that old came from the backup. */
+export function predatesHold(time: string): string {
+  return `exists (select from admin.restore where released_at is null and held_at > ${time})`;
+}
+
 /** Returns the current hold, if there is one. */
 export async function findHold(target: Queryable): Promise<Hold | undefined> {
   const [hold] = await selectHold(target);

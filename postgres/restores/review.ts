@@ -1,3 +1,4 @@
+import { formatApiKeyName } from "#core/api-keys.ts";
 import { formatEventTypeName } from "#core/event-types/name.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { formatTenantName, formatTokenName } from "#core/tenants/name.ts";
@@ -19,6 +20,12 @@ interface Kind {
 }
 
 const KINDS: readonly Kind[] = [
+  {
+    title: "API keys",
+    command: "keys list --local",
+    query: "select id from admin.api_key where expires_at is null or expires_at > now()",
+    nameOf: ({ id }) => formatApiKeyName(id),
+  },
   {
     title: "Tenants with tokens or settings",
     command: "tenants list",

@@ -49,7 +49,8 @@ export const JWT: Group<Values, JwtConfig> = {
       schema: oneOf("HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA"),
       required: true,
       unit: "algorithm",
-      description: "The only signature algorithm accepted: HS256–512, RS256–512, ES256–512 or EdDSA.",
+      description:
+        "The only signature algorithm accepted for JSON Web Tokens: HS256–512, RS256–512, ES256–512 or EdDSA. Needed only if another of their settings or WEIR_CONSOLE_OIDC_ISSUER is set. Without any, the server accepts only API keys and tenant tokens.",
     },
     secret: {
       name: "WEIR_JWT_SECRET",

@@ -17,6 +17,7 @@ import {
   createContextKey,
   type HandlerContext,
 } from "@connectrpc/connect";
+import { formatApiKeyName } from "#core/api-keys.ts";
 import { type Reason } from "#core/reason.ts";
 import { formatTenantName } from "#core/tenants/name.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
@@ -24,7 +25,7 @@ import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
 import { endEntry, startEntry } from "#postgres/audit/entries.ts";
 import { isReadOnly } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Logger } from "#runtime/log.ts";
+import { hideIssuedTokens, type Logger } from "#runtime/log.ts";
 import { callerOf, tenantIdOf } from "../auth/auth.ts";
 import { causeOf, abortErrorOf } from "../http/deadlines.ts";
 import { reasonOf, toConnectError } from "../rpc/errors.ts";
@@ -64,6 +65,7 @@ const AUDITED: readonly string[] = [
   "types.write",
   "tenants.write",
   "events.erase",
+  "keys.write",
 ] satisfies Scope[];
 const MAX_REQUEST_CHARACTERS = 64 * 1024;
 /** Of a longer request, and of any name or tenant's request: the log may be kept forever, and customers write to it. */
@@ -80,7 +82,8 @@ const REJECTIONS: readonly Code[] = [
   Code.Aborted,
 ];
 
-type Handler = (request: Message, context: HandlerContext) => unknown;
+/** The implementation of a unary method. */
+export type Handler = (request: Message, context: HandlerContext) => unknown;
 
 /**
  * Wraps a router so that every call with one of the AUDITED scopes gets an audit entry. The entry is
@@ -109,6 +112,11 @@ export function auditWrites(router: ConnectRouter, options: AuditOptions): Conne
       return this;
     },
   };
+}
+
+/** Does for one handler what {@link auditWrites} does, for a call that does not come through a router. */
+export function withAudit(method: DescMethod, handler: Handler, options: AuditOptions): Handler {
+  return isAudited(method) ? audit(method, handler, options) : handler;
 }
 
 /** The resource name of an audit entry. */
@@ -182,11 +190,11 @@ function describe(
   tenant: string | undefined,
 ): { readonly resource: string; readonly dryRun: boolean; readonly detail: Record<string, JsonValue> } {
   const fields = request as CommonFields;
-  const resource = resourceOf(fields).slice(0, SHOWN_CHARACTERS);
+  const resource = hideIssuedTokens(resourceOf(fields)).slice(0, SHOWN_CHARACTERS);
   const redacted = clone(method.input, request);
   redact(reflect(method.input, redacted));
-  const json = toReadable(method, redacted);
-  const text = JSON.stringify(json);
+  // People paste a secret where its name belongs.
+  const text = hideIssuedTokens(JSON.stringify(toReadable(method, redacted)));
   return {
     // A tenant may leave its own name out of a subscription's.
     resource:
@@ -197,7 +205,7 @@ function describe(
       fields.validateOnly === true || (method.input.field["dryRun"] !== undefined && fields.dryRun !== false),
     detail:
       text.length <= (tenant === undefined ? MAX_REQUEST_CHARACTERS : SHOWN_CHARACTERS)
-        ? { request: json }
+        ? { request: JSON.parse(text) as JsonValue }
         : { requestBegins: text.slice(0, SHOWN_CHARACTERS), requestCharacters: text.length },
   };
 }
@@ -208,6 +216,7 @@ interface CommonFields extends Message {
   readonly parent?: string;
   readonly subscription?: string | { readonly name: string };
   readonly subscriptionId?: string;
+  readonly apiKeyId?: string;
   readonly eventType?: string | { readonly name: string };
   readonly tenant?: { readonly name: string };
   readonly dryRun?: boolean;
@@ -217,6 +226,7 @@ interface CommonFields extends Message {
 function resourceOf(fields: CommonFields): string {
   const { name, names, parent, subscription, subscriptionId, eventType, tenant } = fields;
   if (typeof eventType === "object") return eventType.name;
+  if (fields.apiKeyId !== undefined) return formatApiKeyName(fields.apiKeyId);
   if (names?.length === 1) return names[0]!;
   if (subscriptionId !== undefined) return `${parent ? `${parent}/` : ""}subscriptions/${subscriptionId}`;
   return (

@@ -8,12 +8,13 @@ import {
 import { type PullScope } from "#core/scope-claims.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 import { TenantAccess } from "#gen/weir/v1/options_pb.ts";
+import { type KeyRow } from "#postgres/keys/keys.ts";
 import { type Failure, toConnectError } from "../rpc/errors.ts";
 import { type Access, includesScope, mayCall, type Scope } from "./scopes.ts";
 
 /** Who makes a request. */
 export interface Caller {
-  /** The token's subject, or the name of a tenant token. */
+  /** The token's subject, or the name of an API key or a tenant token. */
   readonly principal: string;
   /** Those of Weir's scopes that the token grants. */
   readonly scopes: ReadonlySet<string>;
@@ -21,6 +22,8 @@ export interface Caller {
   readonly expiresAt: number;
   /** Set if the token is a tenant's. The caller may then reach only what belongs to this tenant. */
   readonly tenant?: CallerTenant;
+  /** Set if the token is an API key. */
+  readonly key?: KeyRow;
 }
 
 /** The tenant of a tenant token, as it was at most a minute ago. */
@@ -37,26 +40,33 @@ export interface CallerTenant {
 /** The caller of a method or route that needs no token. */
 const ANONYMOUS: Caller = { principal: "", scopes: new Set(), expiresAt: Infinity };
 
-/** Identifies the caller by an Authorization header, or says why it cannot. Rejects only if it cannot find out. */
-export type Authenticate = (header: string | null | undefined) => Promise<Caller | Failure>;
+/**
+ * Identifies the caller by an Authorization header, or says why it cannot. Rejects only if it cannot find out.
+ *
+ * @param access what the call needs. There are times when an API key is good only for publishing.
+ */
+export type Authenticate = (header: string | null | undefined, access?: Access) => Promise<Caller | Failure>;
 
 /**
  * Returns the caller of a request, or rejects with the ConnectError to send back.
  *
  * @param tenants which tenant tokens are allowed. Default: none.
+ * @param anyKey whether an API key needs no scope.
  */
 export type Authorize = (
   header: string | null | undefined,
   access: Access,
   tenants?: TenantAccess,
+  anyKey?: boolean,
 ) => Promise<Caller>;
 
 /** Creates the check that every RPC and HTTP request passes before its body is read (invariant 1). */
 export function createAuthorize(authenticate: Authenticate): Authorize {
-  return async (header, access, tenants) => {
+  return async (header, access, tenants, anyKey = false) => {
     if (access === "open") return ANONYMOUS;
-    const caller = await authenticate(header);
+    const caller = await authenticate(header, access);
     if ("reason" in caller) throw toConnectError(caller);
+    if (anyKey && caller.key !== undefined) return caller;
     if (caller.tenant !== undefined) checkTenantAccess(caller.tenant, tenants);
     else if (!mayCall(caller.scopes, access)) throw scopeMissing(access);
     return caller;

@@ -28,6 +28,8 @@ export interface JwtOptions {
 export const MAX_TOKEN_BYTES: number = 32 * 1024;
 /** The principal is stored in a record header and in a database column. */
 const MAX_PRINCIPAL_BYTES = 256;
+/** The principals of API keys and of inbound sources, which no issuer may pose as. */
+const RESERVED_PREFIXES = ["apiKeys/", "sources/"];
 
 /**
  * Verified tokens are cached, because checking a signature costs far more than a lookup. The TTL limits how long a
@@ -71,7 +73,7 @@ function bearerToken(header: string | null | undefined): string | Failure {
     token ??
     unauthenticated(
       "TOKEN_INVALID",
-      "The Authorization header must be `Bearer` followed by a signed JSON Web Token.",
+      "The Authorization header must be `Bearer` followed by an API key or a signed JSON Web Token.",
     )
   );
 }
@@ -104,6 +106,11 @@ function createVerify(options: JwtOptions, now: () => number): (token: string) =
       }
       if (sub === WEIR_PRINCIPAL) {
         const message = `The sub ${WEIR_PRINCIPAL} is reserved for Weir's own events. Use another subject.`;
+        return unauthenticated("TOKEN_INVALID", message);
+      }
+      const reserved = RESERVED_PREFIXES.find((prefix) => sub.startsWith(prefix));
+      if (reserved !== undefined) {
+        const message = `A sub that begins with ${reserved} is reserved for Weir's own resources. Use another subject.`;
         return unauthenticated("TOKEN_INVALID", message);
       }
       const granted = readScopes(payload, scopeClaims);

@@ -15,6 +15,8 @@ export const SCOPES = [
   "tenants.read",
   "tenants.write",
   "events.erase",
+  "keys.read",
+  "keys.write",
 ] as const;
 
 /** One of SCOPES. */
@@ -24,6 +26,7 @@ const INCLUDED_IN: Readonly<Partial<Record<Scope, Scope>>> = {
   "admin.read": "admin.write",
   "subscriptions.read": "subscriptions.write",
   "tenants.read": "tenants.write",
+  "keys.read": "keys.write",
 };
 
 /** The scopes whose methods can be opened to tenant tokens, and how. Publishing and administration cannot. */

@@ -5,16 +5,17 @@ import { openBuiltFiles } from "../web-apps/files.ts";
 import { createWebAppRoutes, redirectTo, type WebApp } from "../web-apps/routes.ts";
 
 /** Serves the web console and its sign-in configuration, unless WEIR_CONSOLE or WEIR_TENANTS_ONLY turns it off. */
-export function consoleFeature({ config: { console: settings, jwt } }: ServerContext): FeatureParts {
-  if (!settings.enabled || jwt === undefined) return {};
+export function consoleFeature({ config: { console: settings, jwt, tenants } }: ServerContext): FeatureParts {
+  if (!settings.enabled || tenants.tenantsOnly) return {};
+  const scopeClaims = jwt?.scopeClaims ?? DEFAULT_SCOPE_CLAIMS;
   const { oidcIssuer: issuer, oidcClientId: clientId, oidcAudience: audience = null } = settings;
-  const scope = settings.oidcScope ?? defaultScope(jwt.scopeClaims);
+  const scope = settings.oidcScope ?? defaultScope(scopeClaims);
   const app: WebApp = {
     name: "console",
     page: "index.html",
     config: {
       oidc: issuer === undefined ? null : { issuer, clientId, scope, audience },
-      scopeClaims: jwt.scopeClaims,
+      scopeClaims,
       traceUrlTemplate: settings.traceUrl ?? null,
     },
     connectOrigins: issuer === undefined ? [] : [new URL(issuer).origin, ...(settings.oidcOrigins ?? [])],

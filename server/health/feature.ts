@@ -43,6 +43,12 @@ export function createHealth(
   const isUsed = (name: Dependency): boolean => name !== "opensearch" || opensearch !== undefined;
   // A read-only database leaves every service ready, because searches and other reads still work.
   let readOnly: string | undefined;
+  // Without these, no token of the operator can be verified. A server that started during an outage has no API keys.
+  const hasOnlyApiKeys = keys === undefined && !context.config.tenants.tenantsOnly;
+  const tokens = {
+    ...(keys?.probe && { issuer: keys.probe }),
+    ...(hasOnlyApiKeys && { api_keys: context.apiKeys.probe }),
+  };
   const readiness = createReadiness({
     dependencies: {
       // Until the first topic check has finished, the other probes give a more useful reason.
@@ -57,9 +63,9 @@ export function createHealth(
         return schema.probe();
       },
       ...(opensearch && { opensearch: opensearch.probe }),
-      ...(keys?.probe && { issuer: keys.probe }),
+      ...tokens,
     },
-    everywhere: keys?.probe ? ["issuer"] : [],
+    everywhere: Object.keys(tokens),
     services: Object.fromEntries(
       rpcServices.map(({ name, dependencies }) => [name, dependencies.filter(isUsed)]),
     ),

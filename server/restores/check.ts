@@ -2,6 +2,7 @@ import { Code } from "@connectrpc/connect";
 
 import { type Queryable } from "#postgres/db/orm.ts";
 import { findHold } from "#postgres/restores/hold.ts";
+import { weirCommand } from "#runtime/installation.ts";
 
 import { type Failure, toConnectError } from "../rpc/errors.ts";
 
@@ -11,6 +12,14 @@ const HELD = { code: Code.Unavailable, reason: "RESTORE_HOLD", retryAfterMs: 5_0
 export const TENANT_HELD: Failure = {
   ...HELD,
   message: "Access is paused for maintenance. Your events are kept, and will be delivered. Retry later.",
+};
+
+/** What an API key from the backup gets during the hold, unless it publishes. */
+export const KEY_HELD: Failure = {
+  ...HELD,
+  message:
+    "After a restore, this API key can only publish, until an operator ends the hold. Retry later. " +
+    `An operator gets a key that works now from \`${weirCommand("keys create ID --local")}\`.`,
 };
 
 /** How long a server trusts that there is no hold, so that a pull rarely costs a statement more. */

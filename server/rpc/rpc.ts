@@ -1,10 +1,12 @@
-import { type DescMethod, type DescService } from "@bufbuild/protobuf";
+import { type DescMethod, type DescService, getOption } from "@bufbuild/protobuf";
 import {
   type ConnectRouter,
   createConnectRouter,
   type HandlerContext,
   type ServiceImpl,
 } from "@connectrpc/connect";
+import { any_api_key } from "#gen/weir/v1/options_pb.ts";
+import { type KeyRow } from "#postgres/keys/keys.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Tracer } from "#runtime/tracing.ts";
 import { type Authorize, callerKey, type CallerTenant } from "../auth/auth.ts";
@@ -33,6 +35,8 @@ export interface RpcOptions {
   readonly authorize: Authorize;
   /** Runs for each authorised call of a tenant, before its body is read. It rejects to turn the call away. */
   readonly limitTenant?: (tenant: CallerTenant, method: DescMethod, call: Call) => Promise<WorkMeter>;
+  /** Runs for each authorised call with an API key, except the short ones of a fast path. It may abort the call later. */
+  readonly watchKey?: (key: KeyRow, access: Access, call: Call) => void;
   readonly mapError: ErrorMapper;
   readonly telemetry: Telemetry;
   /** Creates a span for every call of a method that needs a token. */
@@ -106,8 +110,10 @@ export function createRpc(options: RpcOptions): Rpc {
       const needed = access.get(method);
       if (needed === undefined) throw new Error("The method was registered after startup");
       const header = context.requestHeader.get("authorization");
-      const caller = await abortable(options.authorize(header, needed, forTenants.get(method)), signal);
+      const authorizing = options.authorize(header, needed, forTenants.get(method), forAnyKey.has(method));
+      const caller = await abortable(authorizing, signal);
       values.set(callerKey, caller);
+      if (caller.key !== undefined) options.watchKey?.(caller.key, needed, call);
       if (caller.tenant !== undefined && options.limitTenant !== undefined)
         values.set(workKey, await options.limitTenant(caller.tenant, method, call));
       if (context.requestMethod === "GET") {
@@ -145,6 +151,7 @@ export function createRpc(options: RpcOptions): Rpc {
   options.routes(observeServices(router, onService));
   const access = methodAccess(router.handlers.map(({ method }) => method));
   const forTenants = tenantMethods(access.keys());
+  const forAnyKey = new Set([...access.keys()].filter((method) => getOption(method, any_api_key)));
   const openOptions = {
     ...options,
     readLimitBytes: OPEN_MESSAGE_BYTES,

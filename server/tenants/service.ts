@@ -2,7 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { formatTenantName, parseTenantName, parseTokenName } from "#core/tenants/name.ts";
 import { isTenantId } from "#core/tenants/tenant.ts";
-import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
+import { createViolationCollector } from "#core/violations.ts";
 import { type Tenant, TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readTenantHealth } from "#postgres/subscriptions/read.ts";
@@ -23,8 +23,8 @@ import { callerOf, requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { nextPageToken, readPage } from "../rpc/id-pages.ts";
 import { fromMillis } from "../rpc/mappers.ts";
-import { readPageSize } from "../rpc/page-size.ts";
 import { checkLabel, readChanges, toTenantMessage, toTokenMessage } from "./mappers.ts";
 import { generateSecret, type TenantTokens } from "./tokens.ts";
 import { type TenantGate } from "./version-gate.ts";
@@ -171,29 +171,4 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       });
     },
   };
-}
-
-/**
- * Reads the size of a page, and the id after which it starts, or "".
- *
- * @throws ConnectError listing the violations of these fields, and those that were already collected.
- */
-function readPage(
-  { pageSize, pageToken }: { readonly pageSize: number; readonly pageToken: string },
-  isId: (text: string) => boolean,
-  violations: ViolationCollector = createViolationCollector(),
-): { readonly size: number; readonly after: string } {
-  const size = readPageSize(pageSize);
-  for (const { field, reason, description } of size.violations) violations.add(field, reason, description);
-  const after = Buffer.from(pageToken, "base64url").toString();
-  if (pageToken !== "" && !isId(after)) {
-    const description = "Invalid page token. Pass the next_page_token of the previous page unchanged.";
-    violations.add("page_token", "INVALID_PAGE_TOKEN", description);
-  }
-  return valueOf(violations.result(() => ({ size: size.value, after })));
-}
-
-/** `rows` has one row more than the page if there is another page. */
-function nextPageToken(rows: readonly { readonly id: string | bigint }[], size: number): string {
-  return rows.length > size ? Buffer.from(String(rows[size - 1]!.id)).toString("base64url") : "";
 }

@@ -3,7 +3,8 @@ import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { type FoundToken } from "#postgres/tenants/tokens.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Caller } from "../auth/auth.ts";
-import { createTokenLookup, type LookUpToken, MAX_WAITING } from "./token-lookup.ts";
+import { MAX_WAITING } from "../auth/shared-query.ts";
+import { createTokenLookup, type LookUpToken } from "./token-lookup.ts";
 import { createTenantTokens, generateSecret, rejectOthers } from "./tokens.ts";
 
 const { secret, hash } = generateSecret("acme");

@@ -1,14 +1,14 @@
-import { hash, randomBytes } from "node:crypto";
 import { Code } from "@connectrpc/connect";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 import { hasSpecialCharacters } from "#core/tenants/tenant.ts";
 import { type FoundToken } from "#postgres/tenants/tokens.ts";
 import { type Authenticate, type Caller, type CallerTenant } from "../auth/auth.ts";
+import { createCallWatch, RECHECK_MS, type WatchedCall } from "../auth/call-watch.ts";
 import { createCallerCache } from "../auth/caller-cache.ts";
 import { type Scope } from "../auth/scopes.ts";
+import { createSecret, digestOf, type NewSecret, secretReader } from "../auth/secrets.ts";
 import { TENANT_HELD } from "../restores/check.ts";
-import { type Call, onAbort } from "../rpc/call.ts";
-import { type Failure, toConnectError } from "../rpc/errors.ts";
+import { type Failure } from "../rpc/errors.ts";
 import { formatTokenName } from "#core/tenants/name.ts";
 import { type LookUpToken } from "./token-lookup.ts";
 
@@ -17,7 +17,7 @@ export interface TenantTokens {
   /** Identifies the holders of tenant tokens, and passes every other header to `others`. */
   readonly authenticateOr: (others: Authenticate) => Authenticate;
   /** Keeps checking the token of a call until the call ends, and aborts the call if the token fails. */
-  readonly watch: (tenant: CallerTenant, call: Pick<Call, "signal" | "abort">) => void;
+  readonly watch: (tenant: CallerTenant, call: WatchedCall) => void;
   /** Applies a change to a tenant or its tokens in this process at once. Other processes notice it by themselves. */
   readonly refresh: (tenant: string) => void;
 }
@@ -29,10 +29,7 @@ const PREFIX = "weir_tt_";
  * it would show the events of the tenant "a" to "a/b".
  */
 const SPECIAL_PREFIX = `${PREFIX}x`;
-const BEARER = new RegExp(`^Bearer +(${PREFIX}\\S*) *$`, "i");
-
-/** How long a token is trusted, and how often open calls check theirs. A deleted one works for at most twice as long. */
-const RECHECK_MS = 15_000;
+const secretIn = secretReader(PREFIX);
 
 const READ_SCOPES = new Set<Scope>(["events.read", "subscriptions.read"]);
 const WRITE_SCOPES = new Set<Scope>([...READ_SCOPES, "subscriptions.write", "deliveries.pull"]);
@@ -50,7 +47,7 @@ const EXPIRED: Failure = {
 
 /** Whether an Authorization header has the form of a tenant's. It says nothing about the token's validity. */
 export function hasTenantToken(header: string | null | undefined): boolean {
-  return BEARER.test(header ?? "");
+  return secretIn(header) !== undefined;
 }
 
 /** Stands in for the operator's tokens on a server that accepts only tenants'. */
@@ -60,21 +57,21 @@ export const rejectOthers: Authenticate = async (header) => ({
   message: `This server accepts only tenant tokens. Send the header \`Authorization: Bearer ${PREFIX}…\`.`,
 });
 
-/** Makes the secret of a new token, and the hash to store. With 256 random bits, it needs no salt or slow hash. */
-export function generateSecret(tenant: string): { readonly secret: string; readonly hash: Uint8Array } {
-  const secret = (hasSpecialCharacters(tenant) ? SPECIAL_PREFIX : PREFIX) + randomBytes(32).toString("hex");
-  return { secret, hash: Buffer.from(digestOf(secret), "hex") };
+/** Makes the secret of a new token, and the hash to store. */
+export function generateSecret(tenant: string): NewSecret {
+  return createSecret(hasSpecialCharacters(tenant) ? SPECIAL_PREFIX : PREFIX, tokenDigestOf);
 }
 
-function digestOf(secret: string): string {
+function tokenDigestOf(secret: string): string {
   // No bearer token has a space, so none has this as its plain hash.
-  return hash("sha256", secret.startsWith(SPECIAL_PREFIX) ? ` ${secret}` : secret);
+  return digestOf(secret.startsWith(SPECIAL_PREFIX) ? ` ${secret}` : secret);
 }
 
 /** Creates the verifier of a server. `defaults` are the limits of a tenant that has none of its own. */
 export function createTenantTokens(lookUp: LookUpToken, defaults: TenantLimits): TenantTokens {
+  // An open call may meet an entry that is about to expire, so a deleted token works for at most twice this long.
   const cache = createCallerCache(RECHECK_MS);
-  const watched = new Map<() => void, string>();
+  const calls = createCallWatch();
   let refreshes = 0;
 
   async function load(digest: string): Promise<Caller | Failure> {
@@ -95,26 +92,15 @@ export function createTenantTokens(lookUp: LookUpToken, defaults: TenantLimits):
   }
 
   return {
-    authenticateOr: (others) => (header) => {
-      const secret = BEARER.exec(header ?? "")?.[1];
-      return secret === undefined ? others(header) : verify(digestOf(secret));
+    authenticateOr: (others) => (header, access) => {
+      const secret = secretIn(header);
+      return secret === undefined ? others(header, access) : verify(tokenDigestOf(secret));
     },
-    watch({ id, tokenDigest }, call) {
-      const check = (): void =>
-        void verify(tokenDigest).then((caller) => {
-          if ("reason" in caller) call.abort(toConnectError(caller));
-        }, call.abort);
-      const timer = setInterval(check, RECHECK_MS);
-      watched.set(check, id);
-      onAbort(call.signal, () => {
-        clearInterval(timer);
-        watched.delete(check);
-      });
-    },
+    watch: ({ id, tokenDigest }, call) => calls.watch(id, call, () => verify(tokenDigest)),
     refresh(id) {
       refreshes += 1;
       cache.deleteWhere(({ tenant }) => tenant?.id === id);
-      for (const [check, tenant] of watched) if (tenant === id) check();
+      calls.recheck(id);
     },
   };
 }

@@ -9,6 +9,7 @@ import {
 
 import { type Status } from "#gen/google/rpc/status_pb.ts";
 import { AccountingService } from "#gen/weir/admin/v1/accounting_pb.ts";
+import { ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
 import { AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
 import { ConsumerAdminService } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
@@ -42,6 +43,7 @@ export interface Clients {
   readonly tenants: Client<typeof TenantService>;
   readonly overview: Client<typeof OverviewService>;
   readonly deadLetters: Client<typeof DeadLetterAdminService>;
+  readonly apiKeys: Client<typeof ApiKeyService>;
   readonly audit: Client<typeof AuditService>;
   readonly accounting: Client<typeof AccountingService>;
   readonly consumers: Client<typeof ConsumerAdminService>;
@@ -71,6 +73,7 @@ export function createClients(
     tenants: createClient(TenantService, transport),
     overview: createClient(OverviewService, transport),
     deadLetters: createClient(DeadLetterAdminService, transport),
+    apiKeys: createClient(ApiKeyService, transport),
     audit: createClient(AuditService, transport),
     accounting: createClient(AccountingService, transport),
     consumers: createClient(ConsumerAdminService, transport),

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Clients, createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
+import { createApiKey } from "../support/keys.ts";
 import { createTenantClients } from "../support/tenants.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
@@ -238,8 +239,10 @@ test("a server for the public internet serves tenants, and nothing of the operat
     (await fetch(server.baseUrl + path, { method, redirect: "manual" })).status;
 
   await createClients(server.baseUrl, token).tenants.getCurrentTenant({});
-  const { search } = createClients(server.baseUrl, await weir.token());
-  expect((await rejectionOf(search.searchEvents({}))).message).toContain("accepts only tenant tokens");
+  for (const operators of [await weir.token(), await createApiKey(weir)]) {
+    const { search } = createClients(server.baseUrl, operators);
+    expect((await rejectionOf(search.searchEvents({}))).message).toContain("accepts only tenant tokens");
+  }
   expect(await (await fetch(`${server.baseUrl}/readyz`)).json()).toEqual({ status: "ready" });
   for (const path of ["/", "/console/", "/console/config.json", "/metrics", "/v1/events"])
     expect([path, await statusOf(path)]).toEqual([path, 404]);

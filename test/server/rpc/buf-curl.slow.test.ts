@@ -5,11 +5,13 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type Receiver, startReceiver } from "../../deliveries/receiver.ts";
+import { createApiKey } from "../../support/keys.ts";
 import { createTenantClients } from "../../support/tenants.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { publish, sql } from "../dead-letters/poison.ts";
 import { loadReference, type Reference } from "../openapi/reference.ts";
 import { CANCELLED_ERASURE, ERASURE_METHODS } from "./erasure-methods.ts";
+import { CURRENT_KEY, KEY_METHODS } from "./key-methods.ts";
 import { OUTBOX_METHODS, poisonedOutbox } from "./outbox-methods.ts";
 import { TENANT_METHODS } from "./tenant-methods.ts";
 import { DELIVERY_METHODS, deliverySetup, type MethodCase } from "./delivery-methods.ts";
@@ -104,6 +106,7 @@ function consumer(): string {
 const METHODS: Readonly<Record<string, MethodCase>> = {
   ...DELIVERY_METHODS,
   ...ERASURE_METHODS,
+  ...KEY_METHODS,
   ...OUTBOX_METHODS,
   ...TENANT_METHODS,
   "grpc.health.v1.Health/Check": [{ service: "weir.v1.IngestService" }, { status: "SERVING" }],
@@ -279,7 +282,9 @@ describe("plain JSON, as /openapi.json describes it", () => {
 describe("buf curl", () => {
   it("lists every method, and each has a test", async () => {
     const listed = (await buf("--list-methods", weir.baseUrl)).trim().split("\n");
-    expect(listed.toSorted()).toEqual([...Object.keys(METHODS), ...STREAMS, CURRENT_TENANT].toSorted());
+    expect(listed.toSorted()).toEqual(
+      [...Object.keys(METHODS), ...STREAMS, CURRENT_TENANT, CURRENT_KEY].toSorted(),
+    );
   });
 
   for (const [source, flags] of SOURCES) {
@@ -293,6 +298,13 @@ describe("buf curl", () => {
       });
     });
   }
+
+  it("calls with an API key", async () => {
+    const secret = await createApiKey(weir, { id: "own" });
+    expect(await curl(["--reflect"], CURRENT_KEY, {}, secret)).toMatchObject({
+      apiKey: { name: "apiKeys/own" },
+    });
+  });
 
   it("calls with a tenant token", async () => {
     const { token: secret } = await createTenantClients(weir, "globex");

@@ -12,7 +12,7 @@ import type { UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/options.proto.
  */
 export const file_weir_v1_options: GenFile = /*@__PURE__*/
-  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjEqXgoMVGVuYW50QWNjZXNzEh0KGVRFTkFOVF9BQ0NFU1NfVU5TUEVDSUZJRUQQABIWChJURU5BTlRfQUNDRVNTX1JFQUQQARIXChNURU5BTlRfQUNDRVNTX1dSSVRFEAIqbQoNRmllbGRCZWhhdmlvchIeChpGSUVMRF9CRUhBVklPUl9VTlNQRUNJRklFRBAAEh4KGkZJRUxEX0JFSEFWSU9SX09VVFBVVF9PTkxZEAESHAoYRklFTERfQkVIQVZJT1JfSU1NVVRBQkxFEAI6XgoOZmllbGRfYmVoYXZpb3ISHS5nb29nbGUucHJvdG9idWYuRmllbGRPcHRpb25zGPOMAyABKA4yFi53ZWlyLnYxLkZpZWxkQmVoYXZpb3JSDWZpZWxkQmVoYXZpb3I6NgoFc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjxjAMgASgJUgVzY29wZTpcCg10ZW5hbnRfYWNjZXNzEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMY8owDIAEoDjIVLndlaXIudjEuVGVuYW50QWNjZXNzUgx0ZW5hbnRBY2Nlc3NiBnByb3RvMw", [file_google_protobuf_descriptor]);
+  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjEqXgoMVGVuYW50QWNjZXNzEh0KGVRFTkFOVF9BQ0NFU1NfVU5TUEVDSUZJRUQQABIWChJURU5BTlRfQUNDRVNTX1JFQUQQARIXChNURU5BTlRfQUNDRVNTX1dSSVRFEAIqbQoNRmllbGRCZWhhdmlvchIeChpGSUVMRF9CRUhBVklPUl9VTlNQRUNJRklFRBAAEh4KGkZJRUxEX0JFSEFWSU9SX09VVFBVVF9PTkxZEAESHAoYRklFTERfQkVIQVZJT1JfSU1NVVRBQkxFEAI6XgoOZmllbGRfYmVoYXZpb3ISHS5nb29nbGUucHJvdG9idWYuRmllbGRPcHRpb25zGPOMAyABKA4yFi53ZWlyLnYxLkZpZWxkQmVoYXZpb3JSDWZpZWxkQmVoYXZpb3I6NgoFc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjxjAMgASgJUgVzY29wZTpcCg10ZW5hbnRfYWNjZXNzEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMY8owDIAEoDjIVLndlaXIudjEuVGVuYW50QWNjZXNzUgx0ZW5hbnRBY2Nlc3M6QAoLYW55X2FwaV9rZXkSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxj6jAMgASgIUglhbnlBcGlLZXliBnByb3RvMw", [file_google_protobuf_descriptor]);
 
 /**
  * Which tenant tokens may call a method.
@@ -120,4 +120,12 @@ export const scope: GenExtension<MethodOptions, string> = /*@__PURE__*/
  */
 export const tenant_access: GenExtension<MethodOptions, TenantAccess> = /*@__PURE__*/
   extDesc(file_weir_v1_options, 2);
+
+/**
+ * Opens the method to every API key, whatever its scopes. Its handler must show a key nothing but itself.
+ *
+ * @generated from extension: bool any_api_key = 50810;
+ */
+export const any_api_key: GenExtension<MethodOptions, boolean> = /*@__PURE__*/
+  extDesc(file_weir_v1_options, 3);
 

@@ -1,0 +1,20 @@
+import { ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
+import { type ServerContext } from "../context.ts";
+import { type FeatureParts, rpcService } from "../feature.ts";
+import { requireFeature } from "../rpc/version-gate.ts";
+import { createApiKeyService } from "./service.ts";
+
+/** API keys. A server for tenants only never loads them. */
+export function keysFeature(context: ServerContext): FeatureParts {
+  const { apiKeys, keyUses } = context;
+  const service = createApiKeyService({
+    database: context.adminDatabase,
+    withPermit: context.adminLimiter,
+    refresh: apiKeys.refresh,
+    passGate: (call) => requireFeature(context, "API keys", call),
+  });
+  return {
+    rpcServices: [rpcService(ApiKeyService, ["postgresql"], service)],
+    tasks: context.config.tenants.tenantsOnly ? [] : [apiKeys.service, keyUses],
+  };
+}

@@ -1,0 +1,122 @@
+import { create } from "@bufbuild/protobuf";
+import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { API_KEY_PREFIX, formatApiKeyName, isApiKeyId, parseApiKeyName } from "#core/api-keys.ts";
+import { type PullScope } from "#core/scope-claims.ts";
+import { createViolationCollector, quote } from "#core/violations.ts";
+import {
+  type ApiKey,
+  ApiKeySchema,
+  type ApiKeyService,
+  type CreateApiKeyRequest,
+} from "#gen/weir/admin/v1/api_key_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { createKey, deleteKey, type KeyRow, listKeys, MAX_KEYS, type NewKey } from "#postgres/keys/keys.ts";
+import { callerOf, requireScope } from "../auth/auth.ts";
+import { isKnownScope, type Scope, SCOPES } from "../auth/scopes.ts";
+import { createSecret } from "../auth/secrets.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { callKey } from "../rpc/call.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { nextPageToken, readPage } from "../rpc/id-pages.ts";
+import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
+import { checkLabel } from "../tenants/mappers.ts";
+import { type KeyVerifier } from "./verifier.ts";
+
+/** Dependencies of ApiKeyService. */
+export interface ApiKeyServiceOptions {
+  readonly database: Database;
+  readonly withPermit: AdminLimiter;
+  readonly refresh: KeyVerifier["refresh"];
+  /** Rejects while a server that does not know keys is running. Its 401 would make publishers give their events up. */
+  readonly passGate: (context: HandlerContext) => Promise<void>;
+}
+
+const MAX_SCOPES = 50;
+
+/** Implements weir.admin.v1.ApiKeyService. */
+export function createApiKeyService(options: ApiKeyServiceOptions): ServiceImpl<typeof ApiKeyService> {
+  const { database, withPermit, refresh, passGate } = options;
+  return {
+    async createApiKey(request, context) {
+      const values = readKey(request);
+      for (const scope of values.scopes) requireScope(context, scope as Scope | PullScope);
+      await passGate(context);
+      const { secret, hash } = createSecret(API_KEY_PREFIX);
+      const row = await withPermit(context, () => createKey(database, { ...values, hash }));
+      if (row === "exists") {
+        const message = `${formatApiKeyName(values.id)} already exists. Choose another id, or delete that key first.`;
+        throw toConnectError({ code: Code.AlreadyExists, reason: "API_KEY_EXISTS", message });
+      }
+      if (row === "limit") {
+        const message = `There are already ${MAX_KEYS} API keys, which is the limit. Delete those that are unused or expired.`;
+        throw toConnectError({ code: Code.FailedPrecondition, reason: "API_KEY_LIMIT", message });
+      }
+      return { apiKey: toKeyMessage(row), secret };
+    },
+
+    async listApiKeys(request, context) {
+      const { size, after } = readPage(request, isApiKeyId);
+      const rows = await withPermit(context, (signal) =>
+        listKeys(database, { after, limit: size + 1 }, signal),
+      );
+      return { apiKeys: rows.slice(0, size).map(toKeyMessage), nextPageToken: nextPageToken(rows, size) };
+    },
+
+    getCurrentApiKey(_, context) {
+      const { key } = callerOf(context);
+      if (key !== undefined) return { apiKey: toKeyMessage(key) };
+      const message = "This call describes an API key, and the token is not one.";
+      throw toConnectError({ code: Code.NotFound, reason: "API_KEY_NOT_FOUND", message });
+    },
+
+    async deleteApiKey({ name }, context) {
+      const id = valueOf(parseApiKeyName(name));
+      const row = await withPermit(context, () => deleteKey(database, id));
+      await refresh(id, context.values.get(callKey));
+      if (row !== undefined) return { apiKey: toKeyMessage(row) };
+      const message = `${name} does not exist. It may have been deleted.`;
+      throw toConnectError({ code: Code.NotFound, reason: "API_KEY_NOT_FOUND", message });
+    },
+  };
+}
+
+/** @throws ConnectError listing every violation. */
+function readKey({ apiKeyId: id, apiKey = create(ApiKeySchema) }: CreateApiKeyRequest): Omit<NewKey, "hash"> {
+  const violations = createViolationCollector();
+  const invalid = (field: string, description: string): void =>
+    void violations.add(field, "INVALID_REQUEST", description);
+  const { description, expireTime } = apiKey;
+  if (!isApiKeyId(id))
+    invalid(
+      "api_key_id",
+      "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.",
+    );
+  const scopes = [...new Set(apiKey.scopes)];
+  const unknown = scopes.find((scope) => !isKnownScope(scope));
+  if (unknown !== undefined)
+    invalid(
+      "api_key.scopes",
+      `${quote(unknown)} is not a scope. Use ${SCOPES.join(", ")} or deliveries.pull:ID.`,
+    );
+  if (scopes.length === 0 || scopes.length > MAX_SCOPES)
+    invalid("api_key.scopes", `Give the key 1 to ${MAX_SCOPES} scopes, such as events.write.`);
+  checkLabel(description, "api_key.description", violations);
+  const expiresAt = expireTime === undefined ? null : (toMicros(expireTime) ?? 0n);
+  if (expiresAt !== null && expiresAt <= BigInt(Date.now()) * 1_000n)
+    invalid(
+      "api_key.expire_time",
+      "Use a time in the future, up to the year 9999, or none for a key that lasts.",
+    );
+  return valueOf(violations.result(() => ({ id, scopes, description, expiresAt })));
+}
+
+function toKeyMessage(row: KeyRow): ApiKey {
+  return create(ApiKeySchema, {
+    name: formatApiKeyName(row.id),
+    scopes: row.scopes,
+    description: row.description,
+    expireTime: fromOptionalMicros(row.expiresAt),
+    createTime: fromMicros(row.createdAt),
+    lastUseTime: fromOptionalMicros(row.lastUsedAt),
+  });
+}

@@ -1,0 +1,218 @@
+import { randomUUID } from "node:crypto";
+import { tmpdir } from "node:os";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+
+import { MAX_KEYS } from "#postgres/keys/keys.ts";
+import { SCOPES } from "../../server/auth/scopes.ts";
+import { runInProcess, startCommand } from "../cli/command.ts";
+import { type Clients, createClients, httpRejectionOf, PROTOCOLS, rejectionOf } from "../server/clients.ts";
+import { sql } from "../server/dead-letters/poison.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
+import { startWeir, type Weir } from "../support/weir.ts";
+import { postEvent } from "./publish.ts";
+
+const PATIENT = { timeout: 60_000, interval: 100 };
+
+let weir: Weir;
+let operator: Clients;
+beforeAll(async () => {
+  weir = await startWeir({ workers: true, env: { WEIR_WORKER_ROLES: "persist" } });
+  operator = createClients(weir.baseUrl, await weir.token());
+});
+afterAll(() => weir[Symbol.asyncDispose]());
+
+const as = (secret: string): Clients => createClients(weir.baseUrl, secret);
+
+async function create(apiKeyId: string, scopes: string[], by = operator): Promise<string> {
+  return (await by.apiKeys.createApiKey({ apiKeyId, apiKey: { scopes } })).secret;
+}
+
+test("a key publishes over every protocol, as the principal of its events, and only within its scopes", async () => {
+  const secret = await create("billing", ["events.write"]);
+  expect(secret).toMatch(/^weir_ak_[0-9a-f]{64}$/);
+  for (const protocol of PROTOCOLS) {
+    const event = toMessage(sketch({ id: randomUUID(), source: "/billing" }));
+    await createClients(weir.baseUrl, secret, protocol).ingest.createEvent({ event });
+  }
+  expect((await postEvent(weir, secret, "/billing")).status).toBe(202);
+  await vi.waitFor(async () => {
+    const { events } = await operator.search.searchEvents({ filter: 'principal = "apiKeys/billing"' });
+    expect(events).toHaveLength(PROTOCOLS.length + 1);
+  }, PATIENT);
+
+  expect(await rejectionOf(as(secret).search.searchEvents({}))).toMatchObject({ reason: "SCOPE_MISSING" });
+  expect(await rejectionOf(as(secret).apiKeys.listApiKeys({}))).toMatchObject({ reason: "SCOPE_MISSING" });
+  expect(await as(secret).apiKeys.getCurrentApiKey({})).toMatchObject({
+    apiKey: { name: "apiKeys/billing", scopes: ["events.write"] },
+  });
+});
+
+test("nobody gives a key a scope that they lack, but a wider scope covers a narrower one", async () => {
+  const manager = as(await create("manager", ["keys.write", "admin.write", "deliveries.pull:a"]));
+  await create("narrower", ["keys.read", "admin.read", "deliveries.pull:a"], manager);
+  await create(
+    "one-queue",
+    ["deliveries.pull:b"],
+    as(await create("puller", ["keys.write", "deliveries.pull"])),
+  );
+  for (const scope of ["events.read", "deliveries.pull", "deliveries.pull:b"])
+    expect(await rejectionOf(create("wider", ["admin.read", scope], manager))).toMatchObject({
+      reason: "SCOPE_MISSING",
+      metadata: { scope },
+    });
+  const reader = as(await create("reader", ["keys.write", "admin.read"]));
+  expect(await rejectionOf(create("wider", ["admin.write"], reader))).toMatchObject({
+    reason: "SCOPE_MISSING",
+  });
+});
+
+test("deleting a key ends its open streams, and its id then gets a key with another secret", async () => {
+  const old = await create("reused", ["events.read", "keys.write"]);
+  const tail = as(old).tail.tailEvents({})[Symbol.asyncIterator]();
+  await tail.next();
+  expect(await rejectionOf(create("reused", ["events.read"]))).toMatchObject({ reason: "API_KEY_EXISTS" });
+
+  // A key may delete itself, and still gets the response.
+  await as(old).apiKeys.deleteApiKey({ name: "apiKeys/reused" });
+  const fresh = await create("reused", ["events.read"]);
+
+  const rest = Array.fromAsync({ [Symbol.asyncIterator]: () => tail });
+  expect(await rejectionOf(rest)).toMatchObject({ reason: "TOKEN_INVALID" });
+  expect(await rejectionOf(as(old).search.searchEvents({}))).toMatchObject({ reason: "TOKEN_INVALID" });
+  await as(fresh).search.searchEvents({});
+});
+
+test("a key that another server created works at once, and an expired one does not", async () => {
+  const secret = await createApiKey(weir, { id: "expiring" });
+  expect((await postEvent(weir, secret)).status).toBe(202);
+  await sql(weir, "update admin.api_key set expires_at = now() - interval '1 minute' where id = 'expiring'");
+  // An unknown key makes the server load the keys.
+  expect((await postEvent(weir, "weir_ak_unknown")).status).toBe(401);
+  expect(await httpRejectionOf(await postEvent(weir, secret))).toMatchObject({
+    status: 401,
+    reason: "TOKEN_EXPIRED",
+  });
+});
+
+test("a key is the principal of its audit entries, and no secret is stored or logged", async () => {
+  const secret = await create("auditor", ["keys.write"]);
+  const made = await create("audited", ["keys.read"], as(secret));
+  const mistake = await rejectionOf(as(secret).apiKeys.deleteApiKey({ name: made }));
+  expect(mistake).toMatchObject({ reason: "INVALID_NAME" });
+
+  const entries = await sql(
+    weir,
+    "select * from admin.audit_entry where principal = 'apiKeys/auditor' order by id",
+  );
+  expect(entries).toMatchObject([{ resource: "apiKeys/audited", result: "OK" }, { resource: "[hidden]" }]);
+  const keys = await sql(weir, "select k::text from admin.api_key k");
+  const everything = JSON.stringify([entries, keys, weir.log(), mistake.message]);
+  for (const each of [secret, made]) expect(everything).not.toContain(each.slice(-32));
+});
+
+test("an invalid key is rejected with every violation", async () => {
+  const apiKey = { scopes: ["event.write"], description: "a\nb", expireTime: timestampFromMs(1_000) };
+  const { violations } = await rejectionOf(operator.apiKeys.createApiKey({ apiKeyId: "Bad", apiKey }));
+  expect(violations.map(({ field }) => field)).toEqual([
+    "api_key_id",
+    "api_key.scopes",
+    "api_key.description",
+    "api_key.expire_time",
+  ]);
+  expect(await rejectionOf(create("empty", []))).toMatchObject({ violations: [{ field: "api_key.scopes" }] });
+});
+
+test.each(["apiKeys/billing", "sources/stripe"])("a JWT cannot have the sub %s", async (sub) => {
+  const response = await postEvent(weir, await weir.token({ sub }));
+  expect(await httpRejectionOf(response)).toMatchObject({ status: 401, reason: "TOKEN_INVALID" });
+});
+
+test("a tenant token cannot use the service, and outlives the key that created it", async () => {
+  const minter = as(await create("minter", ["tenants.write", "events.read"]));
+  const tenant = as((await minter.tenants.createTenantToken({ parent: "tenants/acme" })).secret);
+  await operator.apiKeys.deleteApiKey({ name: "apiKeys/minter" });
+  await tenant.tenants.getCurrentTenant({});
+  expect(await rejectionOf(tenant.apiKeys.getCurrentApiKey({}))).toMatchObject({
+    reason: "TENANT_TOKEN_DENIED",
+  });
+});
+
+test("after a restore, keys from the backup can only publish, and a new key can do everything", async () => {
+  const restored = await createApiKey(weir);
+  await sql(weir, "insert into admin.restore default values");
+  try {
+    await as(await createApiKey(weir)).search.searchEvents({});
+    expect(await rejectionOf(as(restored).search.searchEvents({}))).toMatchObject({
+      reason: "RESTORE_HOLD",
+      message: expect.stringContaining("keys create ID --local") as string,
+    });
+    expect((await postEvent(weir, restored)).status).toBe(202);
+  } finally {
+    await sql(weir, "delete from admin.restore");
+  }
+  await postEvent(weir, "weir_ak_unknown");
+  await as(restored).search.searchEvents({});
+});
+
+describe("weir keys", () => {
+  const run = async (line: string) =>
+    runInProcess([...line.split(" "), "--url", weir.baseUrl, "--token", await weir.token()]);
+
+  test("creates, lists and deletes a key", async () => {
+    const created = await run("keys create cli --scope events.write,events.read --scope keys.read --ttl 30d");
+    const secret = created.stdout.trim();
+    expect(created.stderr).toMatch(
+      /^apiKeys\/cli has events.write, events.read, keys.read, and works until 2/,
+    );
+    await as(secret).search.searchEvents({});
+    expect((await run("keys list")).stdout).toMatch(
+      /^apiKeys\/cli .* events.write,events.read,keys.read *$/m,
+    );
+
+    const mistake = await run(`keys delete ${secret}`);
+    expect([mistake.code, mistake.stderr.includes(secret)]).toEqual([2, false]);
+    expect(await run("keys create unscoped")).toMatchObject({ code: 2 });
+    expect(await run("keys delete cli")).toMatchObject({ code: 0 });
+    expect(await run("keys delete apiKeys/cli")).toMatchObject({ code: 1 });
+  });
+
+  test("lists all keys, of which there are never more than the limit", async () => {
+    await sql(
+      weir,
+      `insert into admin.api_key (id, hash, scopes, description) select 'many-' || n, sha256(n::text::bytea), '{}', ''
+       from generate_series(1, ${MAX_KEYS} - (select count(*) from admin.api_key)) as n`,
+    );
+    try {
+      expect((await run("keys list --json")).stdout.trim().split("\n")).toHaveLength(MAX_KEYS);
+      expect(await rejectionOf(create("more", ["events.write"]))).toMatchObject({ reason: "API_KEY_LIMIT" });
+    } finally {
+      await sql(weir, "delete from admin.api_key where id like 'many-%'");
+    }
+  });
+});
+
+test("without JWT settings, a server rejects every JWT and says how to create the first key, which is audited", async () => {
+  await using bare = await startWeir({ env: WITHOUT_JWT });
+  const hint = expect.stringContaining("keys create admin --local") as string;
+  expect(await httpRejectionOf(await postEvent(bare, await weir.token()))).toMatchObject({
+    status: 401,
+    message: hint,
+  });
+  expect(bare.log()).toContainEqual(expect.objectContaining({ level: "warn", remedy: hint }));
+  expect((await fetch(`${bare.baseUrl}/console/config.json`)).status).toBe(200);
+
+  const env = { WEIR_DATABASE_URL: bare.databaseUrl };
+  const first = await startCommand(["keys", "create", "admin", "--local"], { cwd: tmpdir(), env }).ended;
+  expect(first).toMatchObject({ code: 0, stderr: expect.stringContaining("every scope") as string });
+
+  const admin = createClients(bare.baseUrl, first.stdout.trim());
+  expect((await admin.apiKeys.listApiKeys({})).apiKeys).toMatchObject([
+    { name: "apiKeys/admin", scopes: SCOPES },
+  ]);
+  expect(await sql(bare, "select principal, resource, result from admin.audit_entry")).toEqual([
+    { principal: "weir keys --local", resource: "apiKeys/admin", result: "OK" },
+  ]);
+  expect((await httpRejectionOf(await postEvent(bare, await weir.token()))).message).not.toContain("--local");
+});
