@@ -79,6 +79,7 @@ export interface Histograms extends DeliveryHistograms, OutboxHistograms {
 export interface Gauges extends DeadLetterGauges, DeliveryGauges, OpenSearchGauges, OutboxGauges {
   "weir.connections.active": { readonly protocol: "http/1.1" | "h2" };
   "weir.streams.active": Unlabelled;
+  "weir.api_keys.age": Unlabelled;
   "weir.request.bodies.size": Unlabelled;
   "weir.ingest.waiting": Unlabelled;
   "weir.producer.queue.records": Unlabelled;
@@ -298,6 +299,11 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
     labels: { protocol: ["http/1.1", "h2"] },
   },
   "weir.streams.active": { unit: "{stream}", help: "Open server streams.", labels: NONE },
+  "weir.api_keys.age": {
+    unit: "s",
+    help: "Time since the server last loaded the API keys, normally under 10 s. From 30 s they can only publish, and after a day they stop working.",
+    labels: NONE,
+  },
   "weir.request.bodies.size": {
     unit: "By",
     help: "Memory held by request bodies that are being read. At WEIR_MAX_BODY_MEMORY, new requests are rejected.",

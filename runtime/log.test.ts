@@ -95,6 +95,8 @@ describe("secrets", () => {
     ["a bearer token in a text", { header: "Authorization: Bearer hunter2" }],
     ["a bearer token in a list", { headers: [["authorization", "bearer hunter2=="]] }],
     ["a JWT in a text", { path: `/?t=${jwt}` }],
+    ["an API key in a text", { resource: `apiKeys/weir_ak_${"0f".repeat(32)}` }],
+    ["a tenant token in a text", { path: `/portal/#token=weir_tt_x${"0f".repeat(32)}` }],
     ["a password in a URL", { url: "postgres://weir:hunter2@db:5432/weir" }],
     ["an error's message", { error: new Error("cannot reach kafka://weir:hunter2@broker") }],
     ["an error's cause", { error: new Error("outer", { cause: new Error(`bad token ${jwt}`) }) }],
@@ -105,7 +107,7 @@ describe("secrets", () => {
         log.scope("part", fields).info("Request");
       });
       expect(text).toContain("[hidden]");
-      expect(text).not.toMatch(/hunter2|c2lnbmF0dXJl|eyJzdWIi/);
+      expect(text).not.toMatch(/hunter2|c2lnbmF0dXJl|eyJzdWIi|0f0f/);
     }
   });
 

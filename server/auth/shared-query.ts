@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { type Reason } from "#core/reason.ts";
 import { toConnectError } from "../rpc/errors.ts";
@@ -43,7 +42,7 @@ export function createSharedQuery<Input, Result>(
         isFailing = true;
         for (const { reject } of batch) reject(cannotCheck());
       }
-      await sleep(options.pauseMs);
+      await new Promise((resume) => setTimeout(resume, options.pauseMs));
     }
     isRunning = false;
   }

@@ -10,6 +10,7 @@ import { type Config, ConfigError, loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
 import { RESTORE_CHECKS } from "../restores/diagnose.ts";
+import { checkApiKeys } from "./api-keys.ts";
 import { checkIssuerClock } from "./issuer-clock.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
 import { checkLogChoice, checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
@@ -32,6 +33,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     run("Webhooks", ["database", "webhooks"], checkWebhooks),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
     run("Kafka", LOG_DIAGNOSIS_SETTINGS, async (config) => diagnoseEventLog(config, await findUsedLog())),
+    run("API keys", ["database", "tenants"], (config) => checkApiKeys(config, sampleToken)),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),
   ]);

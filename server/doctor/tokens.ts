@@ -7,11 +7,12 @@ import { OperatorError } from "#runtime/service.ts";
 
 import { MAX_TOKEN_BYTES } from "../auth/jwt.ts";
 import { createTokenKeys, type TokenKeys } from "../auth/token-keys.ts";
+import { isApiKey } from "./api-keys.ts";
 import { checkSampleToken } from "./sample-token.ts";
 
 const check = "Token keys";
 
-/** Checks that tokens can be verified, and verifies the sample token if there is one. */
+/** Checks that tokens can be verified, and verifies the sample token unless it is an API key. */
 export async function checkTokens(
   { jwt, http }: Pick<Config, "jwt" | "http">,
   token: string | undefined,
@@ -28,7 +29,7 @@ export async function checkTokens(
     await checkKeys(jwt, keys),
     ...checkAudience(jwt),
     ...checkHeaderLimit(http),
-    await checkSampleToken(jwt, keys, token),
+    ...(isApiKey(token) ? [] : [await checkSampleToken(jwt, keys, token)]),
   ];
 }
 

@@ -7,6 +7,12 @@ import { createApiKeyService } from "./service.ts";
 /** API keys. A server for tenants only never loads them. */
 export function keysFeature(context: ServerContext): FeatureParts {
   const { apiKeys, keyUses } = context;
+  context.resources.use(
+    context.telemetry.observe("weir.api_keys.age", () => {
+      const ageMs = apiKeys.ageMs();
+      return ageMs === Infinity ? [] : [[{}, ageMs / 1_000]];
+    }),
+  );
   const service = createApiKeyService({
     database: context.adminDatabase,
     withPermit: context.adminLimiter,

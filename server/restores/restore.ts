@@ -50,12 +50,13 @@ export async function holdRestored(db: Database, erased: readonly ErasedItem[] |
       ? "every change"
       : `each change since ${formatTime(since)}, and any that was under way then`;
   return [
-    `${describeHold(hold)} Ingest and storing go on.`,
+    `${describeHold(hold)} Ingest and storing go on. The API keys of the backup can only publish.`,
     describeList(hold, erased),
     "These are as in the backup, even if they were revoked, deleted, changed or made private since:",
     (await listForReview(db)).map(describeReview).join("\n"),
     `Next:
-  1. Start the servers and workers.
+  1. Start the servers and workers. If you use an API key, get one that is not on hold:
+     ${weirCommand("keys create ID --local")}
   2. Repeat ${changes}. The servers' logs have them, as
      "Audited change". docs/backup.md says how.
   3. Run ${command("restore --release")}.`,
@@ -83,7 +84,7 @@ export async function releaseRestored(db: Database): Promise<string> {
       );
     }
     await releaseHold(tx, hold);
-    const released = "The hold has ended. Tenants' access, webhooks, pulls and retention resume.";
+    const released = "The hold has ended. API keys, tenants' access, webhooks, pulls and retention resume.";
     return hold.hasErasedList
       ? released
       : `${released}\n\n${NO_LIST} If you have not done so, run ${command("erasures apply FILE --yes")} now.`;

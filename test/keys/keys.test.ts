@@ -4,11 +4,14 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { MAX_KEYS } from "#postgres/keys/keys.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { SCOPES } from "../../server/auth/scopes.ts";
+import { checkApiKeys } from "../../server/doctor/api-keys.ts";
 import { runInProcess, startCommand } from "../cli/command.ts";
 import { type Clients, createClients, httpRejectionOf, PROTOCOLS, rejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { sketch, toMessage } from "../server/events.ts";
+import { createTestDatabase } from "../support/database.ts";
 import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { postEvent } from "./publish.ts";
@@ -36,7 +39,7 @@ test("a key publishes over every protocol, as the principal of its events, and o
     const event = toMessage(sketch({ id: randomUUID(), source: "/billing" }));
     await createClients(weir.baseUrl, secret, protocol).ingest.createEvent({ event });
   }
-  expect((await postEvent(weir, secret, "/billing")).status).toBe(202);
+  expect((await postEvent(weir, secret, "/billing")).status).toBe(200);
   await vi.waitFor(async () => {
     const { events } = await operator.search.searchEvents({ filter: 'principal = "apiKeys/billing"' });
     expect(events).toHaveLength(PROTOCOLS.length + 1);
@@ -86,7 +89,7 @@ test("deleting a key ends its open streams, and its id then gets a key with anot
 
 test("a key that another server created works at once, and an expired one does not", async () => {
   const secret = await createApiKey(weir, { id: "expiring" });
-  expect((await postEvent(weir, secret)).status).toBe(202);
+  expect((await postEvent(weir, secret)).status).toBe(200);
   await sql(weir, "update admin.api_key set expires_at = now() - interval '1 minute' where id = 'expiring'");
   // An unknown key makes the server load the keys.
   expect((await postEvent(weir, "weir_ak_unknown")).status).toBe(401);
@@ -148,7 +151,7 @@ test("after a restore, keys from the backup can only publish, and a new key can 
       reason: "RESTORE_HOLD",
       message: expect.stringContaining("keys create ID --local") as string,
     });
-    expect((await postEvent(weir, restored)).status).toBe(202);
+    expect((await postEvent(weir, restored)).status).toBe(200);
   } finally {
     await sql(weir, "delete from admin.restore");
   }
@@ -215,4 +218,24 @@ test("without JWT settings, a server rejects every JWT and says how to create th
     { principal: "weir keys --local", resource: "apiKeys/admin", result: "OK" },
   ]);
   expect((await httpRejectionOf(await postEvent(bare, await weir.token()))).message).not.toContain("--local");
+});
+
+test("weir doctor says how to create the first key, and verifies a key without showing it", async () => {
+  await using database = await createTestDatabase();
+  const config = loadConfig(["database", "tenants"], { WEIR_DATABASE_URL: database.url });
+  expect(await checkApiKeys(config, undefined)).toMatchObject([
+    { status: "note", remedy: expect.stringContaining("keys create admin --local") as string },
+  ]);
+
+  const secret = await createApiKey({ databaseUrl: database.url }, { id: "one", scopes: ["events.write"] });
+  await sql({ databaseUrl: database.url }, "update admin.api_key set expires_at = now() + interval '1 day'");
+  expect(await checkApiKeys(config, secret)).toMatchObject([
+    { status: "note", message: "These expire within two weeks: apiKeys/one." },
+    { status: "ok", message: "It is valid for apiKeys/one, with the scopes events.write." },
+  ]);
+  for (const token of [`${secret}0`, await weir.token()])
+    expect((await checkApiKeys(config, token)).at(-1)).toMatchObject({
+      check: "Sample token",
+      status: "problem",
+    });
 });

@@ -1,0 +1,57 @@
+import { expect, test, vi } from "vitest";
+
+import { createProxy } from "../postgres/fixture.ts";
+import { createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
+import { createTestDatabase } from "../support/database.ts";
+import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
+import { startWeir } from "../support/weir.ts";
+import { postEvent } from "./publish.ts";
+
+vi.setConfig({ testTimeout: 180_000 });
+const PATIENT = { timeout: 90_000, interval: 250 };
+
+test("another server accepts a new key at once, records its use, and ends its stream after its deletion", async () => {
+  await using first = await startWeir();
+  await using second = await startWeir({ databaseUrl: first.databaseUrl });
+  const { apiKeys } = createClients(first.baseUrl, await first.token());
+  const { secret } = await apiKeys.createApiKey({ apiKeyId: "reader", apiKey: { scopes: ["events.read"] } });
+  await apiKeys.createApiKey({ apiKeyId: "unused", apiKey: { scopes: ["events.read"] } });
+
+  const ended = rejectionOf(Array.fromAsync(createClients(second.baseUrl, secret).tail.tailEvents({})));
+  await vi.waitFor(async () => {
+    const listed = (await apiKeys.listApiKeys({})).apiKeys;
+    expect(listed.map(({ lastUseTime }) => lastUseTime !== undefined)).toEqual([true, false]);
+  }, PATIENT);
+  await apiKeys.deleteApiKey({ name: "apiKeys/reader" });
+
+  expect(await ended).toMatchObject({ reason: "TOKEN_INVALID" });
+});
+
+test("without PostgreSQL, known keys only publish, others can retry, and a new server is not ready", async () => {
+  await using database = await createTestDatabase();
+  await using proxy = await createProxy(database.url);
+  await using weir = await startWeir({ databaseUrl: proxy.url, env: WITHOUT_JWT });
+  const known = await createApiKey({ databaseUrl: database.url });
+  // This call needs no database itself.
+  const whoAmI = () => createClients(weir.baseUrl, known).apiKeys.getCurrentApiKey({});
+  await whoAmI();
+
+  await proxy.cut();
+  const later = await createApiKey({ databaseUrl: database.url });
+  const response = await postEvent(weir, later);
+  expect(response.headers.get("retry-after")).toBe("1");
+  expect(await httpRejectionOf(response)).toMatchObject({ status: 503, reason: "DATABASE_UNAVAILABLE" });
+  expect(await rejectionOf(whoAmI())).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
+  expect((await postEvent(weir, known)).status).toBe(200);
+  expect((await fetch(`${weir.baseUrl}/readyz`)).status).toBe(200);
+  expect(await (await fetch(`${weir.baseUrl}/metrics`)).text()).toMatch(/^weir_api_keys_age\w* \d/m);
+
+  await using started = await startWeir({ databaseUrl: proxy.url, env: WITHOUT_JWT, until: "listening" });
+  const ingest = async () => (await fetch(`${started.baseUrl}/readyz?service=weir.v1.IngestService`)).text();
+  await vi.waitFor(async () => expect(await ingest()).toContain("no API key can be verified"), PATIENT);
+
+  await proxy.restore();
+  for (const server of [weir, started])
+    await vi.waitFor(async () => expect((await postEvent(server, later)).status).toBe(200), PATIENT);
+  await whoAmI();
+});
