@@ -1,5 +1,32 @@
 import { isSubscriptionId } from "./subscriptions/name.ts";
 
+/** Every scope that a token can carry. */
+export const SCOPES = [
+  "events.write",
+  "events.read",
+  "admin.read",
+  "admin.write",
+  "subscriptions.read",
+  "subscriptions.write",
+  "deliveries.pull",
+  "types.write",
+  "tenants.read",
+  "tenants.write",
+  "events.erase",
+  "keys.read",
+  "keys.write",
+] as const;
+
+/** One of SCOPES. */
+export type Scope = (typeof SCOPES)[number];
+
+const INCLUDED_IN: Readonly<Partial<Record<Scope, Scope>>> = {
+  "admin.read": "admin.write",
+  "subscriptions.read": "subscriptions.write",
+  "tenants.read": "tenants.write",
+  "keys.read": "keys.write",
+};
+
 const PULL_PREFIX = "deliveries.pull:";
 
 /** The scope `deliveries.pull`, limited to the subscription with this id. */
@@ -8,6 +35,12 @@ export type PullScope = `${typeof PULL_PREFIX}${string}`;
 /** Whether a scope is `deliveries.pull:ID` with a valid subscription id. */
 export function isPullScope(scope: string): scope is PullScope {
   return scope.startsWith(PULL_PREFIX) && isSubscriptionId(scope.slice(PULL_PREFIX.length));
+}
+
+/** Whether a token's scopes include the needed one, itself or as part of a wider one. */
+export function includesScope(granted: ReadonlySet<string>, needed: Scope | PullScope): boolean {
+  const wider = isPullScope(needed) ? "deliveries.pull" : INCLUDED_IN[needed];
+  return granted.has(needed) || (wider !== undefined && granted.has(wider));
 }
 
 /** Where a token keeps its scopes. */

@@ -1,33 +1,8 @@
 import { type DescMethod, getOption, hasOption } from "@bufbuild/protobuf";
-import { isPullScope, type PullScope } from "#core/scope-claims.ts";
+import { includesScope, isPullScope, type Scope, SCOPES } from "#core/scope-claims.ts";
 import { scope as scopeOption, tenant_access, TenantAccess } from "#gen/weir/v1/options_pb.ts";
 
-/** Every scope that a token can carry. */
-export const SCOPES = [
-  "events.write",
-  "events.read",
-  "admin.read",
-  "admin.write",
-  "subscriptions.read",
-  "subscriptions.write",
-  "deliveries.pull",
-  "types.write",
-  "tenants.read",
-  "tenants.write",
-  "events.erase",
-  "keys.read",
-  "keys.write",
-] as const;
-
-/** One of SCOPES. */
-export type Scope = (typeof SCOPES)[number];
-
-const INCLUDED_IN: Readonly<Partial<Record<Scope, Scope>>> = {
-  "admin.read": "admin.write",
-  "subscriptions.read": "subscriptions.write",
-  "tenants.read": "tenants.write",
-  "keys.read": "keys.write",
-};
+export { includesScope, type Scope, SCOPES };
 
 /** The scopes whose methods can be opened to tenant tokens, and how. Publishing and administration cannot. */
 const TENANT_ACCESS: Readonly<Record<string, TenantAccess>> = {
@@ -129,12 +104,6 @@ export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): Readonl
     return { subject: route, scope: route.scope, open: isHandshake || OPEN_PATHS.has(route.path), describe };
   });
   return resolveAccess(listed, "add a scope to the route");
-}
-
-/** Whether a token's scopes include the needed one, itself or as part of a wider one. */
-export function includesScope(granted: ReadonlySet<string>, needed: Scope | PullScope): boolean {
-  const wider = isPullScope(needed) ? "deliveries.pull" : INCLUDED_IN[needed];
-  return granted.has(needed) || (wider !== undefined && granted.has(wider));
 }
 
 /**

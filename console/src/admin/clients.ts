@@ -1,5 +1,6 @@
 import { createClient } from "@connectrpc/connect";
 
+import { ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
 import { ConsumerAdminService } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { ErasureService } from "#gen/weir/admin/v1/erasure_pb.ts";
@@ -11,6 +12,7 @@ import { transport } from "../api/client.ts";
 
 /** Clients for actions. Reads use queries instead, so that they refresh. */
 export const api = {
+  apiKeys: createClient(ApiKeyService, transport),
   consumers: createClient(ConsumerAdminService, transport),
   deadLetters: createClient(DeadLetterAdminService, transport),
   deliveries: createClient(DeliveryService, transport),

@@ -2,7 +2,7 @@ import { OidcClient, UserManager, WebStorageStateStore } from "oidc-client-ts";
 
 import { type OidcConfig } from "../api/config.ts";
 import { APP_URL } from "../api/environment.ts";
-import { signIn } from "./session.ts";
+import { signIn } from "./token.ts";
 
 let manager: UserManager | undefined;
 

@@ -1,15 +1,22 @@
 import { config } from "../api/config.ts";
 import { messageOf } from "../api/errors.ts";
-import { resumeSession, signIn, signInError } from "./session.ts";
+import { signInError } from "./session.ts";
 import { reportIncompleteSignOut } from "./sign-out.ts";
+import { resumeSession, signIn } from "./token.ts";
 
-/** Signs in from a link, from the provider's redirect or from this tab's storage. Never rejects. */
+/** Signs in from a link, from the provider's redirect or from the browser's storage. Never rejects. */
 export async function restoreSession(): Promise<void> {
   reportIncompleteSignOut();
-  takeTokenFromLink();
-  addEventListener("hashchange", takeTokenFromLink);
+  const linked = takeTokenFromLink();
   const { oidc, scopeClaims } = await config;
-  resumeSession(scopeClaims);
+  await resumeSession(scopeClaims);
+  if (linked !== null) await signIn(linked);
+  const followLink = (): void => {
+    const token = takeTokenFromLink();
+    if (token !== null) void signIn(token);
+  };
+  followLink();
+  addEventListener("hashchange", followLink);
   if (oidc === null) return;
   try {
     const { resumeOidc } = await import("./oidc.ts");
@@ -19,9 +26,8 @@ export async function restoreSession(): Promise<void> {
   }
 }
 
-function takeTokenFromLink(): void {
+function takeTokenFromLink(): string | null {
   const token = new URLSearchParams(location.hash.slice(1)).get("token");
-  if (token === null) return;
-  history.replaceState(null, "", location.pathname + location.search);
-  signIn(token);
+  if (token !== null) history.replaceState(null, "", location.pathname + location.search);
+  return token;
 }

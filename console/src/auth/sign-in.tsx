@@ -6,9 +6,10 @@ import logo from "../shell/logo.svg";
 import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { TextField } from "../ui/fields.tsx";
-import { signIn, signInError } from "./session.ts";
+import { Checkbox, TextField } from "../ui/fields.tsx";
+import { signInError } from "./session.ts";
 import { signOut } from "./sign-out.ts";
+import { signIn } from "./token.ts";
 
 /** The page for a visitor without a token. */
 export function SignInPage() {
@@ -44,6 +45,7 @@ function SignInForm({ method }: { readonly method: "signInByRedirect" | "signInB
   const { oidc } = use(config);
   const error = useStore(signInError);
   const [token, setToken] = useState("");
+  const [remember, setRemember] = useState(false);
   const signInWithProvider = (provider: OidcConfig): void =>
     void import("./oidc.ts")
       .then((module) => module[method](provider))
@@ -53,7 +55,7 @@ function SignInForm({ method }: { readonly method: "signInByRedirect" | "signInB
       className="stack"
       onSubmit={(event) => {
         event.preventDefault();
-        signIn(token);
+        void signIn(token, { remember });
       }}
     >
       {error !== undefined && <Notice tone="danger">{error}</Notice>}
@@ -77,11 +79,12 @@ function SignInForm({ method }: { readonly method: "signInByRedirect" | "signInB
         }}
         hint={
           <>
-            For a local installation, <code>weir token</code> prints one (in a clone,{" "}
+            An API key or a JWT. For a local installation, <code>weir token</code> prints one (in a clone,{" "}
             <code>npm run token</code>).
           </>
         }
       />
+      <Checkbox label="Remember on this device" checked={remember} onChange={setRemember} />
       <Button type="submit" variant={oidc === null ? "primary" : "default"}>
         Sign in
       </Button>

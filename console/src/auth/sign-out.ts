@@ -1,6 +1,7 @@
 import { config } from "../api/config.ts";
 import { messageOf } from "../api/errors.ts";
 import { signInError } from "./session.ts";
+import { forgetDevice } from "./token.ts";
 
 /** Outlasts the page, so that the sign-in page can say what signing out left undone. */
 const PROBLEM_KEY = "weir.sign-out-problem";
@@ -32,6 +33,7 @@ async function leave(): Promise<void> {
 }
 
 function forgetTokens(): void {
+  forgetDevice();
   for (const key of Object.keys(sessionStorage)) if (key.startsWith("weir.")) sessionStorage.removeItem(key);
 }
 

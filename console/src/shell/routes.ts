@@ -5,6 +5,7 @@ import {
   Gauge,
   History,
   Inbox,
+  KeyRound,
   Layers,
   ListFilter,
   type LucideIcon,
@@ -90,6 +91,12 @@ export const ROUTES: readonly PageRoute[] = [
     page: lazy(() => import("../erasures/page.tsx")),
     scope: "events.erase",
     link: { label: "Erasures", icon: Eraser, group: "Operate" },
+  },
+  {
+    path: "/keys",
+    page: lazy(() => import("../keys/page.tsx")),
+    scope: "keys.read",
+    link: { label: "Keys", icon: KeyRound, group: "Operate" },
   },
   {
     path: "/audit",

@@ -89,7 +89,7 @@ function Account({ session: { subject, scopes, expiresAt } }: { readonly session
           <div>
             <strong>{subject}</strong>
             <p className="muted">
-              Token expiry: <Time value={expiresAt} relative />
+              Token expiry: {expiresAt === Infinity ? "never" : <Time value={expiresAt} relative />}
             </p>
           </div>
           <div className="row wrap">

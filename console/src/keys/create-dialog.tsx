@@ -1,0 +1,92 @@
+import "./keys.css";
+
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { useId, useState } from "react";
+
+import { includesScope, isPullScope, SCOPES } from "#core/scope-claims.ts";
+import { api } from "../admin/clients.ts";
+import { session } from "../auth/session.ts";
+import { useStore } from "../lib/store.ts";
+import { Button } from "../ui/button.tsx";
+import { CodeBlock } from "../ui/details.tsx";
+import { Dialog } from "../ui/dialog.tsx";
+import { Checkbox, Select, TextField } from "../ui/fields.tsx";
+import { FormDialog } from "../ui/form-dialog.tsx";
+
+const LIFETIMES = [
+  { value: "", label: "Until it is deleted" },
+  { value: "1", label: "1 day" },
+  { value: "30", label: "30 days" },
+  { value: "90", label: "90 days" },
+  { value: "365", label: "1 year" },
+];
+
+/** Creates a key with some of the user's own scopes, and shows its secret once. */
+export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
+  const own = useStore(session)?.scopes ?? [];
+  const offered = [...SCOPES, ...own.filter(isPullScope)].filter((each) => includesScope(new Set(own), each));
+  const scopesLabel = useId();
+  const [id, setId] = useState("");
+  const [description, setDescription] = useState("");
+  const [chosen, setChosen] = useState<readonly string[]>([]);
+  const [days, setDays] = useState("");
+  const [secret, setSecret] = useState<string>();
+  if (secret !== undefined) {
+    return (
+      <Dialog
+        title="Save the key"
+        description="It is shown only once. Send it as a bearer token, or set WEIR_TOKEN to it."
+        footer={
+          <Button variant="primary" onClick={onClose}>
+            I have saved it
+          </Button>
+        }
+      >
+        <CodeBlock label="Key" text={secret} />
+      </Dialog>
+    );
+  }
+  const scopes = offered.filter((scope) => chosen.includes(scope));
+  const create = () => {
+    const expireTime = days === "" ? undefined : timestampFromMs(Date.now() + Number(days) * 86_400_000);
+    return api.apiKeys.createApiKey({ apiKeyId: id, apiKey: { scopes, description, expireTime } });
+  };
+  return (
+    <FormDialog
+      title="New key"
+      description="A key can have only scopes that you have yourself."
+      action="Create key"
+      values={[id, description, scopes, days]}
+      disabled={id === "" || scopes.length === 0}
+      run={create}
+      onSuccess={(response) => setSecret(response.secret)}
+      onClose={onClose}
+    >
+      <TextField
+        label="ID"
+        hint="Lower-case letters, digits and hyphens. It is recorded with the key's events and changes."
+        autoFocus
+        mono
+        value={id}
+        onChange={setId}
+      />
+      <TextField label="Description" placeholder="Optional" value={description} onChange={setDescription} />
+      <div className="field" role="group" aria-labelledby={scopesLabel}>
+        <label id={scopesLabel}>Scopes</label>
+        <div className="key-scopes">
+          {offered.map((scope) => (
+            <Checkbox
+              key={scope}
+              label={scope}
+              checked={chosen.includes(scope)}
+              onChange={(isOn) =>
+                setChosen(isOn ? [...chosen, scope] : chosen.filter((each) => each !== scope))
+              }
+            />
+          ))}
+        </div>
+      </div>
+      <Select label="Valid for" options={LIFETIMES} value={days} onChange={setDays} />
+    </FormDialog>
+  );
+}

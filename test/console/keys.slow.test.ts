@@ -1,0 +1,67 @@
+import { type Page } from "playwright-core";
+import { expect, test } from "vitest";
+
+import { postEvent } from "../keys/publish.ts";
+import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
+import { button, expectText, rows } from "./admin.ts";
+import { expectAccessible, HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+
+const suite = useConsole({ workers: false, env: WITHOUT_JWT });
+
+test("a key signs in, creates a key with some of its own scopes, and deletes it", async () => {
+  const token = await createApiKey(suite.weir, { id: "admin", scopes: ["keys.write", "events.write"] });
+  const page = await suite.open("keys", { token });
+  await button(page, "New key").click();
+  const scopes = page.getByRole("group", { name: "Scopes" }).locator(".checkbox");
+  await expect.poll(() => scopes.allInnerTexts()).toEqual(["events.write", "keys.read", "keys.write"]);
+  await page.getByLabel("ID", { exact: true }).fill("billing");
+  await page.getByLabel("Description").fill(HOSTILE_HTML);
+  await page.getByLabel("events.write").check();
+  await page.getByLabel("Valid for").selectOption("30 days");
+  await expectAccessible(page);
+  await screenshot(page, "key-new");
+  await button(page, "Create key").click();
+  const secret = (await page.getByText(/^weir_ak_/).textContent())!;
+  await button(page, "I have saved it").click();
+  expect((await postEvent(suite.weir, secret)).status).toBe(200);
+
+  const row = rows(page, "Keys").filter({ hasText: "billing" });
+  await row.getByText(HOSTILE_HTML).waitFor();
+  await screenshot(page, "keys");
+  await row.getByRole("button", { name: "Delete key" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Delete key" }).click();
+  await row.waitFor({ state: "detached" });
+  expect((await postEvent(suite.weir, secret)).status).toBe(401);
+});
+
+test("a sign-in reaches other tabs only if it is to be remembered, and until signing out", async () => {
+  const token = await createApiKey(suite.weir, { id: "olivia", scopes: ["events.read"] });
+  const page = await suite.open("events", { token: null });
+  const account = (tab: Page) => tab.getByRole("button", { name: "Account and settings: apiKeys/olivia" });
+  const signInPage = (tab: Page) => tab.getByRole("heading", { name: "Sign in to Weir" });
+  const newTab = async (): Promise<Page> => {
+    const tab = await page.context().newPage();
+    await tab.goto(page.url());
+    return tab;
+  };
+  const signIn = async (tab: Page, text: string): Promise<void> => {
+    await tab.getByLabel("Access token").fill(text);
+    await button(tab, "Sign in").click();
+  };
+  await signIn(page, "weir_ak_wrong");
+  await expectText(page, "The API key is unknown");
+  await signIn(page, token);
+  await account(page).waitFor();
+
+  const second = await newTab();
+  await second.getByLabel("Remember on this device").check();
+  await signIn(second, token);
+  await account(second).waitFor();
+
+  const third = await newTab();
+  await account(third).click();
+  await expectText(third, "Token expiry: never");
+  await button(third, "Sign out").click();
+  await signInPage(third).waitFor();
+  await signInPage(await newTab()).waitFor();
+});
