@@ -1,37 +1,25 @@
 import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { isPullScope } from "#core/scope-claims.ts";
-import { join } from "node:path";
 import { SignJWT } from "jose";
 
-import { IS_CLONE } from "#runtime/installation.ts";
+import { DEFAULT_SCOPE_CLAIMS, isPullScope, SCOPES } from "#core/scope-claims.ts";
+import { type Config, loadConfig, settingText } from "#runtime/config.ts";
+import { IS_CLONE, weirCommand } from "#runtime/installation.ts";
+import { JWT } from "#runtime/settings/jwt.ts";
 import { duration } from "#runtime/settings/schemas.ts";
-import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
+import { dataFolderPath, openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
 
 /** The issuer of a local Weir's tokens. */
 export const DEV_ISSUER = "weir-dev";
 
 /** Every scope that a token can carry. */
-export const ALL_SCOPES = [
-  "events.write",
-  "events.read",
-  "admin.read",
-  "admin.write",
-  "subscriptions.read",
-  "subscriptions.write",
-  "deliveries.pull",
-  "types.write",
-  "tenants.read",
-  "tenants.write",
-  "events.erase",
-  "keys.read",
-  "keys.write",
-] as const;
+export const ALL_SCOPES: readonly string[] = SCOPES;
 
 const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope SCOPES] [--sub NAME] [--ttl DURATION]
 
-  --scope  comma-separated scopes (${ALL_SCOPES.join(",")}); all of them by default.
+  --scope  comma-separated scopes (${SCOPES.join(",")}); all of them by default.
            deliveries.pull:ID allows pulling from one subscription only
   --sub    the subject; "dev" by default
   --ttl    the lifetime, such as 30m, 12h or 7d; 24h by default, at most 365d
@@ -46,29 +34,71 @@ export function devSecret(dataFolder: string): string {
   return readOrCreateSecret(join(dataFolder, SECRET_FILE));
 }
 
-/** The secret from a .weir/env that this shell has sourced, or else the secret of the data folder. */
-function activeSecret(): string {
-  const { WEIR_JWT_ISSUER: issuer, WEIR_JWT_SECRET: secret } = process.env;
-  if (issuer === DEV_ISSUER && secret) return secret;
-  const folder = openDataFolder();
+/** What a server expects of a token, and the secret to sign it with. */
+interface Signer extends Pick<Config["jwt"], "algorithm" | "issuer" | "audience" | "scopeClaims"> {
+  readonly secret: string;
+}
+
+interface Claims {
+  readonly scopes: readonly string[];
+  readonly subject: string;
+  readonly ttlMs: number;
+}
+
+function devSigner(secret: string): Signer {
+  return {
+    secret,
+    algorithm: "HS256",
+    issuer: DEV_ISSUER,
+    audience: undefined,
+    scopeClaims: DEFAULT_SCOPE_CLAIMS,
+  };
+}
+
+/** Follows the WEIR_JWT_ settings of this shell if there are any, and otherwise signs for the Weir of the data folder. */
+function activeSigner(): Signer {
+  const useKeys = `Create an API key instead: \`${weirCommand("keys create ID --local")}\`.`;
+  if (Object.values(JWT.settings).some((setting) => settingText(setting) !== undefined)) {
+    const algorithm = settingText(JWT.settings.algorithm) ?? "HS256";
+    const { jwt } =
+      settingText(JWT.settings.secret) === undefined
+        ? {}
+        : loadConfig(["jwt"], { ...process.env, WEIR_JWT_ALGORITHM: algorithm });
+    if (jwt?.key.kind === "secret") return { ...jwt, secret: jwt.key.secret };
+    throw new Error(
+      `The WEIR_JWT_ settings have no WEIR_JWT_SECRET, so only your identity provider can sign tokens. ${useKeys} ` +
+        "For a Weir that `weir start` runs, unset those settings.",
+    );
+  }
+  const folder = dataFolderPath();
   if (!existsSync(join(folder, SECRET_FILE))) {
+    if (process.env["WEIR_DATABASE_URL"])
+      throw new Error(`A server without WEIR_JWT_ settings would reject the token. ${useKeys}`);
     process.stderr.write(
       `Creating a new signing key in ${folder}. A Weir that is already running will reject this token: ` +
         "run the command in the folder where that Weir was started.\n",
     );
   }
-  return devSecret(folder);
+  return devSigner(devSecret(openDataFolder()));
 }
 
-/** Signs a development token, with scopes formatted as in RFC 8693. `ttlMs` is rounded down to whole seconds. */
-export function signDevToken(
-  secret: string,
-  claims: { readonly scopes: readonly string[]; readonly subject: string; readonly ttlMs: number },
+/** Signs a token for a local Weir. `ttlMs` is rounded down to whole seconds. */
+export function signDevToken(secret: string, claims: Claims): Promise<string> {
+  return signToken(devSigner(secret), claims);
+}
+
+/** Scopes are formatted as in RFC 8693. */
+function signToken(
+  { secret, algorithm, issuer, audience, scopeClaims }: Signer,
+  claims: Claims,
 ): Promise<string> {
   const now = Math.floor(Date.now() / 1000);
-  return new SignJWT({ scope: claims.scopes.join(" ") })
-    .setProtectedHeader({ alg: "HS256", typ: "JWT" })
-    .setIssuer(DEV_ISSUER)
+  return new SignJWT({
+    [scopeClaims.names[0]!]: claims.scopes.map((scope) => scopeClaims.prefix + scope).join(" "),
+    ...(issuer !== undefined && { iss: issuer }),
+    ...(audience !== undefined && { aud: audience }),
+  })
+    .setProtectedHeader({ alg: algorithm, typ: "JWT" })
     .setSubject(claims.subject)
     .setIssuedAt(now)
     .setExpirationTime(now + Math.floor(claims.ttlMs / 1000))
@@ -78,7 +108,7 @@ export function signDevToken(
 async function main(): Promise<void> {
   const { values } = parseArgs({
     options: {
-      scope: { type: "string", default: ALL_SCOPES.join(",") },
+      scope: { type: "string", default: SCOPES.join(",") },
       sub: { type: "string", default: "dev" },
       ttl: { type: "string", default: "24h" },
       help: { type: "boolean", default: false },
@@ -86,19 +116,19 @@ async function main(): Promise<void> {
   });
   if (values.help) return void process.stdout.write(USAGE);
   const scopes = values.scope.split(/[\s,]+/).filter((scope) => scope !== "");
-  const unknown = scopes.filter(
-    (scope) => !(ALL_SCOPES as readonly string[]).includes(scope) && !isPullScope(scope),
-  );
+  const unknown = scopes.filter((scope) => !ALL_SCOPES.includes(scope) && !isPullScope(scope));
   if (unknown.length > 0 || scopes.length === 0)
     throw new Error(
-      `--scope: ${unknown.join(", ") || "an empty value"} is not a scope. Choose from ${ALL_SCOPES.join(", ")}, deliveries.pull:ID.`,
+      `--scope: ${unknown.join(", ") || "an empty value"} is not a scope. Choose from ${SCOPES.join(", ")}, deliveries.pull:ID.`,
     );
   // Weir rejects tokens without a subject, and "$USER" is empty in many containers.
   if (values.sub === "") throw new Error("--sub is empty. Give the name of a user or service.");
+  if (/^(apiKeys|sources)\/|^weir:system$/.test(values.sub))
+    throw new Error("--sub is reserved for Weir's own use. Give the name of a user or service.");
   const ttl = ttlSchema.safeParse(values.ttl);
   if (!ttl.success) throw new Error(`--ttl: ${ttl.error.issues[0]?.message}.`);
   const claims = { scopes, subject: values.sub, ttlMs: ttl.data };
-  process.stdout.write(`${await signDevToken(activeSecret(), claims)}\n`);
+  process.stdout.write(`${await signToken(activeSigner(), claims)}\n`);
 }
 
 if (import.meta.main) {

@@ -57,7 +57,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
       command
         .description(
           "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
-            "retention, and lists what to review. Ingest and storing go on. It is safe to run again. See docs/backup.md. " +
+            "retention, lets the backup's API keys only publish, and lists what to review. Ingest and storing go on. It is safe to run again. See docs/backup.md. " +
             SETTINGS,
         )
         .option(
@@ -88,11 +88,13 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   ),
   scriptCommand("token", "Create a token for a local Weir", "dev/token.ts", (command) =>
     command
-      .description("Print a token for the Weir that weir start runs from this folder.")
+      .description(
+        "Print a JSON Web Token for the Weir that weir start runs from this folder, or for the WEIR_JWT_ settings if they have a shared secret. Elsewhere, use weir keys.",
+      )
       .option("--scope <scopes>", "comma-separated scopes (default: all)")
       .option("--sub <name>", "the subject (default: dev)")
       .option("--ttl <duration>", "the lifetime, such as 30m, 12h or 7d (default: 24h, at most 365d)")
-      .exitCodes({ 0: "the token was printed", 1: "an invalid value, or the key cannot be read" }),
+      .exitCodes({ 0: "the token was printed", 1: "an invalid value, or no secret to sign with" }),
   ),
   scriptCommand(
     "partition",

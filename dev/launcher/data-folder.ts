@@ -22,13 +22,18 @@ export const root: string = resolve(import.meta.dirname, "../..");
 /** The folder that relative paths in settings start from. */
 export const workingFolder: string = IS_CLONE ? root : process.cwd();
 
+/** The path of the data folder, which may not exist. */
+export function dataFolderPath(): string {
+  const wanted = process.env["WEIR_DEV_DATA_DIR"];
+  return resolve(workingFolder, wanted !== undefined && wanted !== "" ? wanted : ".weir");
+}
+
 /**
  * Returns the launcher's data folder: `WEIR_DEV_DATA_DIR`, or `.weir` in the working folder. Creates it if missing, and
  * throws a one-line error if it is not writable.
  */
 export function openDataFolder(): string {
-  const wanted = process.env["WEIR_DEV_DATA_DIR"];
-  const folder = resolve(workingFolder, wanted !== undefined && wanted !== "" ? wanted : ".weir");
+  const folder = dataFolderPath();
   const isNew = !existsSync(folder);
   const logs = join(folder, "log");
   const probe = join(folder, `.probe-${process.pid}`);

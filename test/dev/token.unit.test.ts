@@ -5,9 +5,11 @@ import { join } from "node:path";
 import { decodeJwt, jwtVerify } from "jose";
 import { afterAll, beforeAll, expect, it } from "vitest";
 
+import { loadConfig } from "#runtime/config.ts";
+import { silentLogger } from "#runtime/log.ts";
 import { readOrCreateSecret } from "../../dev/launcher/data-folder.ts";
-import { ALL_SCOPES } from "../../dev/token.ts";
-import { SCOPES } from "../../server/auth/scopes.ts";
+import { createJwtAuthenticate } from "../../server/auth/jwt.ts";
+import { createTokenKeys } from "../../server/auth/token-keys.ts";
 import { environment } from "./launcher.ts";
 
 let folder: string;
@@ -24,10 +26,6 @@ function token(...args: readonly string[]): { status: number | null; stdout: str
   const env = { ...environment(), WEIR_DEV_DATA_DIR: folder };
   return spawnSync(process.execPath, [entry, ...args], { env, encoding: "utf8" });
 }
-
-it("knows the server's scopes", () => {
-  expect(ALL_SCOPES).toEqual(SCOPES);
-});
 
 it("says when it creates a key, because a running Weir does not know that key", () => {
   rmSync(join(folder, "jwt-secret"), { force: true });
@@ -52,18 +50,39 @@ it("prints only a token, signed with the development key, by default with every 
   expect(statSync(join(folder, "jwt-secret")).mode & 0o777).toBe(0o600);
 });
 
-it("signs with the key from a sourced env file, but never with another issuer's key", async () => {
-  const secret = "of another folder, thirty-two bytes or more";
-  const signed = (issuer: string): string => {
-    const entry = join(import.meta.dirname, "../../dev/token.ts");
-    const own = { WEIR_JWT_ISSUER: issuer, WEIR_JWT_SECRET: secret, WEIR_DEV_DATA_DIR: folder };
-    return spawnSync(process.execPath, [entry], { env: { ...environment(), ...own }, encoding: "utf8" })
-      .stdout;
-  };
-  await expect(jwtVerify(signed("weir-dev").trim(), Buffer.from(secret))).resolves.toBeDefined();
-  await expect(jwtVerify(signed("https://login.example").trim(), Buffer.from(secret))).rejects.toThrow(
-    /signature/,
-  );
+function tokenWith(settings: Readonly<Record<string, string>>) {
+  const entry = join(import.meta.dirname, "../../dev/token.ts");
+  const env = { ...environment(), WEIR_DEV_DATA_DIR: folder, ...settings };
+  return spawnSync(process.execPath, [entry, "--scope", "events.read"], { env, encoding: "utf8" });
+}
+
+it.each([
+  { WEIR_JWT_ISSUER: "weir-dev" },
+  {
+    WEIR_JWT_ALGORITHM: "HS384",
+    WEIR_JWT_ISSUER: "https://login.example",
+    WEIR_JWT_AUDIENCE: "weir",
+    WEIR_JWT_SCOPE_CLAIMS: "access.roles",
+    WEIR_JWT_SCOPE_PREFIX: "weir/",
+  },
+])("prints a token that a server with a shared secret and %j accepts", async (own) => {
+  const settings = { ...own, WEIR_JWT_SECRET: "of another folder ".repeat(3) };
+  const { jwt } = loadConfig(["jwt"], { WEIR_JWT_ALGORITHM: "HS256", ...settings });
+  const keys = createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: silentLogger });
+  const caller = await createJwtAuthenticate({ ...jwt, keys })(`Bearer ${tokenWith(settings).stdout.trim()}`);
+  expect(caller).toMatchObject({ principal: "dev", scopes: new Set(["events.read"]) });
+});
+
+it("refuses where its token could not work, and points to API keys", () => {
+  for (const settings of [
+    { WEIR_JWT_ALGORITHM: "RS256", WEIR_JWT_ISSUER: "https://login.example" },
+    { WEIR_DATABASE_URL: "postgres://db/weir", WEIR_DEV_DATA_DIR: join(folder, "none") },
+  ])
+    expect(tokenWith(settings)).toMatchObject({
+      status: 1,
+      stdout: "",
+      stderr: expect.stringContaining("keys create ID --local") as string,
+    });
 });
 
 it("accepts scopes, a subject and a lifetime", () => {
