@@ -1,6 +1,9 @@
 import { parseArgs } from "node:util";
 
 import { freePort } from "../../dev/process/ports.ts";
+import { createTestDatabase } from "../../test/support/database.ts";
+import { createApiKey } from "../../test/support/keys.ts";
+import { startDurablePostgres } from "../../test/support/local-services.ts";
 import { runClient } from "../support/child-task.ts";
 // Import only the types, because this file is a program.
 import type { LoadOptions, LoadReport } from "./load-task.ts";
@@ -9,7 +12,7 @@ import { batchRequest, jsonRequest, protobufRequest, unaryRequest } from "./requ
 import { spreadOf, spreadOfAll } from "../support/statistics.ts";
 import { type BenchBroker, type BenchServer, openBroker, startServer, untilReady } from "../support/weir.ts";
 
-// `npm run bench -- ingest`: the rate, latency and cost of ingest, on servers that have no PostgreSQL.
+// `npm run bench -- ingest`: the rate, latency and cost of ingest, on servers that have no PostgreSQL unless they need keys.
 
 const CONNECTIONS = 32;
 const BATCH = 256;
@@ -54,6 +57,7 @@ const ROWS: Readonly<Record<string, (broker: BenchBroker, plan: Plan) => Promise
   "http-protobuf": (broker, plan) => measureSingles(broker, plan, "HTTP binding, protobuf", protobufRequest),
   connect: (broker, plan) => measureSingles(broker, plan, "Connect unary, protobuf", unaryRequest),
   "fast-path": compareFastPath,
+  "api-key": compareTokens,
   batch: measureBatches,
   processes: compareProcesses,
   memory: measureMemory,
@@ -95,6 +99,35 @@ async function compareFastPath(broker: BenchBroker, plan: Plan): Promise<void> {
     ratio: ratio === undefined ? "CPU unknown" : describeRatio(ratio),
     target: "≤ 90 %",
     isMet: ratio !== undefined && ratio.median <= 0.9,
+  });
+}
+
+/** Single events show the cost of a token best. The order alternates, so that neither token gets the warmer server. */
+async function compareTokens(broker: BenchBroker, plan: Plan): Promise<void> {
+  await using postgres = await startDurablePostgres();
+  await using database = await createTestDatabase(postgres.url);
+  const key = await createApiKey({ databaseUrl: database.url }, { scopes: ["events.write"] });
+  await using weir = await startServer(broker, { WEIR_DATABASE_URL: database.url });
+  const measure = (token: string): Promise<Load> =>
+    load(weir, { request: unaryRequest(token), connections: CONNECTIONS }, plan);
+  await measure(weir.token);
+  const rounds = [];
+  for (let round = 0; round < plan.rounds; round++)
+    rounds.push(
+      round % 2 === 0
+        ? { key: await measure(key), jwt: await measure(weir.token) }
+        : { jwt: await measure(weir.token), key: await measure(key) },
+    );
+  const describe = (loads: readonly Load[]): string =>
+    `${describeSpread(spreadOf(loads.map(({ perSecond }) => perSecond)))} events/s, ${describeCpu(loads.map(({ microsEach }) => microsEach))}`;
+  const ratio = spreadOf(rounds.map((each) => each.key.perSecond / each.jwt.perSecond));
+  printRow({
+    what: "CreateEvent with an API key; baseline: the same server with a JWT",
+    measured: describe(rounds.map((each) => each.key)),
+    baseline: describe(rounds.map((each) => each.jwt)),
+    ratio: describeRatio(ratio),
+    target: "≥ 95 %",
+    isMet: ratio.median >= 0.95,
   });
 }
 
