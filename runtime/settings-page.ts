@@ -41,6 +41,7 @@ const HIDDEN_USER_INFO = "://(hidden)@";
 
 function defaultOf(setting: Setting): string {
   if (setting.default !== undefined) return `default ${shown(setting.default)}`;
+  if (setting === SETTINGS.jwt.settings.algorithm) return "required for JSON Web Tokens";
   return setting.required === true ? "required" : "no default";
 }
 
@@ -102,6 +103,7 @@ function table(title: string, settings: readonly Setting[]): readonly string[] {
 }
 
 function defaultCell(setting: Setting): string {
+  if (setting === SETTINGS.jwt.settings.algorithm) return "required for JWTs";
   if (setting.required === true) return "**required**";
   if (setting.default === undefined) return "–";
   return setting.default === "" ? "(empty)" : `\`${setting.default}\``;
