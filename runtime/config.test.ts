@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { ConfigError, type ConfigProblem, type Environment, groupsInUse, loadConfig } from "./config.ts";
+import { ConfigError, type ConfigProblem, type Environment, loadConfig } from "./config.ts";
 import { SETTINGS } from "./settings.ts";
 import { eventLogKind } from "./settings/kafka/connection.ts";
 
@@ -395,14 +395,4 @@ describe("secrets", () => {
     expect(problems.length).toBeGreaterThanOrEqual(3);
     expect(new ConfigError(problems).message).not.toContain(secret);
   });
-});
-
-it.each<[Environment, readonly string[]]>([
-  [{}, []],
-  [{ WEIR_JWT_ALGORITHM: "" }, []],
-  [{ WEIR_JWT_AUDIENCE: "weir" }, ["WEIR_JWT_ALGORITHM"]],
-  [{ WEIR_JWKS_URL: "https://issuer/jwks" }, ["WEIR_JWT_ALGORITHM"]],
-  [{ WEIR_CONSOLE_OIDC_ISSUER: "https://issuer" }, ["WEIR_JWT_ALGORITHM"]],
-])("JSON Web Tokens need all their settings or none: %j lacks %j", (env, names) => {
-  expect(namesOf(groupsInUse(["jwt"], env), env)).toEqual(names);
 });

@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { type ApiKey, createWeirAdminClient, toApiJson } from "../../sdk/admin.ts";
-import { duration } from "../command/arguments.ts";
+import { duration, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { fromMillis } from "../command/duration.ts";
@@ -51,7 +51,7 @@ export function define(keys: WeirCommand): void {
       .option(
         "--scope <scopes>",
         "what it allows, such as events.write; comma-separated or repeated (default with --local: every scope)",
-        (text, previous: readonly string[] = []) => [...previous, ...text.trim().split(/[\s,]+/)],
+        repeated,
       )
       .option("--ttl <duration>", "how long it works, such as 90d (default: until it is deleted)", duration)
       .option("--description <text>", "your own note"),
@@ -91,7 +91,7 @@ async function createKey({ client, options, print }: Context<CreateOptions>, id:
   const expireTime = ttl === undefined ? undefined : fromMillis(Date.now() + ttl);
   const response = await client.createApiKey({
     apiKeyId: id,
-    apiKey: { scopes: [...scope], description, expireTime },
+    apiKey: { scopes: scope.flatMap((list) => list.trim().split(/[\s,]+/)), description, expireTime },
   });
   await print([response], `${response.secret}\n`);
   const key = response.apiKey!;

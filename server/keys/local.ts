@@ -3,6 +3,7 @@ import { deserialize, serialize } from "node:v8";
 import { create, type Message } from "@bufbuild/protobuf";
 import { Code, ConnectError, createContextValues, createHandlerContext } from "@connectrpc/connect";
 
+import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
@@ -26,8 +27,8 @@ interface LocalCall {
   readonly request: { readonly apiKey?: { scopes: readonly string[] } };
 }
 
-/** Whoever has the database's URL can do anything. */
-const CALLER = { principal: "weir keys --local", scopes: new Set(SCOPES), expiresAt: Infinity };
+/** Whoever has the database's URL can do anything. No token can have this principal. */
+const CALLER = { principal: WEIR_PRINCIPAL, scopes: new Set(SCOPES), expiresAt: Infinity };
 
 async function run({ method: name, request }: LocalCall): Promise<unknown> {
   const config = loadConfig(["database", "opensearch"]);

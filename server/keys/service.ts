@@ -84,7 +84,7 @@ export function createApiKeyService(options: ApiKeyServiceOptions): ServiceImpl<
 function readKey({ apiKeyId: id, apiKey = create(ApiKeySchema) }: CreateApiKeyRequest): Omit<NewKey, "hash"> {
   const violations = createViolationCollector();
   const invalid = (field: string, description: string): void =>
-    void violations.add(field, "INVALID_REQUEST", description);
+    violations.add(field, "INVALID_REQUEST", description);
   const { description, expireTime } = apiKey;
   if (!isApiKeyId(id))
     invalid(

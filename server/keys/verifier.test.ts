@@ -43,12 +43,12 @@ async function start(first = LOADED) {
     load,
     verifier,
     send,
-    async outcome(access: Access, token?: string) {
+    outcome: async (access: Access, token?: string) => {
       const sent = send(access, token);
       await vi.advanceTimersByTimeAsync(6_000);
       return sent;
     },
-    open(access: Access): AbortSignal {
+    open: (access: Access): AbortSignal => {
       const call = new AbortController();
       verifier.watch(key, access, { signal: call.signal, abort: (reason) => call.abort(reason) });
       return call.signal;

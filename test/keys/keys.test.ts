@@ -215,7 +215,7 @@ test("without JWT settings, a server rejects every JWT and says how to create th
     { name: "apiKeys/admin", scopes: SCOPES },
   ]);
   expect(await sql(bare, "select principal, resource, result from admin.audit_entry")).toEqual([
-    { principal: "weir keys --local", resource: "apiKeys/admin", result: "OK" },
+    { principal: "weir:system", resource: "apiKeys/admin", result: "OK" },
   ]);
   expect((await httpRejectionOf(await postEvent(bare, await weir.token()))).message).not.toContain("--local");
 });
