@@ -76,7 +76,17 @@ console.log(JSON.stringify([
     "events/%2Fshop:1",
     "not Weir's",
     expect.any(Number),
-    ["accounting", "audit", "consumers", "deadLetters", "erasures", "outboxes", "overview", "status"],
+    [
+      "accounting",
+      "apiKeys",
+      "audit",
+      "consumers",
+      "deadLetters",
+      "erasures",
+      "outboxes",
+      "overview",
+      "status",
+    ],
     ["TailError", "createWeirTailClient"],
   ]);
 });
