@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type Receiver, startReceiver } from "../../deliveries/receiver.ts";
-import { createApiKey } from "../../support/keys.ts";
 import { createTenantClients } from "../../support/tenants.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { publish, sql } from "../dead-letters/poison.ts";
@@ -298,13 +297,6 @@ describe("buf curl", () => {
       });
     });
   }
-
-  it("calls with an API key", async () => {
-    const secret = await createApiKey(weir, { id: "own" });
-    expect(await curl(["--reflect"], CURRENT_KEY, {}, secret)).toMatchObject({
-      apiKey: { name: "apiKeys/own" },
-    });
-  });
 
   it("calls with a tenant token", async () => {
     const { token: secret } = await createTenantClients(weir, "globex");

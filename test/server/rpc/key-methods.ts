@@ -3,7 +3,7 @@ import { type MethodCase } from "./delivery-methods.ts";
 const SERVICE = "weir.admin.v1.ApiKeyService";
 const apiKey = { scopes: ["events.write"], description: "from buf" };
 
-/** The method that only an API key can call. */
+/** The method that only an API key can call. test/keys/ covers it. */
 export const CURRENT_KEY: string = `${SERVICE}/GetCurrentApiKey`;
 
 /** The other methods of ApiKeyService, for a server without keys. */
