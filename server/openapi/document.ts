@@ -74,7 +74,9 @@ export function describeApi({ methods, routes, tenantsOnly }: ServedApi): OpenAp
         token: {
           type: "http",
           scheme: "bearer",
-          description: tenantsOnly ? "A tenant token." : "A token with the scope that the operation names.",
+          description: tenantsOnly
+            ? "A tenant token."
+            : "An API key or a JWT with the scope that the operation names.",
         },
       },
       responses,

@@ -44,6 +44,7 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
   ExtendLeases: LEASES,
   CreateTenantToken: { parent: "tenants/TENANT", ttl: "3600s" },
   UpdateTenant: { tenant: { name: "tenants/TENANT", displayName: "Globex Ltd" }, updateMask: "displayName" },
+  CreateApiKey: { apiKeyId: "ID", apiKey: { scopes: ["events.write"] } },
   RestartConsumer: { name: "consumers/GROUP", stored: {} },
   ResolveDeadLetters: { all: true },
   RequeueOutboxEntries: POISONED,

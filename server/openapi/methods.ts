@@ -43,7 +43,9 @@ export function describeMethod(method: DescMethod, schemas: Schemas, tenantsOnly
   return {
     operationId: method.name,
     tags: [method.parent.name],
-    summary: method.name.replaceAll(/\B[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`),
+    summary: method.name
+      .replaceAll(/\B[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)
+      .replace(" api ", " API "),
     description: paragraphs(commentOn(method.parent, method), !isUnary && FRAMES, access.join(" ").trim()),
     security: [{ token: scopes }],
     requestBody: { required: true, content: contentOf(method.input) },

@@ -77,13 +77,18 @@ const attributes = { time: { ceTimestamp: new Date().toISOString() } };
 const published = await weir.createEvent({
   event: { specVersion: "1.0", id: "rpc", source: "/generated", type: "com.acme.tried", attributes },
 });
+await weir.publishCloudEvent(
+  { specversion: "1.0", id: "http", source: "/generated", type: "com.acme.tried", time: new Date().toISOString() },
+  {},
+  { headers: { "content-type": "application/cloudevents+json" } },
+);
 
 let names: (string | undefined)[] = [];
-for (let tries = 0; names.length === 0 && tries < 600; tries++) {
+for (let tries = 0; names.length < 2 && tries < 600; tries++) {
   await sleep(100);
   names = (await weir.searchEvents({ filter: 'source = "/generated"' })).events?.map(({ name }) => name) ?? [];
 }
-console.log(JSON.stringify({ lease: created.subscription?.pull?.lease, stage: published.receipt?.stage, names }));
+console.log(JSON.stringify({ lease: created.subscription?.pull?.lease, stage: published.receipt?.stage, names: names.sort() }));
 `;
 
 it("gives oazapfts a typed client that creates a subscription, publishes and searches", async () => {
@@ -96,7 +101,7 @@ it("gives oazapfts a typed client that creates a subscription, publishes and sea
   expect(JSON.parse((await sh("node main.js")).toString())).toEqual({
     lease: "45s",
     stage: "STAGE_ACCEPTED",
-    names: ["events/%2Fgenerated:rpc"],
+    names: ["events/%2Fgenerated:http", "events/%2Fgenerated:rpc"],
   });
 }, 120_000);
 
