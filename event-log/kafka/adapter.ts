@@ -1,9 +1,9 @@
 import { type Logger } from "#runtime/log.ts";
 
 import { type ConnectionOptions } from "./connection.ts";
-import { type Fetched } from "./consumer/partition-reader.ts";
+import { type Member, type MembershipOptions } from "../consumer/member.ts";
+import { type Fetched } from "../consumer/partition-reader.ts";
 import { type OutgoingRecord, type TopicPartition } from "../log.ts";
-import { type Topic } from "../topics.ts";
 import { type KafkaAdmin } from "./admin/kafka-admin.ts";
 
 /** The part that each client library implements. All other Kafka code is shared between the libraries. */
@@ -77,37 +77,9 @@ export class TopicMissingError extends Error {
   }
 }
 
-/** Options for a consumer group member. */
-export interface MemberOptions {
+/** Options for a consumer group member, and its brokers. */
+export interface MemberOptions extends MembershipOptions {
   readonly connection: ConnectionOptions;
-  readonly group: string;
-  readonly topic: Pick<Topic, "name" | "maxMessageBytes">;
-  readonly log: Logger;
-  /** How long the client may be unresponsive before the membership fails, in milliseconds. */
-  readonly stuckMs: number;
-  /**
-   * Called with the complete new assignment and the broker-assigned member id. A partition is not fetched until `seek`
-   * and `resume` are called for it.
-   */
-  readonly onAssigned: (partitions: readonly number[], memberId: string) => void;
-  /** Called when the member loses all its partitions. */
-  readonly onLost: () => void;
-  /** Called with each fetch result. Return true to advance the fetch position past it. */
-  readonly onFetched: (partition: number, fetched: Fetched) => boolean;
-}
-
-/** One membership of a consumer group. Disposing leaves the group. */
-export interface Member extends AsyncDisposable {
-  /**
-   * Joins the group and consumes. Resolves, without leaving the group, when the signal is aborted. Rejects if the
-   * membership fails.
-   */
-  consume(signal: AbortSignal): Promise<void>;
-  seek(partition: number, offset: bigint): void;
-  pause(partition: number): void;
-  resume(partition: number): void;
-  /** Commits offsets of partitions that have been fetched. */
-  commit(offsets: ReadonlyMap<number, bigint>): Promise<void>;
 }
 
 /** The replica assignment of a topic, as broker ids. */

@@ -1,6 +1,6 @@
 import { type Adapter, type AdminSessionOptions } from "./adapter.ts";
 import { createAdmin } from "./admin/admin.ts";
-import { createConsumer, type KafkaConsumerOptions } from "./consumer/consumer.ts";
+import { createConsumer, type KafkaConsumerOptions } from "./consumer.ts";
 import { type Consumer, type Producer } from "../log.ts";
 import { type KafkaAdmin } from "./admin/kafka-admin.ts";
 import { createProducer, type KafkaProducerOptions } from "./producer/producer.ts";

@@ -7,13 +7,13 @@ import { silentLogger } from "#runtime/log.ts";
 import { describeDeviation, type Deviation, essentialConfig } from "./admin/topic-config.ts";
 import { findTopics, type FoundTopic, replicationForNewTopics } from "./admin/topics.ts";
 import { loadKafkaClient } from "./client.ts";
-import { errorText } from "./errors.ts";
+import { errorText } from "../errors.ts";
 import { bearerToken } from "./login/bearer.ts";
 import type { Inspector, Right } from "./platformatic/inspector.ts";
 import { type UsedLog } from "../log.ts";
 import { deliveryTopicLayouts, type TopicLayout, topicTable } from "../topics.ts";
 import { type KafkaAdmin } from "./admin/kafka-admin.ts";
-import { within } from "./waiting.ts";
+import { within } from "../waiting.ts";
 
 /** The groups of settings that {@link diagnoseKafka} reads. */
 export type KafkaDiagnosisSettings = Pick<

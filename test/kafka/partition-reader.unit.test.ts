@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 
 import { silentLogger } from "../support/logger.ts";
-import { createPartitionReader } from "#event-log/kafka/consumer/partition-reader.ts";
+import { createPartitionReader } from "#event-log/consumer/partition-reader.ts";
 import { type ReceivedRecord } from "#event-log/log.ts";
 
 test("a fetch with more records than a function call accepts arguments is delivered in full", async () => {

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Adapter } from "#event-log/kafka/adapter.ts";
 import { type KafkaClient } from "#event-log/kafka/client.ts";
-import { createConsumer } from "#event-log/kafka/consumer/consumer.ts";
+import { createConsumer } from "#event-log/kafka/consumer.ts";
 import { adapter as kafkajs } from "#event-log/kafka/kafkajs/adapter.ts";
 import { adapter as platformatic } from "#event-log/kafka/platformatic/adapter.ts";
 

@@ -1,8 +1,9 @@
 import { type Adapter, type AdminSession, type AdminSessionOptions, TopicMissingError } from "../adapter.ts";
-import { errorText, KafkaError } from "../errors.ts";
-import { type Fetched } from "../consumer/partition-reader.ts";
+import { errorText } from "../../errors.ts";
+import { KafkaError } from "../errors.ts";
+import { type Fetched } from "../../consumer/partition-reader.ts";
 import { type ReceivedRecord, type TopicPartition } from "../../log.ts";
-import { within } from "../waiting.ts";
+import { within } from "../../waiting.ts";
 import { type KafkaAdmin } from "./kafka-admin.ts";
 import { defaultMinInSync, MIN_IN_SYNC, retentionOf } from "./topic-config.ts";
 

@@ -1,5 +1,6 @@
 import { type TopicReplicas } from "../adapter.ts";
-import { errorText, isRefusal } from "../errors.ts";
+import { errorText } from "../../errors.ts";
+import { isRefusal } from "../errors.ts";
 import { type TopicDescription } from "./kafka-admin.ts";
 
 /** Describes topics from their replicas and configs. A topic whose configs the brokers refuse to report has none. */

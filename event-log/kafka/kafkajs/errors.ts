@@ -1,4 +1,4 @@
-import { rootCause } from "../errors.ts";
+import { rootCause } from "../../errors.ts";
 
 /** The protocol name of a broker error, such as "UNKNOWN_TOPIC_OR_PARTITION". */
 export function protocolError(error: unknown): string | undefined {

@@ -1,6 +1,6 @@
 import type { Batch, KafkaMessage } from "kafkajs";
 
-import { type Fetched } from "../consumer/partition-reader.ts";
+import { type Fetched } from "../../consumer/partition-reader.ts";
 import { type ReceivedRecord, type RecordHeader } from "../../log.ts";
 
 /** Converts a kafkajs batch, which excludes control records and aborted transactions. */

@@ -1,8 +1,9 @@
 import type { Consumer as KafkaConsumer, EachBatchPayload } from "kafkajs";
 
-import { inconsistentGroup, type Member, MEMBERSHIP, type MemberOptions } from "../adapter.ts";
+import { type Member } from "../../consumer/member.ts";
+import { inconsistentGroup, MEMBERSHIP, type MemberOptions } from "../adapter.ts";
 import { KafkaError } from "../errors.ts";
-import { within } from "../waiting.ts";
+import { within } from "../../waiting.ts";
 import { createClient } from "./client.ts";
 import { protocolError } from "./errors.ts";
 import { toFetched } from "./fetched.ts";

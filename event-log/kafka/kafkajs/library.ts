@@ -2,7 +2,7 @@ import { createRequire } from "node:module";
 
 import type { Batch, Kafka } from "kafkajs";
 
-import { createAbortedFilter } from "../consumer/aborted-transactions.ts";
+import { createAbortedFilter } from "../aborted-transactions.ts";
 import { type OutgoingHeader } from "../../log.ts";
 import { addCodecs } from "./codecs.ts";
 

@@ -6,7 +6,7 @@ import {
   type ProduceSessionOptions,
   TopicMissingError,
 } from "../adapter.ts";
-import { rootCause } from "../errors.ts";
+import { rootCause } from "../../errors.ts";
 import { type OutgoingRecord } from "../../log.ts";
 import { type Client, createClient } from "./client.ts";
 import { protocolError } from "./errors.ts";

@@ -1,7 +1,7 @@
 import type { Kafka } from "kafkajs";
 
 import { TopicMissingError } from "../adapter.ts";
-import { type Fetched } from "../consumer/partition-reader.ts";
+import { type Fetched } from "../../consumer/partition-reader.ts";
 import { type LogRange, type TopicPartition } from "../../log.ts";
 import { protocolError } from "./errors.ts";
 import { toFetched } from "./fetched.ts";

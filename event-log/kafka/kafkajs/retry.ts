@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { MEMBERSHIP } from "../adapter.ts";
-import { backoff } from "../waiting.ts";
+import { backoff } from "../../waiting.ts";
 import { protocolError } from "./errors.ts";
 import { type Cluster } from "./library.ts";
 

@@ -1,6 +1,6 @@
 import { type IamLogin, type OAuthLogin } from "#runtime/settings/kafka/login.ts";
 
-import { within } from "../waiting.ts";
+import { within } from "../../waiting.ts";
 import { requestOAuthToken } from "./oauth.ts";
 import { createTokenCache, type Token } from "./token-cache.ts";
 

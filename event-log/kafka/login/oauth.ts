@@ -1,7 +1,7 @@
 import { readText } from "#runtime/http.ts";
 import { type OAuthLogin } from "#runtime/settings/kafka/login.ts";
 
-import { errorText } from "../errors.ts";
+import { errorText } from "../../errors.ts";
 import { type Token } from "./token-cache.ts";
 
 const MAX_RESPONSE_BYTES = 256 * 1024;

@@ -1,4 +1,4 @@
-import { within } from "../waiting.ts";
+import { within } from "../../waiting.ts";
 
 /** An access token, and how long it is valid from now, in milliseconds. */
 export interface Token {

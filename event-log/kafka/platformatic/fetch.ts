@@ -13,7 +13,7 @@ import {
   type Reader,
 } from "@platformatic/kafka";
 
-import { type AbortedTransaction } from "../consumer/aborted-transactions.ts";
+import { type AbortedTransaction } from "../aborted-transactions.ts";
 import { KafkaError } from "../errors.ts";
 import { getApi } from "./library.ts";
 

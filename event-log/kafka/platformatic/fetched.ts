@@ -1,5 +1,5 @@
-import { createAbortedFilter } from "../consumer/aborted-transactions.ts";
-import { type Fetched } from "../consumer/partition-reader.ts";
+import { createAbortedFilter } from "../aborted-transactions.ts";
+import { type Fetched } from "../../consumer/partition-reader.ts";
 import { type ReceivedRecord, type TopicPartition } from "../../log.ts";
 import { readBatches } from "./batch-reader.ts";
 import { type FetchedPartition } from "./fetch.ts";

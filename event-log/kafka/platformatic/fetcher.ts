@@ -2,7 +2,7 @@ import { type Base } from "@platformatic/kafka";
 
 import { MEMBERSHIP, type MemberOptions, TopicMissingError } from "../adapter.ts";
 import { KafkaError } from "../errors.ts";
-import { backoff, pause } from "../waiting.ts";
+import { backoff, pause } from "../../waiting.ts";
 import { clientOptions, openPool } from "./client.ts";
 import {
   type FetchApi,

@@ -1,14 +1,9 @@
 import { Consumer, type offsetCommitV9 } from "@platformatic/kafka";
 
-import {
-  inconsistentGroup,
-  type Member,
-  MEMBERSHIP,
-  type MemberOptions,
-  TopicMissingError,
-} from "../adapter.ts";
+import { type Member } from "../../consumer/member.ts";
+import { inconsistentGroup, MEMBERSHIP, type MemberOptions, TopicMissingError } from "../adapter.ts";
 import { KafkaError } from "../errors.ts";
-import { within } from "../waiting.ts";
+import { within } from "../../waiting.ts";
 import { clientOptions, ownSockets } from "./client.ts";
 import { isProtocolError, unknownTopic } from "./errors.ts";
 import { createFetcher } from "./fetcher.ts";

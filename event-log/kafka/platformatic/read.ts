@@ -2,7 +2,7 @@ import { type Base, protocolErrorsCodesById } from "@platformatic/kafka";
 
 import { MEMBERSHIP } from "../adapter.ts";
 import { type ConnectionOptions } from "../connection.ts";
-import { type Fetched } from "../consumer/partition-reader.ts";
+import { type Fetched } from "../../consumer/partition-reader.ts";
 import { type TopicPartition } from "../../log.ts";
 import { KafkaError } from "../errors.ts";
 import { clientOptions, openPool } from "./client.ts";

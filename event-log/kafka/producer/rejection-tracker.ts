@@ -1,7 +1,7 @@
 import { type Logger } from "#runtime/log.ts";
 
 import { type ProduceError } from "./produce-errors.ts";
-import { type PendingRecord } from "./pending-record.ts";
+import { type PendingRecord } from "../../producer/pending-record.ts";
 
 /** Detects a broker that responds but rejects every record, an outage that no other health check sees. */
 export interface RejectionTracker {

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { KafkaError } from "./errors.ts";
+import { EventLogError } from "./errors.ts";
 
-/** Awaits `work`, but rejects with a KafkaError on timeout or abort. `work` itself is not cancelled. */
+/** Awaits `work`, but rejects with an EventLogError on timeout or abort. `work` itself is not cancelled. */
 export async function within<T>(
   ms: number,
   what: string,
@@ -9,8 +9,8 @@ export async function within<T>(
   signal?: AbortSignal,
 ): Promise<T> {
   const late = Promise.withResolvers<never>();
-  const onAbort = (): void => late.reject(new KafkaError(`${what} was cancelled`));
-  const timer = setTimeout(() => late.reject(new KafkaError(`${what}: no response within ${ms} ms`)), ms);
+  const onAbort = (): void => late.reject(new EventLogError(`${what} was cancelled`));
+  const timer = setTimeout(() => late.reject(new EventLogError(`${what}: no response within ${ms} ms`)), ms);
   if (signal?.aborted) onAbort();
   signal?.addEventListener("abort", onAbort);
   try {

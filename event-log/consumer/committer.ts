@@ -1,6 +1,6 @@
 import { type Logger } from "#runtime/log.ts";
 
-import { type Member } from "../adapter.ts";
+import { type Member } from "./member.ts";
 
 /** Commits the offsets of one assignment. Failures are logged. */
 export interface Committer {

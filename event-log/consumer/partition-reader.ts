@@ -1,6 +1,6 @@
 import { type Logger } from "#runtime/log.ts";
 
-import { type ConsumerHandler, type LogRange, type ReceivedRecord, type TopicPartition } from "../../log.ts";
+import { type ConsumerHandler, type LogRange, type ReceivedRecord, type TopicPartition } from "../log.ts";
 import { backoff, pause } from "../waiting.ts";
 
 /** The result of one fetch for one partition. */

@@ -1,22 +1,13 @@
 import { type Logger } from "#runtime/log.ts";
 
-import { type Adapter, type Member } from "../adapter.ts";
-import { createAdmin } from "../admin/admin.ts";
-import { type ConnectionOptions } from "../connection.ts";
-import { errorText, KafkaError } from "../errors.ts";
+import { errorText, EventLogError } from "../errors.ts";
 import { countPartitions, waitForAddedPartitions } from "./added-partitions.ts";
 import { type Committer, createCommitter } from "./committer.ts";
+import { type ConsumerAdmin, type ConsumerBackend, type Member } from "./member.ts";
 import { createPartitionReader, type PartitionReader, type Source } from "./partition-reader.ts";
-import { type Consumer, type ConsumerOptions, type LogRange } from "../../log.ts";
-import { type KafkaAdmin } from "../admin/kafka-admin.ts";
+import { type Consumer, type ConsumerOptions, type LogRange } from "../log.ts";
 import { backoff, pause, within } from "../waiting.ts";
 import { createWatchdog, type Watchdog } from "./watchdog.ts";
-
-/** Options for a consumer, and its brokers. */
-export interface KafkaConsumerOptions extends ConsumerOptions {
-  readonly connection: ConnectionOptions;
-  readonly log: Logger;
-}
 
 /** How long shutdown waits for an aborted handler before leaving the group anyway. */
 const ABORT_GRACE_MS = 5_000;
@@ -27,12 +18,12 @@ const STABLE_MS = 60_000;
  * Creates a consumer group member. Partitions are independent: while the handler is busy or backing off for one, the
  * others continue and so do heartbeats.
  */
-export function createConsumer(
-  adapter: Pick<Adapter, "openMember" | "openAdminSession">,
-  options: KafkaConsumerOptions,
+export function createGroupConsumer(
+  backend: ConsumerBackend,
+  options: ConsumerOptions,
+  parentLog: Logger,
 ): Consumer {
   const {
-    connection,
     group,
     topic,
     handler,
@@ -41,7 +32,7 @@ export function createConsumer(
     drainMs = 10_000,
     stuckMs = 60_000,
   } = options;
-  const log = options.log.scope("kafka.consumer", { group, topic: topic.name });
+  const log = parentLog.scope("consumer", { group, topic: topic.name });
   /** The most recent reader of each partition. A new reader waits for its predecessor to end. */
   const readers = new Map<number, PartitionReader>();
   let owned: readonly PartitionReader[] = [];
@@ -104,15 +95,18 @@ export function createConsumer(
    * Runs one membership until it is stopped or the topic gains partitions. Resolves after running handlers have
    * drained.
    */
-  async function runMembership(stopped: AbortSignal, admin: KafkaAdmin, watchdog: Watchdog): Promise<void> {
+  async function runMembership(
+    stopped: AbortSignal,
+    admin: ConsumerAdmin,
+    watchdog: Watchdog,
+  ): Promise<void> {
     // Counted before joining, so that the assignment covers at least this many partitions.
     const known = await countPartitions(admin, topic.name, stopped);
     if (stopped.aborted) return;
     const logRange = createLogRanges(admin, group, topic.name);
     const rejoin = new AbortController();
     const signal = AbortSignal.any([stopped, rejoin.signal]);
-    await using member: Member = adapter.openMember({
-      connection,
+    await using member: Member = backend.openMember({
       group,
       topic,
       log,
@@ -141,7 +135,7 @@ export function createConsumer(
   }
 
   async function run(signal: AbortSignal): Promise<void> {
-    await using admin = createAdmin(adapter, { connection, log: options.log });
+    await using admin = backend.openAdmin();
     const watchdog = createWatchdog({ stuckMs, logRanges: () => admin.logRanges(topic.name) });
     let failures = 0;
     while (!signal.aborted) {
@@ -195,9 +189,9 @@ async function endsWithin(work: Promise<unknown>, ms: number): Promise<boolean> 
 type LogRanges = (partition: number) => Promise<LogRange>;
 
 /** Looks up a partition's offset range. Concurrent lookups share one request. */
-function createLogRanges(admin: KafkaAdmin, group: string, topic: string): LogRanges {
+function createLogRanges(admin: ConsumerAdmin, group: string, topic: string): LogRanges {
   let pending:
-    | Promise<[Awaited<ReturnType<KafkaAdmin["logRanges"]>>, ReadonlyMap<number, bigint>]>
+    | Promise<[Awaited<ReturnType<ConsumerAdmin["logRanges"]>>, ReadonlyMap<number, bigint>]>
     | undefined;
   return async (partition) => {
     pending ??= Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]).finally(() => {
@@ -205,7 +199,7 @@ function createLogRanges(admin: KafkaAdmin, group: string, topic: string): LogRa
     });
     const [ranges, committed] = await pending;
     const range = ranges.get(partition);
-    if (range === undefined) throw new KafkaError(`topic ${topic} no longer has partition ${partition}`);
+    if (range === undefined) throw new EventLogError(`topic ${topic} no longer has partition ${partition}`);
     return { ...range, committed: committed.get(partition) };
   };
 }

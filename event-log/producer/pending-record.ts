@@ -1,6 +1,6 @@
 import { BATCH_OVERHEAD } from "#core/record-size.ts";
 
-import { type OutgoingRecord, type PublishResult } from "../../log.ts";
+import { type OutgoingRecord, type PublishResult } from "../log.ts";
 
 /** A record between `publish` and its result. */
 export interface PendingRecord {

@@ -1,6 +1,6 @@
 import { type PartitionReader } from "./partition-reader.ts";
-import { type LogRange } from "../../log.ts";
-import { KafkaError } from "../errors.ts";
+import { type LogRange } from "../log.ts";
+import { EventLogError } from "../errors.ts";
 import { pause } from "../waiting.ts";
 
 /** Options for a watchdog. */
@@ -14,7 +14,7 @@ export interface WatchdogOptions {
 /** Detects stalled fetching. One watchdog spans all of a consumer's memberships. */
 export interface Watchdog {
   /**
-   * Rejects with a KafkaError if a reader has fetched nothing for too long despite unread records, or if the topic was
+   * Rejects with an EventLogError if a reader has fetched nothing for too long despite unread records, or if the topic was
    * recreated. Resolves when the signal is aborted. Unresponsive brokers are ignored here, because failing heartbeats
    * detect them.
    */
@@ -64,7 +64,7 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
     for (const { partition, topicId } of readers) {
       const now = ranges?.get(partition.partition)?.topicId;
       if (topicId !== undefined && now !== undefined && now !== topicId)
-        throw new KafkaError(`topic ${partition.topic} was recreated, so its old offsets are invalid`);
+        throw new EventLogError(`topic ${partition.topic} was recreated, so its old offsets are invalid`);
     }
   }
 
@@ -83,7 +83,7 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
           const before = strikes.get(partition);
           strikes.set(partition, { offset, count: before?.offset === offset ? before.count + 1 : 1 });
           const seconds = Math.round((performance.now() - since) / 1_000);
-          throw new KafkaError(
+          throw new EventLogError(
             `${topic} partition ${partition}: nothing fetched at offset ${offset} for ${seconds} s although the log has more records`,
           );
         }

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 
-import { KafkaError } from "../errors.ts";
+import { EventLogError } from "../errors.ts";
 import { type PartitionReader } from "./partition-reader.ts";
 import { createWatchdog } from "./watchdog.ts";
 
@@ -24,6 +24,6 @@ test("time spent blocked by an open transaction does not count as a stall", asyn
     },
   });
   const { signal } = new AbortController();
-  await expect(watchdog.watch(() => [reader], signal)).rejects.toThrow(KafkaError);
+  await expect(watchdog.watch(() => [reader], signal)).rejects.toThrow(EventLogError);
   expect(checks).toBe(blockedChecks + 4);
 });

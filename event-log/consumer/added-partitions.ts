@@ -1,12 +1,12 @@
-import { type KafkaAdmin } from "../admin/kafka-admin.ts";
+import { type ConsumerAdmin } from "./member.ts";
 import { pause, within } from "../waiting.ts";
 
 /** How often the topic's partitions are counted. No shorter than the time for which a client caches metadata. */
 const CHECK_INTERVAL_MS = 5_000;
 
-/** Returns a topic's partition count, or 0 if the brokers do not report it promptly or the signal is aborted. */
+/** Returns a topic's partition count, or 0 if the log does not report it promptly or the signal is aborted. */
 export async function countPartitions(
-  admin: Pick<KafkaAdmin, "partitionCount">,
+  admin: Pick<ConsumerAdmin, "partitionCount">,
   topic: string,
   signal: AbortSignal,
 ): Promise<number> {
@@ -14,11 +14,11 @@ export async function countPartitions(
 }
 
 /**
- * Resolves with the partition count once it exceeds `known`, or with undefined when the signal is aborted. Brokers do
+ * Resolves with the partition count once it exceeds `known`, or with undefined when the signal is aborted. A log does
  * not rebalance a group when its topic grows, so a member must notice that and rejoin.
  */
 export async function waitForAddedPartitions(
-  admin: Pick<KafkaAdmin, "partitionCount">,
+  admin: Pick<ConsumerAdmin, "partitionCount">,
   topic: string,
   known: number,
   signal: AbortSignal,

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { finishAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
-import { type PublishResult } from "../../log.ts";
+import { type PublishResult } from "../log.ts";
 
 function pendingRecord(
   partition: number,
