@@ -34,6 +34,11 @@ export interface EventLog extends AsyncDisposable {
    * @throws EventLogError. The caller should retry.
    */
   createMissingTopics(topics: readonly TopicLayout[]): Promise<ReadonlyMap<string, number>>;
+  /**
+   * Deletes the records of `topics` that are older than their retention, but no events beyond the committed offsets of `group`.
+   * Absent if the log deletes records by itself. Safe to run from several processes at once.
+   */
+  readonly applyRetention?: (group: string, signal: AbortSignal) => Promise<void>;
 }
 
 /** What the database knows about an events topic that its workers have read. */

@@ -1,27 +1,45 @@
 // The one place that chooses an implementation of the event log.
+import { type Listener } from "#postgres/db/listener.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { type Logger } from "#runtime/log.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 import { diagnoseKafka, loadKafkaLibraries } from "./kafka/diagnose.ts";
 import { openKafkaLog } from "./kafka/index.ts";
 import { type EventLog, type UsedLog } from "./log.ts";
+import { diagnosePostgresLog } from "./postgres/diagnose.ts";
+import { openPostgresLog } from "./postgres/index.ts";
+import { topicsOf } from "./topics.ts";
 
 /** The groups of settings that {@link openEventLog} reads. */
-export const LOG_SETTINGS = ["kafka", "topics"] as const;
+export const LOG_SETTINGS = ["kafka", "topics", "database"] as const;
 /** The groups of settings that {@link diagnoseEventLog} reads. */
-export const LOG_DIAGNOSIS_SETTINGS = ["kafka", "topics", "deliveryTopics", "delivery", "workers"] as const;
+export const LOG_DIAGNOSIS_SETTINGS = [
+  "kafka",
+  "topics",
+  "database",
+  "deliveryTopics",
+  "delivery",
+  "workers",
+] as const;
 
 type LogConfig = Pick<Config, (typeof LOG_SETTINGS)[number]>;
 
-/** Opens the installation's event log. Succeeds while the log is unavailable. */
-export function openEventLog(config: LogConfig, log: Logger): Promise<EventLog> {
-  return openKafkaLog(config, log);
+/**
+ * Opens the installation's event log. Succeeds while the log is unavailable.
+ *
+ * @param listener the process's connection for notifications from Weir's database, if it has one and consumes.
+ */
+export async function openEventLog(config: LogConfig, log: Logger, listener?: Listener): Promise<EventLog> {
+  return eventLogKind(config) === "kafka"
+    ? openKafkaLog(config, log)
+    : openPostgresLog(config, topicsOf(config), log, listener);
 }
 
 /** Loads the libraries that {@link diagnoseEventLog} needs. That blocks the event loop, for seconds on a busy machine. */
-export function loadEventLogLibraries(config: LogConfig): Promise<void> {
-  return loadKafkaLibraries(config);
+export async function loadEventLogLibraries(config: LogConfig): Promise<void> {
+  if (eventLogKind(config) === "kafka") await loadKafkaLibraries(config);
 }
 
 /** Runs the log's checks for `weir doctor`, within a time limit. Changes nothing. */
@@ -29,5 +47,5 @@ export function diagnoseEventLog(
   config: Pick<Config, (typeof LOG_DIAGNOSIS_SETTINGS)[number]>,
   used?: UsedLog,
 ): Promise<readonly Finding[]> {
-  return diagnoseKafka(config, used);
+  return eventLogKind(config) === "kafka" ? diagnoseKafka(config, used) : diagnosePostgresLog(config);
 }

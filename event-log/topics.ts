@@ -1,5 +1,7 @@
 import { DELIVERY_TOPICS, type DeliveryTopic } from "#core/deliveries/change-events.ts";
 import { type Config } from "#runtime/config.ts";
+import { OperatorError } from "#runtime/service.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 
 const DAY_MS = 86_400_000;
@@ -21,7 +23,17 @@ export interface Topic extends TopicLayout {
   readonly isRetentionExplicit: boolean;
 }
 
-/** Returns the definitions of the events and dead-letter topics. */
+/** The topics of the log in PostgreSQL. No Kafka topic can have such a name, so a position always says which log it is in. */
+export const POSTGRES_TOPICS = { events: "postgres~events", deadLetters: "postgres~dead-letters" } as const;
+
+/** Returns the events and dead-letter topics of the log that a configuration means. */
+export function topicsOf(
+  config: Pick<Config, "kafka" | "topics">,
+): readonly [events: Topic, deadLetters: Topic] {
+  return topicTable({ ...config.topics, ...(eventLogKind(config) === "postgres" && POSTGRES_TOPICS) });
+}
+
+/** Returns the definitions of the events and dead-letter topics, under the names in the settings. */
 export function topicTable(settings: TopicsConfig): readonly [events: Topic, deadLetters: Topic] {
   return [
     {
@@ -45,12 +57,26 @@ export function topicTable(settings: TopicsConfig): readonly [events: Topic, dea
   ];
 }
 
-/** The delivery topics that are turned on. */
+/**
+ * The delivery topics that are turned on. Without Kafka there are none, because nobody could read them.
+ *
+ * @throws OperatorError if one is set without Kafka.
+ */
 export function deliveryTopicLayouts({
+  kafka,
   topics,
   deliveryTopics,
   delivery,
-}: Pick<Config, "topics" | "deliveryTopics" | "delivery">): ReadonlyMap<DeliveryTopic, TopicLayout> {
+}: Pick<Config, "kafka" | "topics" | "deliveryTopics" | "delivery">): ReadonlyMap<
+  DeliveryTopic,
+  TopicLayout
+> {
+  if (eventLogKind({ kafka }) === "postgres") {
+    if (deliveryTopics.named.length === 0) return new Map();
+    throw new OperatorError(
+      `The delivery topics need Kafka, but the event log is in PostgreSQL. Unset ${deliveryTopics.named.join(" and ")}.`,
+    );
+  }
   const policies = {
     results: { cleanup: "delete", retentionMs: 7 * DAY_MS },
     deadLetters: { cleanup: "delete", retentionMs: 30 * DAY_MS },

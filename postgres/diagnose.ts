@@ -2,19 +2,20 @@ import pg from "pg";
 
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { silentLogger } from "#runtime/log.ts";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
 import { certificateRemedy, isPermissionDenied } from "./db/errors.ts";
 import { createDatabase, type Database } from "./db/pool.ts";
-import { maxConnections, serverPools, workerPools } from "./db/pools.ts";
+import { eventLogPools, maxConnections, serverPools, workerPools } from "./db/pools.ts";
 import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
 import { findOlderProcesses, listProcesses } from "./db/version-gate.ts";
 import { compareHistory, listMigrations } from "./schema/migrate.ts";
 
 /** The groups of settings that {@link diagnosePostgres} reads. */
-export type PostgresSettings = Pick<Config, "database" | "search" | "tail" | "admin" | "delivery">;
+export type PostgresSettings = Pick<Config, "database" | "kafka" | "search" | "tail" | "admin" | "delivery">;
 
 /** A finding without the name of its check. */
 type Result =
@@ -336,7 +337,9 @@ async function checkClock(client: pg.Client): Promise<Result> {
 }
 
 async function checkConnectionLimit(client: pg.Client, settings: PostgresSettings): Promise<Result> {
-  const [server, worker] = [maxConnections(serverPools(settings)), maxConnections(workerPools(settings))];
+  const log = eventLogKind(settings) === "postgres" && eventLogPools(settings);
+  const server = maxConnections({ ...serverPools(settings), ...log });
+  const worker = maxConnections({ ...workerPools(settings), ...log });
   const { allowed } = await inspect<{ allowed: number }>(
     client,
     `select least(

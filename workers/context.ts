@@ -59,7 +59,7 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
       tracer,
     }),
   );
-  const eventLog = resources.use(await openEventLog(config, log));
+  const eventLog = resources.use(await openEventLog(config, log, db.listener));
   resources.use(observePool(telemetry, "write", db));
 
   let sharedProducer: Producer | undefined;

@@ -11,7 +11,7 @@ const WAIT_MS = 60_000;
 /** Prepares the database and the topics. Returns one line per error. */
 async function setup(): Promise<readonly string[]> {
   try {
-    const config = loadConfig(["process", "database", "opensearch", ...LOG_SETTINGS, "maintenance"]);
+    const config = loadConfig(["process", "opensearch", ...LOG_SETTINGS, "maintenance"]);
     const { logLevel: level, logFormat: format } = config.process;
     const log = await createLogger({ name: "setup", level, format });
     await using eventLog = await openEventLog(config, log);

@@ -1,4 +1,4 @@
-import { openEventLog } from "#event-log/open.ts";
+import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
@@ -35,7 +35,8 @@ from generate_series(1, $2::int) as n`;
 export async function compareDrain(platform: Platform, options: DrainOptions): Promise<void> {
   const { rounds, backlog, kept, deadRows } = options;
   await using stack = new AsyncDisposableStack();
-  const config = loadConfig(["kafka", "topics", "producer", "limits", "outbox"], {
+  const config = loadConfig([...LOG_SETTINGS, "producer", "limits", "outbox"], {
+    WEIR_DATABASE_URL: "postgres://unused",
     WEIR_KAFKA_BROKERS: platform.brokers,
     WEIR_TOPIC_EVENTS: "bench.events",
   });

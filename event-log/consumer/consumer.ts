@@ -75,13 +75,17 @@ export function createGroupConsumer(
     log.info("Partitions assigned", { partitions });
   }
 
+  function stopReaders(): void {
+    for (const reader of owned) reader.stop();
+  }
+
   function abortHandlers(): void {
     for (const reader of owned) reader.abort();
   }
 
   /** Lets running handlers finish and commits their offsets, up to the drain timeout. */
   async function drain(): Promise<void> {
-    for (const reader of owned) reader.stop();
+    stopReaders();
     const ended = Promise.all(owned.map((reader) => reader.ended)).then(committer?.flush);
     if (await endsWithin(ended, drainMs)) return;
     abortHandlers();
@@ -120,6 +124,8 @@ export function createGroupConsumer(
       onFetched: (partition, fetched) => readers.get(partition)?.offer(fetched) ?? false,
     });
     const ended = new AbortController();
+    // At once, because a reader could start another batch before the member has stopped.
+    signal.addEventListener("abort", stopReaders, { signal: ended.signal });
     void waitForAddedPartitions(admin, topic.name, known, ended.signal).then((partitions) => {
       if (partitions === undefined) return;
       log.info("Rejoining the group so that all partitions are assigned", { partitions });

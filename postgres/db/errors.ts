@@ -1,3 +1,5 @@
+import pg from "pg";
+
 import { StoreTimeoutError } from "#core/store/store.ts";
 import { isUntrustedCertificate } from "#runtime/certificates.ts";
 
@@ -80,6 +82,19 @@ export function classify(error: unknown): FailureClass {
     if (CLIENT_MESSAGES.has(current.message)) return "unavailable";
   }
   return "operations";
+}
+
+/**
+ * Whether PostgreSQL reported that a statement outside a transaction failed and changed nothing. A lost connection or a
+ * terminated session says nothing about that, because it can come after the commit.
+ */
+export function isRolledBack(error: unknown): boolean {
+  return (
+    error instanceof pg.DatabaseError &&
+    !/^(08|57P|XX|58)/.test(codeOf(error)) &&
+    error.severity !== "FATAL" &&
+    error.severity !== "PANIC"
+  );
 }
 
 /** An error's SQLSTATE or Node.js code, or "" if it has none. */

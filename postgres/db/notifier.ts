@@ -12,8 +12,13 @@ const INTERVAL_MS = 25;
 // NOTIFY holds a server-wide lock until its transaction commits, so it runs on its own and does not wait for the disk.
 const NOTIFY = `select set_config('synchronous_commit', 'off', true), pg_notify($1, payload) from unnest($2::text[]) as payload`;
 
-/** Sends the first notification at once, and later ones in batches every 25 ms. */
-export function createNotifier(pool: pg.Pool, channel: string, onError?: (error: unknown) => void): Notifier {
+/** Sends the first notification at once, and later ones in batches, by default every 25 ms. */
+export function createNotifier(
+  pool: pg.Pool,
+  channel: string,
+  onError?: (error: unknown) => void,
+  intervalMs: number = INTERVAL_MS,
+): Notifier {
   const waiting = new Map<string, string>();
   let isSending = false;
 
@@ -22,7 +27,7 @@ export function createNotifier(pool: pg.Pool, channel: string, onError?: (error:
     while (waiting.size > 0) {
       const values = [channel, [...waiting.values()]];
       waiting.clear();
-      const interval = sleep(INTERVAL_MS, undefined, { ref: false });
+      const interval = sleep(intervalMs, undefined, { ref: false });
       await pool.query({ name: "notify", text: NOTIFY, values }).catch((error: unknown) => onError?.(error));
       await interval;
     }

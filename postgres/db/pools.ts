@@ -4,7 +4,8 @@ import { type Observation, type Telemetry } from "#runtime/telemetry.ts";
 import { countConnections, type Database, type DatabaseOptions } from "./pool.ts";
 
 // Every pool on Weir's database is declared here. The processes open their pools from these plans, and `weir doctor` adds
-// them up. With the default settings, three servers and three workers fit PostgreSQL's default of 100 connections.
+// them up. With the default settings, three servers and three workers fit PostgreSQL's default of 100 connections,
+// or two and two with the event log in PostgreSQL.
 
 /** A pool that a process opens. */
 export interface PoolPlan extends Pick<
@@ -66,6 +67,19 @@ export function workerPools({
       statementTimeoutMs: Math.min(database.statementTimeoutMs, delivery.leaseMs),
       hasOwnProbes: true,
     },
+  };
+}
+
+/** Plans the pools that each server and worker process adds if the event log is in PostgreSQL. */
+export function eventLogPools({
+  database,
+}: Pick<Config, "database">): Readonly<Record<"append" | "log", PoolPlan>> {
+  const { url, connectTimeoutMs } = database;
+  const plan = { url, connectTimeoutMs, statementTimeoutMs: 10_000, poolSize: 2, hasOwnProbes: false };
+  return {
+    // Separate, so that no read can delay ingest.
+    append: { ...plan, applicationName: "weir log append" },
+    log: { ...plan, applicationName: "weir log" },
   };
 }
 

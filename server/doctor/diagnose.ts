@@ -25,7 +25,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
   const findings = await Promise.all([
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
-    run("PostgreSQL", ["database", "search", "tail", "admin", "delivery"], (config) =>
+    run("PostgreSQL", ["database", "kafka", "search", "tail", "admin", "delivery"], (config) =>
       diagnosePostgres(config, { ...RESTORE_CHECKS, ...DATABASE_CHECKS }),
     ),
     run("Event log", ["database", "kafka", "opensearch"], checkLogChoice),

@@ -1,4 +1,5 @@
 import { type UsedLog } from "#event-log/log.ts";
+import { topicsOf } from "#event-log/topics.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
@@ -10,10 +11,12 @@ import { ConfigError, loadConfig } from "#runtime/config.ts";
  */
 export async function findUsedLog(): Promise<UsedLog | undefined> {
   try {
-    const { database, topics, workers } = loadConfig(["database", "topics", "workers"]);
+    const config = loadConfig(["database", "kafka", "topics", "workers"]);
+    const { database, workers } = config;
+    const [events] = topicsOf(config);
     await using db = openDoctorPool(database.url);
     const all = await listCheckpoints(db, workers.persistGroup).catch(() => []);
-    const own = all.filter(({ topic }) => topic === topics.events);
+    const own = all.filter(({ topic }) => topic === events.name);
     if (own.length === 0) return undefined;
     return { isReplacedBy: (topicId) => own.some(({ logId }) => isDifferentLog(logId, topicId)) };
   } catch (error) {

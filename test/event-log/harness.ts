@@ -10,6 +10,8 @@ export interface LogHarness {
   readonly telemetry: Telemetry;
   /** Whether tests may use the log at the same time. Most of them only wait. */
   readonly isConcurrent: boolean;
+  /** Whether a topic has a size limit of its own. A log that only Weir writes to needs none. */
+  readonly hasTopicLimits: boolean;
   /** Opens the same log with other topic settings. */
   open(topics: TopicsConfig): Promise<EventLog>;
   /** Opens a log at 127.0.0.1:1, where nothing listens. */

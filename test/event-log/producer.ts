@@ -150,25 +150,37 @@ export function describeProducer(harness: LogHarness): void {
       }
     });
 
-    test("rejects only the oversized records, by its own limit and by the topic's", async ({ expect }) => {
-      const topic = await harness.topic(2, { maxMessageBytes: 10_000 });
+    test("rejects a record above its own limit, and publishes the others", async ({ expect }) => {
+      const topic = await harness.topic(1);
       await using producer = open(topic, { topics: [{ name: topic, maxMessageBytes: 20_000 }] });
-      const [huge, ...results] = await Promise.all(
-        [30_000, 4_000, 4_000, 15_000, 4_000, 10].map((size, index) =>
-          producer.publish(textRecord(topic, 0, `${index}`.padEnd(size, "."))),
-        ),
+      const [first, huge, last] = await Promise.all(
+        [15_000, 30_000, 15_000].map((size) => producer.publish(textRecord(topic, 0, ".".repeat(size)))),
       );
-      expect(huge).toMatchObject({
-        outcome: "refused",
-        cause: "TOO_LARGE",
-        detail: expect.stringMatching("20000"),
-      });
-      const broken = results[2];
-      expect(broken).toMatchObject({ outcome: "refused", cause: "TOO_LARGE" });
-      expect(results.filter((result) => result !== broken).map(offsetOf)).toEqual([0n, 1n, 2n, 3n]);
-      const log = await readAll(topic);
-      expect(log.get(0)?.map((value) => value[0])).toEqual(["1", "2", "4", "5"]);
+      expect(huge).toMatchObject({ outcome: "refused", cause: "TOO_LARGE", isRecordSpecific: true });
+      expect([offsetOf(first!), offsetOf(last!)]).toEqual([0n, 1n]);
     });
+
+    // oxlint-disable-next-line vitest/no-conditional-tests -- a skipped test would mean that the machine lacks something
+    if (harness.hasTopicLimits)
+      test("rejects only the oversized records, by its own limit and by the topic's", async ({ expect }) => {
+        const topic = await harness.topic(2, { maxMessageBytes: 10_000 });
+        await using producer = open(topic, { topics: [{ name: topic, maxMessageBytes: 20_000 }] });
+        const [huge, ...results] = await Promise.all(
+          [30_000, 4_000, 4_000, 15_000, 4_000, 10].map((size, index) =>
+            producer.publish(textRecord(topic, 0, `${index}`.padEnd(size, "."))),
+          ),
+        );
+        expect(huge).toMatchObject({
+          outcome: "refused",
+          cause: "TOO_LARGE",
+          detail: expect.stringMatching("20000"),
+        });
+        const broken = results[2];
+        expect(broken).toMatchObject({ outcome: "refused", cause: "TOO_LARGE" });
+        expect(results.filter((result) => result !== broken).map(offsetOf)).toEqual([0n, 1n, 2n, 3n]);
+        const log = await readAll(topic);
+        expect(log.get(0)?.map((value) => value[0])).toEqual(["1", "2", "4", "5"]);
+      });
 
     test("cancels a record when its signal is aborted, and reports whether it may be in the log", async ({
       expect,

@@ -217,6 +217,7 @@ export function harnessOf(broker: Broker): LogHarness {
     openUnreachable: () => broker.openLog({ connection: brokerConnection("127.0.0.1:1") }),
     topic: (partitions, { name, maxMessageBytes: bytes } = {}) =>
       broker.topic(partitions, bytes === undefined ? {} : { "max.message.bytes": String(bytes) }, name),
+    hasTopicLimits: true,
     missingTopic: /not host/,
     memberHost: "/127.0.0.1",
   };

@@ -5,8 +5,12 @@ import { join } from "node:path";
 import { SignJWT } from "jose";
 import { inject } from "vitest";
 
+import { POSTGRES_TOPICS } from "#event-log/topics.ts";
+import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+
 import { type Child, untilReady } from "../../dev/process/child.ts";
 import { createTestDatabase } from "./database.ts";
+import { defaultEventLog } from "./event-log.ts";
 import { longestToken } from "./issuer.ts";
 import { startProcess } from "./process.ts";
 import { RELAXED_LIMITS } from "./relaxed-limits.ts";
@@ -14,6 +18,8 @@ import { deleteTopics } from "./topic.ts";
 
 /** Options for a suite's Weir. By default it gets new topics and a new database. */
 export interface WeirOptions {
+  /** Where the event log is. Default: Kafka if `brokers` is given, and otherwise {@link defaultEventLog}. */
+  readonly eventLog?: EventLogKind;
   /** Brokers to use instead of the run's. Topics on them are not deleted. */
   readonly brokers?: string;
   /** A migrated database to use instead of a new one. It is not dropped. */
@@ -32,6 +38,8 @@ export interface WeirOptions {
 export interface Weir extends AsyncDisposable {
   /** Such as "http://127.0.0.1:40123"; the same after a restart. */
   readonly baseUrl: string;
+  readonly eventLog: EventLogKind;
+  /** Empty if the event log is in PostgreSQL. */
   readonly brokers: string;
   readonly databaseUrl: string;
   /** The events topic, with three partitions. */
@@ -63,13 +71,17 @@ const START_TIMEOUT_MS = 60_000;
 /** Starts a Weir; disposing of it stops it and removes its topics, database and files. */
 export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
   await using stack = new AsyncDisposableStack();
-  const { brokers = inject("kafkaBrokers"), until = "all" } = options;
-  const isShared = options.brokers === undefined;
+  const { eventLog = options.brokers === undefined ? defaultEventLog() : "kafka", until = "all" } = options;
+  const hasKafka = eventLog === "kafka";
+  const brokers = hasKafka ? (options.brokers ?? inject("kafkaBrokers")) : "";
+  const isShared = hasKafka && options.brokers === undefined;
   const databaseUrl = options.databaseUrl ?? stack.use(await createTestDatabase()).url;
   const folder = mkdtempSync(join(tmpdir(), "weir-suite-"));
   stack.defer(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
   const suite = randomUUID().slice(0, 8);
-  const [topic, deadLetterTopic] = [`test.events.${suite}`, `test.dlq.${suite}`];
+  const [topic, deadLetterTopic] = hasKafka
+    ? [`test.events.${suite}`, `test.dlq.${suite}`]
+    : [POSTGRES_TOPICS.events, POSTGRES_TOPICS.deadLetters];
   if (isShared) stack.defer(() => deleteTopics(brokers, [topic, deadLetterTopic]));
 
   const secret = options.env?.["WEIR_JWT_SECRET"] ?? randomBytes(32).toString("hex");
@@ -78,9 +90,8 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     WEIR_LOG_FORMAT: "json",
     WEIR_KAFKA_BROKERS: brokers,
     WEIR_DATABASE_URL: databaseUrl,
-    WEIR_TOPIC_EVENTS: topic,
+    ...(hasKafka && { WEIR_TOPIC_EVENTS: topic, WEIR_TOPIC_DEAD_LETTERS: deadLetterTopic }),
     WEIR_TOPIC_EVENTS_PARTITIONS: "3",
-    WEIR_TOPIC_DEAD_LETTERS: deadLetterTopic,
     WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1",
     WEIR_TOPIC_DELIVERY_RESULTS: "off",
     WEIR_TOPIC_DELIVERY_DEAD_LETTERS: "off",
@@ -129,6 +140,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
   const owned = stack.move();
   return {
     baseUrl,
+    eventLog,
     brokers,
     databaseUrl,
     topic,

@@ -1,3 +1,5 @@
+import { type Task } from "#core/store/maintenance.ts";
+
 import { type WorkerContext } from "../context.ts";
 import { depthTask } from "../dead-letters/depth.ts";
 import { createReconcile } from "../dead-letters/reconcile.ts";
@@ -11,9 +13,14 @@ import { watermarkTask } from "./watermark.ts";
 export function maintainFeature(context: WorkerContext): Role {
   const { config, telemetry, db, maintenance: store } = context;
   const { retention: age, retentionDrop: drop } = config.maintenance;
-  const { admin, topics } = context.eventLog;
+  const { admin, topics, applyRetention } = context.eventLog;
   const [events, deadLetters] = topics;
   const log = context.log.scope("maintain");
+  const logRetention: Task | undefined = applyRetention && {
+    name: "event log retention",
+    everyMs: 0,
+    run: (_now, signal) => applyRetention(config.workers.persistGroup, signal),
+  };
   return createMaintain({
     db,
     store,
@@ -26,7 +33,7 @@ export function maintainFeature(context: WorkerContext): Role {
       logMs: () => admin.longestRetention(events),
       logStarts: async () => ({ topic: events.name, starts: await admin.logRanges(events.name) }),
     },
-    tasks: [depthTask(context), watermarkTask(context)],
+    tasks: [depthTask(context), watermarkTask(context), ...(logRetention ? [logRetention] : [])],
     rowRetention: rowRetentionTasks({
       db,
       store,

@@ -6,36 +6,47 @@ export interface DeliveryTopicsConfig {
   readonly results: string | null;
   readonly deadLetters: string | null;
   readonly state: string | null;
+  /** The variables in which the operator has named a topic. */
+  readonly named: readonly string[];
   readonly partitions: number;
   readonly maxDelayMs: number;
 }
 
+type Kind = "results" | "deadLetters" | "state";
+type Values = Omit<DeliveryTopicsConfig, Kind | "named"> & Readonly<Record<Kind, string | null | undefined>>;
+
+const DEFAULTS = {
+  results: "weir.deliveries.v1.results",
+  deadLetters: "weir.deliveries.v1.dlq",
+  state: "weir.deliveries.v1.state",
+} as const;
+
+const ifUnset = (kind: Kind): string =>
+  `If unset, it is ${DEFAULTS[kind]} with Kafka. Without Kafka it must be unset or off.`;
+
 const nameOrOff = kafkaName.transform((name) => (name === "off" ? null : name));
 
 /** The settings behind {@link DeliveryTopicsConfig}. */
-export const DELIVERY_TOPICS: Group<DeliveryTopicsConfig> = {
+export const DELIVERY_TOPICS: Group<Values, DeliveryTopicsConfig> = {
   title: "Workers: delivery topics",
   settings: {
     results: {
       name: "WEIR_TOPIC_DELIVERY_RESULTS",
       schema: nameOrOff,
-      default: "weir.deliveries.v1.results",
       unit: "topic",
-      description: "The topic with one event for each finished attempt, or `off`.",
+      description: `The topic with one event for each finished attempt, or \`off\`. ${ifUnset("results")}`,
     },
     deadLetters: {
       name: "WEIR_TOPIC_DELIVERY_DEAD_LETTERS",
       schema: nameOrOff,
-      default: "weir.deliveries.v1.dlq",
       unit: "topic",
-      description: "The topic with one event for each failed delivery, or `off`.",
+      description: `The topic with one event for each failed delivery, or \`off\`. ${ifUnset("deadLetters")}`,
     },
     state: {
       name: "WEIR_TOPIC_DELIVERY_STATE",
       schema: nameOrOff,
-      default: "weir.deliveries.v1.state",
       unit: "topic",
-      description: "The compacted topic of the deliveries that are retrying, or `off`.",
+      description: `The compacted topic of the deliveries that are retrying, or \`off\`. ${ifUnset("state")}`,
     },
     partitions: {
       name: "WEIR_TOPIC_DELIVERY_PARTITIONS",
@@ -54,5 +65,11 @@ export const DELIVERY_TOPICS: Group<DeliveryTopicsConfig> = {
         "How long records for these topics, and weir.subscription events, wait in PostgreSQL while Kafka is unavailable. Older ones are dropped. The deliveries themselves are not affected.",
     },
   },
-  build: (values) => values,
+  build(values) {
+    const { results = DEFAULTS.results, deadLetters = DEFAULTS.deadLetters, state = DEFAULTS.state } = values;
+    const named = (["results", "deadLetters", "state"] as const)
+      .filter((kind) => typeof values[kind] === "string")
+      .map((kind) => DELIVERY_TOPICS.settings[kind].name);
+    return { ...values, results, deadLetters, state, named };
+  },
 };

@@ -1,0 +1,91 @@
+import { isUndefinedObject } from "#postgres/db/errors.ts";
+import { type Listener } from "#postgres/db/listener.ts";
+import { createNotifier, type Notifier } from "#postgres/db/notifier.ts";
+import { createDatabase, type Database } from "#postgres/db/pool.ts";
+import { eventLogPools, type PoolPlan } from "#postgres/db/pools.ts";
+import { type Config } from "#runtime/config.ts";
+import { weirCommand } from "#runtime/installation.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { errorText, EventLogError } from "../errors.ts";
+
+/** The log's own connections to Weir's database. */
+export interface Connections extends AsyncDisposable {
+  /** "PostgreSQL at HOST:PORT". */
+  readonly destination: string;
+  /** Only for appends and their notifications, so that nothing else can delay them. */
+  readonly appends: Database;
+  /** For everything else. */
+  readonly requests: Database;
+  /** Sends on {@link LOG_CHANNEL}. */
+  readonly notifier: Notifier;
+  readonly listener: Listener;
+}
+
+/** Its payloads are "TOPIC PARTITION" after an append, and "GROUP" when a group's members must share the partitions anew. */
+export const LOG_CHANNEL = "weir_event_log";
+
+/** Every event waits for a notification, so they are batched only briefly. */
+const NOTIFY_INTERVAL_MS = 4;
+
+/**
+ * Every statement of the log looks rows up by key. A plan that was made while the log was short must stay right when it is
+ * long, and planning anew would cost more than running it.
+ */
+const PLANNER_SETTINGS = {
+  plan_cache_mode: "force_generic_plan",
+  enable_seqscan: "off",
+  enable_bitmapscan: "off",
+  enable_hashjoin: "off",
+  enable_mergejoin: "off",
+  jit: "off",
+};
+
+/** Opens the pools, which connect on first use. Without a `listener`, it uses one of its own. */
+export function openConnections(
+  config: Pick<Config, "database">,
+  logger: Logger,
+  listener?: Listener,
+): Connections {
+  const open = (plan: PoolPlan): Database => createDatabase({ ...plan, settings: PLANNER_SETTINGS, logger });
+  const plans = eventLogPools(config);
+  const [appends, requests] = [open(plans.append), open(plans.log)];
+  const { host, searchParams } = new URL(config.database.url);
+  return {
+    destination: `PostgreSQL at ${searchParams.get("host") ?? (host || "localhost")}`,
+    appends,
+    requests,
+    notifier: createNotifier(appends.pool, LOG_CHANNEL, undefined, NOTIFY_INTERVAL_MS),
+    listener: listener ?? requests.listener,
+    async [Symbol.asyncDispose]() {
+      await Promise.all([appends[Symbol.asyncDispose](), requests[Symbol.asyncDispose]()]);
+    },
+  };
+}
+
+/** Runs a request, and words its failure as an EventLogError. `what` starts a sentence. */
+export async function request<T>(
+  { destination }: Pick<Connections, "destination">,
+  what: string,
+  work: () => Promise<T>,
+): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    throw new EventLogError(`${what} failed at ${destination}: ${describeError(error)}`, { cause: error });
+  }
+}
+
+/** An error as one line, with what to do if the schema is missing. */
+export function describeError(error: unknown): string {
+  return isUndefinedObject(error)
+    ? `the database has no event log yet. Run \`${weirCommand("migrate")}\``
+    : errorText(error);
+}
+
+/** Says that a topic, or a partition of it, does not exist. */
+export function describeMissing(topic: string, partition?: number): string {
+  return partition === undefined
+    ? `the event log has no topic ${topic}`
+    : `the event log has no topic ${topic} with a partition ${partition}`;
+}

@@ -1,0 +1,73 @@
+import { isUndefinedObject } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { openDoctorPool } from "#postgres/diagnose.ts";
+import { type Config } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
+import { weirCommand } from "#runtime/installation.ts";
+import { OperatorError } from "#runtime/service.ts";
+
+import { errorText } from "../errors.ts";
+import { deliveryTopicLayouts, type Topic, topicsOf } from "../topics.ts";
+import { readRanges } from "./read.ts";
+import { findMismatch } from "./topics.ts";
+
+type Settings = Pick<Config, "kafka" | "topics" | "database" | "deliveryTopics" | "delivery">;
+
+// Retention runs every minute, so an hour leaves room for a restart.
+const OVERDUE = `
+select exists (
+  select from event_log.topic as t join event_log.partition as p on p.topic = t.name, lateral (
+    select appended_at from event_log.batch where partition_id = p.id and end_offset > p.start_offset order by end_offset limit 1
+  ) as oldest
+  where t.name = $1 and appended_at < now() - t.retention_ms * interval '1 ms' - interval '1 hour'
+) as "isOverdue"`;
+
+/** Checks the log in PostgreSQL for `weir doctor`. Other checks cover the database itself, and its durability. */
+export async function diagnosePostgresLog(settings: Settings): Promise<readonly Finding[]> {
+  await using db = openDoctorPool(settings.database.url);
+  const findings = checkDeliveryTopics(settings);
+  try {
+    for (const topic of topicsOf(settings)) findings.push(await checkTopic(db, topic));
+  } catch (error) {
+    const [message, remedy] = isUndefinedObject(error)
+      ? ["The database has no event log yet.", `Run \`${weirCommand("migrate")}\`.`]
+      : [
+          `Cannot read the event log, so no event can be accepted: ${errorText(error)}.`,
+          "Fix the problems with PostgreSQL first.",
+        ];
+    findings.push({ check: "Event log topics", status: "problem", message, remedy });
+  }
+  return findings;
+}
+
+function checkDeliveryTopics(settings: Settings): Finding[] {
+  try {
+    deliveryTopicLayouts(settings);
+    return [];
+  } catch (error) {
+    if (!(error instanceof OperatorError)) throw error;
+    const remedy = "Workers with the role deliver do not start until then.";
+    return [{ check: "Delivery topics", status: "problem", message: error.message, remedy }];
+  }
+}
+
+async function checkTopic(db: Database, topic: Topic): Promise<Finding> {
+  const check = `Topic ${topic.name}`;
+  const ranges = await readRanges(db, topic.name);
+  if (ranges.size === 0) {
+    const remedy = `\`${weirCommand("migrate")}\` or a starting server creates it.`;
+    return { check, status: "note", message: "It does not exist yet.", remedy };
+  }
+  const mismatch = findMismatch(topic, ranges.size);
+  if (mismatch !== undefined) return { check, status: "problem", ...mismatch };
+  const records = [...ranges.values()].reduce((sum, { start, end }) => sum + end - start, 0n);
+  const message = `It has ${ranges.size} partitions and ${records} records.`;
+  const { rows } = await db.pool.query<{ isOverdue: boolean }>(OVERDUE, [topic.name]);
+  if (!rows[0]!.isOverdue) return { check, status: "ok", message };
+  return {
+    check,
+    status: "note",
+    message: `${message} Some are older than its retention, so the log keeps growing, and may still have erased events.`,
+    remedy: `Records stay until they are stored. Check with \`${weirCommand("status")}\` that workers run the roles persist and maintain.`,
+  };
+}

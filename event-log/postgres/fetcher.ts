@@ -1,0 +1,86 @@
+import { createWakeup } from "#runtime/wakeup.ts";
+
+import { type Member, type MembershipOptions } from "../consumer/member.ts";
+import { EventLogError } from "../errors.ts";
+import { type Connections, request } from "./connections.ts";
+import { fetchRecords } from "./read.ts";
+
+/** Fetches a member's partitions whenever they may have new records. */
+export interface Fetcher extends Pick<Member, "seek" | "pause" | "resume"> {
+  /** Notes that a partition has new records. Without one, that any may have. */
+  wake(partition?: number): void;
+  /** Forgets all partitions. */
+  reset(): void;
+  /** Fetches until the signal is aborted. Rejects if a fetch fails, or if a position is outside its log. */
+  run(signal: AbortSignal): Promise<void>;
+}
+
+/** How often every partition is fetched, in case a notification was lost. */
+const POLL_MS = 1_000;
+/** How much of one partition a fetch returns, unless its first batch is larger. */
+const PARTITION_BYTES = 262_144;
+const MAX_PARTITIONS = 32;
+
+/** Runs one statement at a time, for all partitions that are due. */
+export function createFetcher(
+  connections: Connections,
+  { topic: { name: topic }, onFetched }: Pick<MembershipOptions, "topic" | "onFetched">,
+): Fetcher {
+  /** Each seek makes a new entry, which tells a fetch in flight that it is out of date. */
+  const positions = new Map<number, { offset: bigint }>();
+  const resumed = new Set<number>();
+  /** The partitions that may have records beyond their position, in the order of their turns. */
+  const due = new Set<number>();
+  const wakeup = createWakeup();
+
+  function wake(partition?: number): void {
+    for (const each of partition === undefined ? positions.keys() : [partition]) {
+      due.add(each);
+      if (resumed.has(each)) wakeup.notify();
+    }
+  }
+
+  async function fetch(partitions: readonly number[]): Promise<void> {
+    const asked = new Map(partitions.map((partition) => [partition, positions.get(partition)!]));
+    for (const partition of partitions) due.delete(partition);
+    const offsets = new Map(Array.from(asked, ([partition, { offset }]) => [partition, offset]));
+    const results = await request(connections, `Fetching from topic ${topic}`, () =>
+      fetchRecords(connections.requests, topic, offsets, PARTITION_BYTES),
+    );
+    for (const [partition, fetched] of results) {
+      const position = asked.get(partition)!;
+      if (positions.get(partition) !== position) continue;
+      const { from, next, start, end } = fetched;
+      if (next === from && from !== end)
+        throw new EventLogError(
+          `${topic} partition ${partition} has no record at offset ${from}; its range is ${start} to ${end}`,
+        );
+      if (next > from && onFetched(partition, fetched)) position.offset = next;
+      if (position.offset < end) due.add(partition);
+    }
+  }
+
+  return {
+    wake,
+    seek(partition, offset) {
+      positions.set(partition, { offset });
+      wake(partition);
+    },
+    pause: (partition) => void resumed.delete(partition),
+    resume(partition) {
+      resumed.add(partition);
+      if (due.has(partition)) wakeup.notify();
+    },
+    reset() {
+      for (const each of [positions, resumed, due]) each.clear();
+    },
+    async run(signal) {
+      using _poll = setInterval(() => wake(), POLL_MS);
+      while (!signal.aborted) {
+        const ready = [...due].filter((partition) => resumed.has(partition));
+        if (ready.length > 0) await fetch(ready.slice(0, MAX_PARTITIONS));
+        else await wakeup.wait(POLL_MS, signal);
+      }
+    },
+  };
+}

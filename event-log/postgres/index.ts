@@ -1,0 +1,74 @@
+import { randomUUID } from "node:crypto";
+
+import { type Listener } from "#postgres/db/listener.ts";
+import { type Config } from "#runtime/config.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { createGroupConsumer } from "../consumer/consumer.ts";
+import { type ConsumerBackend } from "../consumer/member.ts";
+import { type EventLog } from "../log.ts";
+import { createQueuedProducer } from "../producer/producer.ts";
+import { type ProducerBackend } from "../producer/sender.ts";
+import { createPostgresAdmin } from "./admin.ts";
+import { openConnections, request } from "./connections.ts";
+import { openMember } from "./member.ts";
+import { deleteExpired } from "./retention.ts";
+import { createPostgresSender } from "./sender.ts";
+import { createTopic, ensureTopic } from "./topics.ts";
+
+const CLIENT_ID = "weir";
+
+/** Opens the event log in Weir's database. Consumers wait for records on `listener`, or else on a connection of the log. */
+export function openPostgresLog(
+  config: Pick<Config, "database">,
+  topics: EventLog["topics"],
+  parentLog: Logger,
+  listener?: Listener,
+): EventLog {
+  const log = parentLog.scope("event-log");
+  const connections = openConnections(config, log, listener);
+  const admin = createPostgresAdmin(connections);
+  const producers: ProducerBackend = {
+    name: "PostgreSQL",
+    createSender: (topic) => createPostgresSender(connections, topic),
+  };
+  return {
+    name: "PostgreSQL",
+    clientId: CLIENT_ID,
+    topics,
+    admin,
+    createProducer: (options) => createQueuedProducer(producers, options, log.scope("producer")),
+    createConsumer(options) {
+      const identity = { id: `${CLIENT_ID}-${randomUUID()}`, clientId: CLIENT_ID };
+      const backend: ConsumerBackend = {
+        openMember: (membership) => openMember(connections, identity, membership),
+        openAdmin: () => admin,
+      };
+      return createGroupConsumer(backend, options, log);
+    },
+    async ensureTopics(setupLog, options) {
+      for (const topic of topics)
+        await ensureTopic(connections, topic, setupLog, options?.isVerbose === true);
+      return [];
+    },
+    inspectTopics: () => Promise.resolve([]),
+    async createMissingTopics(layouts) {
+      const counts = new Map<string, number>();
+      for (const layout of layouts)
+        counts.set(layout.name, (await createTopic(connections, layout)).partitions);
+      return counts;
+    },
+    async applyRetention(group, signal) {
+      for (const { name: topic, holds } of topics) {
+        const stored = holds === "events" ? await admin.committedOffsets(group, topic) : undefined;
+        for (const [partition, { end }] of await admin.logRanges(topic)) {
+          const keepFrom = stored === undefined ? end : (stored.get(partition) ?? 0n);
+          await request(connections, `Deleting the expired records of topic ${topic}`, () =>
+            deleteExpired(connections.requests, { topic, partition }, keepFrom, signal),
+          );
+        }
+      }
+    },
+    [Symbol.asyncDispose]: () => connections[Symbol.asyncDispose](),
+  };
+}

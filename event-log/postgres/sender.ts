@@ -1,0 +1,114 @@
+import { randomBytes } from "node:crypto";
+
+import { encodeArray } from "#postgres/db/binary-format.ts";
+import { isRolledBack } from "#postgres/db/errors.ts";
+
+import { type Batch } from "../producer/pending-record.ts";
+import { rejectIfMissingTooLong, type Sender, type SendResult } from "../producer/sender.ts";
+import { within } from "../waiting.ts";
+import { encodeBatch } from "./batch-format.ts";
+import { type Connections, describeError, describeMissing } from "./connections.ts";
+
+const APPEND = `
+select written_partition as partition, first_offset as first
+from event_log.append($1, $2, $3, $4::int4[], $5::int4[], $6::int8[], $7::bytea[])`;
+
+/** The pool's own timeouts end a wait long before this. */
+const GIVE_UP_MS = 600_000;
+
+/**
+ * Appends each batch in one statement, which commits by itself.
+ *
+ * A batch whose response was lost is resent under the same producer id and sequence number until the database answers, even
+ * if nobody waits for its records any more. Until then the lost attempt could still commit, after records that were
+ * published later. So no record is written twice or out of order.
+ */
+export function createPostgresSender(connections: Connections, topic: string): Sender {
+  const { destination, appends, notifier } = connections;
+  const producer = randomBytes(8).readBigInt64BE();
+  let sequence = 0;
+  let isConnected = false;
+  /** Whether an attempt with the current sequence number may have committed, or may still do so. */
+  let isInDoubt = false;
+
+  /** Returns the first offset in each partition that exists. Calls `onSending` unless nothing can have been sent. */
+  async function append(batch: Batch, onSending: () => void): Promise<ReadonlyMap<number, bigint>> {
+    const values = [topic, producer, sequence, ...encodeColumns(batch)];
+    const client = await appends.pool.connect();
+    onSending();
+    try {
+      const { rows } = await client.query<{ partition: number; first: string }>({
+        name: "event-log.append",
+        text: APPEND,
+        values,
+      });
+      client.release();
+      return new Map(rows.map(({ partition, first }) => [partition, BigInt(first)]));
+    } catch (error) {
+      // After a failover, only a new connection finds the new primary.
+      client.release(true);
+      throw error;
+    }
+  }
+
+  function conclude(batch: Batch, written: ReadonlyMap<number, bigint>): SendResult {
+    let detail: string | undefined;
+    for (const [partition, records] of batch) {
+      if (written.has(partition)) {
+        notifier.send(`${topic} ${partition}`);
+        continue;
+      }
+      detail = describeMissing(topic, partition);
+      for (const each of records) {
+        each.sent = false;
+        rejectIfMissingTooLong(each, detail);
+      }
+    }
+    return { written, failure: detail === undefined ? undefined : { cause: "TOPIC_MISSING", detail } };
+  }
+
+  return {
+    destination,
+    get isConnected() {
+      return isConnected;
+    },
+    async connect(signal) {
+      const connected = appends.pool.connect().then((client) => client.release());
+      await within(GIVE_UP_MS, "Connecting to PostgreSQL", connected, signal);
+      isConnected = true;
+    },
+    async send(batch, fresh, signal) {
+      if (!isInDoubt) sequence += 1;
+      let wasSent = false;
+      try {
+        const appended = append(batch, () => (wasSent = true));
+        const written = await within(GIVE_UP_MS, "Publishing", appended, signal);
+        isInDoubt = false;
+        return conclude(batch, written);
+      } catch (error) {
+        // A cancelled wait leaves the attempt running.
+        isInDoubt ||= signal.aborted || (wasSent && !isRolledBack(error));
+        isConnected = wasSent;
+        if (!isInDoubt) for (const each of fresh) each.sent = false;
+        const detail = `${destination} is not accepting records for ${topic}: ${describeError(error)}`;
+        return { failure: { cause: "BROKER_AWAY", detail }, mustResend: isInDoubt };
+      }
+    },
+    disconnect() {
+      isConnected = false;
+    },
+  };
+}
+
+/** The arrays of partitions, record counts, latest timestamps and contents. */
+function encodeColumns(batch: Batch): readonly Buffer[] {
+  const contents = Array.from(batch.values(), (each) => each.map(({ record }) => record));
+  const latest = contents.map((records) => BigInt(Math.max(...records.map(({ timestamp }) => timestamp))));
+  const counts = contents.map(({ length }) => length);
+  return [
+    encodeArray("int4", [...batch.keys()]),
+    encodeArray("int4", counts),
+    encodeArray("int8", latest),
+    encodeArray("bytea", contents.map(encodeBatch)),
+  ];
+}

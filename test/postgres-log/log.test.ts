@@ -1,0 +1,14 @@
+import { afterAll } from "vitest";
+
+import { describeEventLog } from "../event-log/suite.ts";
+import { createTestDatabase } from "../support/database.ts";
+import { openHarness } from "./harness.ts";
+
+const database = await createTestDatabase();
+const harness = openHarness(database.url);
+afterAll(async () => {
+  await harness[Symbol.asyncDispose]();
+  await database[Symbol.asyncDispose]();
+});
+
+describeEventLog(harness);
