@@ -35,6 +35,7 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
     subscription: { filter: FILTER, webhook: { url: "https://HOST/webhook" } },
   },
   UpdateSubscription: { subscription: { name: SUBSCRIPTION, filter: FILTER }, updateMask: "filter" },
+  ValidateSubscriptionUpdate: { subscription: { name: SUBSCRIPTION, filter: FILTER }, updateMask: "filter" },
   PreviewWebhook: { webhook: { format: "WEBHOOK_FORMAT_TEMPLATE", template: '{"text": "New: ${type}"}' } },
   ListDeliveries: { parent: SUBSCRIPTION },
   ExplainDelivery: { subscription: SUBSCRIPTION, event: "events/SOURCE:ID" },

@@ -6,6 +6,7 @@ import { type PushDestination } from "#core/subscriptions/subscription.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { originOf } from "#destinations/address-policy.ts";
+import { type Plain } from "#destinations/driver.ts";
 import { type Destinations, driverOf } from "#destinations/index.ts";
 import {
   type Subscription,
@@ -91,6 +92,23 @@ export function createSubscriptionService(
       };
     });
 
+  /** Checks an update. Returns the subscription after it, and the destination before it. */
+  function readUpdate(
+    current: SubscriptionRow,
+    changes: Subscription,
+    mask: readonly string[] | undefined,
+    context: HandlerContext,
+  ): { readonly read: ReadSubscription; readonly before: Plain | undefined } {
+    const { id, filter } = current;
+    const violations = createViolationCollector();
+    const merged = applyUpdateMask(toSpecMessage(id, current), changes, mask ?? [], violations);
+    const before = setup.open(current);
+    const read = metered(context, () =>
+      readSubscription(merged, outboundFor(id), violations, { filter, plain: before }),
+    );
+    return valueOf(violations.result(() => ({ read, before })));
+  }
+
   async function prepare(
     { spec, plain }: ReadSubscription,
     request: PrepareRequest,
@@ -147,19 +165,9 @@ export function createSubscriptionService(
       const { id } = ref;
       for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
         const current = await find(ref, context);
-        if (changes.etag !== "" && changes.etag !== etagOf(current)) break;
-        const violations = createViolationCollector();
-        const merged = applyUpdateMask(
-          toSpecMessage(id, current),
-          changes,
-          updateMask?.paths ?? [],
-          violations,
-        );
-        const before = setup.open(current);
-        const read = metered(context, () =>
-          readSubscription(merged, outboundFor(id), violations, { filter: current.filter, plain: before }),
-        );
-        const { spec } = valueOf(violations.result(() => read));
+        if (isOutdated(changes.etag, current)) break;
+        const { read, before } = readUpdate(current, changes, updateMask?.paths, context);
+        const { spec } = read;
         const { destination, secrets } = await prepare(read, { id, before }, context);
         const { result: isUpdated, subscription } = await change(ref, context, async (locked) => {
           if (etagOf(locked.subscription) !== etagOf(current)) return false;
@@ -169,15 +177,34 @@ export function createSubscriptionService(
         });
         if (isUpdated) return { subscription };
       }
-      const message = `${changes.name} has changed since it was read. Read it again and repeat the update.`;
-      throw toConnectError({ code: Code.Aborted, reason: "ETAG_MISMATCH", message });
+      throw etagMismatch(changes.name, "update");
     },
 
-    async deleteSubscription({ name, validateOnly }, context) {
+    async validateSubscriptionUpdate(
+      { subscription: changes = create(SubscriptionSchema), updateMask },
+      context,
+    ) {
+      requireScope(context, "events.read");
+      const ref = valueOf(readSubscriptionName(context, changes.name, "subscription.name"));
+      const current = await find(ref, context);
+      if (isOutdated(changes.etag, current)) throw etagMismatch(changes.name, "update");
+      const { read } = readUpdate(current, changes, updateMask?.paths, context);
+      return { subscription: toSpecMessage(ref.id, read.spec) };
+    },
+
+    async deleteSubscription({ name, validateOnly, etag }, context) {
       const ref = refOf(name, context);
       const subscription = await show(ref, context);
-      if (!validateOnly)
-        found(await withPermit(context, () => changeSubscription(database, ref, deleteSubscription)), ref);
+      if (etag !== "" && etag !== subscription.etag) throw etagMismatch(name, "deletion");
+      if (validateOnly) return { subscription };
+      const isDeleted = await withPermit(context, () =>
+        changeSubscription(database, ref, async (locked) => {
+          if (isOutdated(etag, locked.subscription)) return false;
+          await deleteSubscription(locked);
+          return true;
+        }),
+      );
+      if (!found(isDeleted, ref)) throw etagMismatch(name, "deletion");
       return { subscription };
     },
 
@@ -234,6 +261,15 @@ function auditOrigins(context: HandlerContext, destination: PushDestination, bef
 function recordWrite(context: HandlerContext, { secrets, ...rest }: Partial<SubscriptionValues>): void {
   const bytes = WRITTEN_BYTES.row + Buffer.byteLength(JSON.stringify(rest)) + (secrets?.length ?? 0);
   workOf(context).record({ bytes });
+}
+
+function isOutdated(etag: string, current: SubscriptionRow): boolean {
+  return etag !== "" && etag !== etagOf(current);
+}
+
+function etagMismatch(name: string, action: "update" | "deletion"): Error {
+  const message = `${name} has changed since it was read. Read it again and repeat the ${action}.`;
+  return toConnectError({ code: Code.Aborted, reason: "ETAG_MISMATCH", message });
 }
 
 function alreadyExists(id: string): Error {

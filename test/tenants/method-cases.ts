@@ -78,6 +78,7 @@ export const METHOD_CASES: Readonly<Record<string, MethodCase>> = {
   ],
   GetSubscriptionStats: subscription,
   UpdateSubscription: (r) => [{ subscription: { name: r.hook, description: "changed" } }],
+  ValidateSubscriptionUpdate: (r) => [{ subscription: { name: r.hook, description: "changed" } }],
   PauseSubscription: subscription,
   ResumeSubscription: subscription,
   RotateSecret: subscription,

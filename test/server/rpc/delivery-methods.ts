@@ -41,6 +41,10 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
     { subscription: { name: SCRATCH, description: "changed" }, updateMask: "description" },
     { subscription: { description: "changed" } },
   ],
+  "weir.v1.SubscriptionService/ValidateSubscriptionUpdate": [
+    { subscription: { name: SCRATCH, description: "checked" }, updateMask: "description" },
+    { subscription: { description: "checked" } },
+  ],
   "weir.v1.SubscriptionService/PauseSubscription": [
     { name: SCRATCH },
     { subscription: { state: "SUBSCRIPTION_STATE_PAUSED" } },

@@ -12,7 +12,7 @@ import type { UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/options.proto.
  */
 export const file_weir_v1_options: GenFile = /*@__PURE__*/
-  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjEqXgoMVGVuYW50QWNjZXNzEh0KGVRFTkFOVF9BQ0NFU1NfVU5TUEVDSUZJRUQQABIWChJURU5BTlRfQUNDRVNTX1JFQUQQARIXChNURU5BTlRfQUNDRVNTX1dSSVRFEAIqbQoNRmllbGRCZWhhdmlvchIeChpGSUVMRF9CRUhBVklPUl9VTlNQRUNJRklFRBAAEh4KGkZJRUxEX0JFSEFWSU9SX09VVFBVVF9PTkxZEAESHAoYRklFTERfQkVIQVZJT1JfSU1NVVRBQkxFEAI6XgoOZmllbGRfYmVoYXZpb3ISHS5nb29nbGUucHJvdG9idWYuRmllbGRPcHRpb25zGPOMAyABKA4yFi53ZWlyLnYxLkZpZWxkQmVoYXZpb3JSDWZpZWxkQmVoYXZpb3I6NgoFc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjxjAMgASgJUgVzY29wZTpcCg10ZW5hbnRfYWNjZXNzEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMY8owDIAEoDjIVLndlaXIudjEuVGVuYW50QWNjZXNzUgx0ZW5hbnRBY2Nlc3M6QAoLYW55X2FwaV9rZXkSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxj6jAMgASgIUglhbnlBcGlLZXliBnByb3RvMw", [file_google_protobuf_descriptor]);
+  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjEqXgoMVGVuYW50QWNjZXNzEh0KGVRFTkFOVF9BQ0NFU1NfVU5TUEVDSUZJRUQQABIWChJURU5BTlRfQUNDRVNTX1JFQUQQARIXChNURU5BTlRfQUNDRVNTX1dSSVRFEAIqjAEKDUZpZWxkQmVoYXZpb3ISHgoaRklFTERfQkVIQVZJT1JfVU5TUEVDSUZJRUQQABIeChpGSUVMRF9CRUhBVklPUl9PVVRQVVRfT05MWRABEhwKGEZJRUxEX0JFSEFWSU9SX0lNTVVUQUJMRRACEh0KGUZJRUxEX0JFSEFWSU9SX0lOUFVUX09OTFkQAzpeCg5maWVsZF9iZWhhdmlvchIdLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE9wdGlvbnMY84wDIAEoDjIWLndlaXIudjEuRmllbGRCZWhhdmlvclINZmllbGRCZWhhdmlvcjpACgtzdG9yZWRfd2l0aBIdLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE9wdGlvbnMY9IwDIAEoCVIKc3RvcmVkV2l0aDo2CgVzY29wZRIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGPGMAyABKAlSBXNjb3BlOlwKDXRlbmFudF9hY2Nlc3MSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjyjAMgASgOMhUud2Vpci52MS5UZW5hbnRBY2Nlc3NSDHRlbmFudEFjY2VzczpACgthbnlfYXBpX2tleRIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGPqMAyABKAhSCWFueUFwaUtleWIGcHJvdG8z", [file_google_protobuf_descriptor]);
 
 /**
  * Which tenant tokens may call a method.
@@ -56,13 +56,13 @@ export const TenantAccessSchema: GenEnum<TenantAccess> = /*@__PURE__*/
   enumDesc(file_weir_v1_options, 0);
 
 /**
- * Why an update cannot change a field, as in AIP-203.
+ * How a field differs from one that can be read and changed, as in AIP-203.
  *
  * @generated from enum weir.v1.FieldBehavior
  */
 export const FieldBehavior = {
   /**
-   * It can.
+   * It does not.
    *
    * @generated from enum value: FIELD_BEHAVIOR_UNSPECIFIED = 0;
    */
@@ -81,10 +81,18 @@ export const FieldBehavior = {
    * @generated from enum value: FIELD_BEHAVIOR_IMMUTABLE = 2;
    */
   IMMUTABLE: 2,
+
+  /**
+   * It is a secret, which responses leave empty. Of a map, they have the keys. In an update, an empty value keeps the
+   * stored one.
+   *
+   * @generated from enum value: FIELD_BEHAVIOR_INPUT_ONLY = 3;
+   */
+  INPUT_ONLY: 3,
 } as const;
 
 /**
- * Why an update cannot change a field, as in AIP-203.
+ * How a field differs from one that can be read and changed, as in AIP-203.
  *
  * @generated from enum weir.v1.FieldBehavior
  */
@@ -97,12 +105,22 @@ export const FieldBehaviorSchema: GenEnum<FieldBehavior> = /*@__PURE__*/
   enumDesc(file_weir_v1_options, 1);
 
 /**
- * Set on the fields of a Subscription, from which UpdateSubscription derives the paths of its mask.
+ * Set on the fields of a Subscription. The paths of an update mask and the file of `weir subscriptions apply` are
+ * derived from it.
  *
  * @generated from extension: weir.v1.FieldBehavior field_behavior = 50803;
  */
 export const field_behavior: GenExtension<FieldOptions, FieldBehavior> = /*@__PURE__*/
   extDesc(file_weir_v1_options, 0);
+
+/**
+ * For an input-only field that is optional: the field of the same message that is set whenever this one has a stored
+ * value. Without it, the field has a stored value whenever its message is set.
+ *
+ * @generated from extension: string stored_with = 50804;
+ */
+export const stored_with: GenExtension<FieldOptions, string> = /*@__PURE__*/
+  extDesc(file_weir_v1_options, 1);
 
 /**
  * The scope that a token must carry to call the method, such as "events.write". The server does not start if a method
@@ -111,7 +129,7 @@ export const field_behavior: GenExtension<FieldOptions, FieldBehavior> = /*@__PU
  * @generated from extension: string scope = 50801;
  */
 export const scope: GenExtension<MethodOptions, string> = /*@__PURE__*/
-  extDesc(file_weir_v1_options, 1);
+  extDesc(file_weir_v1_options, 2);
 
 /**
  * Opens the method to tenant tokens, which are denied otherwise. Its handler must keep them to their own tenant.
@@ -119,7 +137,7 @@ export const scope: GenExtension<MethodOptions, string> = /*@__PURE__*/
  * @generated from extension: weir.v1.TenantAccess tenant_access = 50802;
  */
 export const tenant_access: GenExtension<MethodOptions, TenantAccess> = /*@__PURE__*/
-  extDesc(file_weir_v1_options, 2);
+  extDesc(file_weir_v1_options, 3);
 
 /**
  * Opens the method to every API key, whatever its scopes. Its handler must show a key nothing but itself.
@@ -127,5 +145,5 @@ export const tenant_access: GenExtension<MethodOptions, TenantAccess> = /*@__PUR
  * @generated from extension: bool any_api_key = 50810;
  */
 export const any_api_key: GenExtension<MethodOptions, boolean> = /*@__PURE__*/
-  extDesc(file_weir_v1_options, 3);
+  extDesc(file_weir_v1_options, 4);
 
