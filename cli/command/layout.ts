@@ -63,3 +63,8 @@ export function excerpt(text: string): string {
   const line = text.trim().replace(/\s+/g, " ");
   return withoutControls(line.length > MAX_EXCERPT ? `${line.slice(0, MAX_EXCERPT)}…` : line);
 }
+
+/** Joins lines that may have text from files and events, for a terminal. */
+export function toText(lines: readonly string[]): string {
+  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+}

@@ -101,12 +101,11 @@ export function withPlanOptions(command: WeirCommand): WeirCommand {
     .option("--yes", "do not ask for confirmation");
 }
 
-/** A plan: the API's dry-run response and its description. */
-export interface Plan {
-  readonly response: Message;
-  readonly text: string;
-  readonly isEmpty: boolean;
-}
+/** A plan's description, and what --json prints: the API's dry-run response, or `json` if no one response has it all. */
+export type Plan = { readonly text: string; readonly isEmpty: boolean } & (
+  | { readonly response: Message }
+  | { readonly json: unknown }
+);
 
 /**
  * Shows a plan, asks the user to type `word`, and then calls `run`. With --dry-run, or if there is nothing to do, the
@@ -114,12 +113,14 @@ export interface Plan {
  */
 export async function runPlan(
   { options, print }: SubcommandContext<unknown, PlanOptions>,
-  { response, text, isEmpty }: Plan,
+  plan: Plan,
   word: string,
   run: () => Promise<number | void>,
 ): Promise<number> {
+  const { text, isEmpty } = plan;
   if (options.dryRun || isEmpty) {
-    await print([response], text);
+    if ("response" in plan) await print([plan.response], text);
+    else await openOutput().write(options.json ? jsonLine(plan.json) : text);
     return 0;
   }
   process.stderr.write(text);

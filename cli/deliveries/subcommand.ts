@@ -22,6 +22,9 @@ export const WRITE_SCOPE = "the scope subscriptions.write";
 /** For calls that can expose more events. */
 export const EXPOSE_SCOPES = "the scopes subscriptions.write and events.read";
 
+/** For calls that wait for the endpoint, whose own timeout is at most a minute. */
+export const ENDPOINT_CALL = { timeoutMs: 70_000 };
+
 /** Adds --tenant to a command that takes a subscription's id, or with `canList`, lists those of an owner. */
 export function addTenantOption(command: WeirCommand, canList = false): WeirCommand {
   const description = `work on this tenant's subscriptions${canList ? ", or with - on every tenant's" : ""} (default: the token's own)`;

@@ -1,4 +1,5 @@
-import { type Definition, isObject, parseExact } from "./definition.ts";
+import { isObject, parseExact } from "../files/exact-json.ts";
+import { type Definition } from "./definition.ts";
 import { createNamer, hasRef, toDraft07 } from "./draft-07.ts";
 import { type Schema } from "./references.ts";
 

@@ -3,8 +3,9 @@ import { basename, dirname, parse, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 import { whyNotASchema } from "../../json-schema/not-a-schema.ts";
-import { isObject, isTypeFile, parseExact } from "./definition.ts";
-import { errorIn, filesBelow, isDocument, readDocument } from "./documents.ts";
+import { errorIn, filesBelow, isDocument, readDocument } from "../files/documents.ts";
+import { isObject, parseExact } from "../files/exact-json.ts";
+import { isTypeFile } from "./definition.ts";
 import { createNamer } from "./draft-07.ts";
 import { convertOlderDraft, convertTo2020, DRAFT_2020, draftOf } from "./older-drafts.ts";
 import { indexSchema, resolveUri, type Schema, type SchemaIndex, withoutFragment } from "./references.ts";

@@ -1,14 +1,14 @@
 import { type EventType, formatEventTypeName, type WeirEventTypeClient } from "../../sdk/event-types.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { Code, hasCode } from "../command/failure.ts";
-import { excerpt } from "../command/layout.ts";
+import { excerpt, toText } from "../command/layout.ts";
 import { type PlanOptions, readPages, runPlan, type SubcommandContext } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
-import { withoutControls } from "../output/control-characters.ts";
+import { invalidFile } from "../files/documents.ts";
 import { plural } from "../output/progress.ts";
 import { type Definition, listChanges } from "./definition.ts";
 import { type DefinitionFile, readAndReport, writeDefinitions } from "./folder.ts";
-import { invalidFile, warnOfNonSchemas } from "./validate.ts";
+import { warnOfNonSchemas } from "./validate.ts";
 
 /** What a subcommand of `weir types` runs with. */
 export type Context<Options = object> = SubcommandContext<WeirEventTypeClient, Options>;
@@ -110,11 +110,6 @@ export async function inFile<T>(path: string, call: Promise<T>): Promise<T> {
     );
     throw invalidFile(path, lines);
   }
-}
-
-/** Joins lines that may have text from files and events, for a terminal. */
-export function toText(lines: readonly string[]): string {
-  return lines.map((line) => `${withoutControls(line)}\n`).join("");
 }
 
 function describeChange(before: Definition | undefined, after: Definition): readonly string[] {

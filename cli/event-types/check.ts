@@ -1,13 +1,14 @@
 import { whyNotASchema } from "../../json-schema/not-a-schema.ts";
 import { type CheckEventsResponse, formatEventTypeName } from "../../sdk/event-types.ts";
+import { toText } from "../command/layout.ts";
 import { UsageError } from "../command/usage-error.ts";
+import { invalidFile, readDocument } from "../files/documents.ts";
+import { isObject } from "../files/exact-json.ts";
 import { formatCount, plural } from "../output/progress.ts";
 import { bundleSchema } from "./bundle.ts";
-import { type Context, inFile, toText } from "./catalogue.ts";
-import { isObject, textOf } from "./definition.ts";
-import { readDocument } from "./documents.ts";
+import { type Context, inFile } from "./catalogue.ts";
+import { textOf } from "./definition.ts";
 import { type DefinitionFile, readAndReport } from "./folder.ts";
-import { invalidFile } from "./validate.ts";
 
 /** The options of `weir types check`. */
 export interface CheckOptions {

@@ -1,4 +1,4 @@
-import { isObject } from "./definition.ts";
+import { isObject } from "../files/exact-json.ts";
 import { indexSchema, resolveUri, type Schema } from "./references.ts";
 
 // The generators of TypeScript and the tools for AsyncAPI understand draft-07, follow any $ref, and act on keywords of

@@ -3,18 +3,6 @@ import { basename, join, resolve } from "node:path";
 
 import { isAssertion } from "../../json-schema/not-a-schema.ts";
 import { UsageError } from "../command/usage-error.ts";
-import { withoutControls } from "../output/control-characters.ts";
-import { bundleSchema } from "./bundle.ts";
-import {
-  changedFields,
-  type Definition,
-  formatDefinition,
-  isObject,
-  isTypeFile,
-  textOf,
-  toDefinition,
-  toMembers,
-} from "./definition.ts";
 import {
   filesBelow,
   isDocument,
@@ -24,8 +12,20 @@ import {
   reading,
   readText,
   writeText,
-} from "./documents.ts";
-import { updateYaml } from "./yaml.ts";
+} from "../files/documents.ts";
+import { isObject } from "../files/exact-json.ts";
+import { updateYaml } from "../files/yaml.ts";
+import { withoutControls } from "../output/control-characters.ts";
+import { bundleSchema } from "./bundle.ts";
+import {
+  changedFields,
+  type Definition,
+  formatDefinition,
+  isTypeFile,
+  textOf,
+  toDefinition,
+  toMembers,
+} from "./definition.ts";
 
 /** A definition and the path of its file. Its schema is converted and bundled. */
 export interface DefinitionFile extends Definition {

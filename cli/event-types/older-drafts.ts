@@ -1,5 +1,5 @@
 import { isAssertion } from "../../json-schema/not-a-schema.ts";
-import { isObject } from "./definition.ts";
+import { isObject } from "../files/exact-json.ts";
 import { indexSchema, type Schema } from "./references.ts";
 
 /** The `$schema` of the newest draft. */

@@ -1,6 +1,6 @@
 import { unescape } from "node:querystring";
 
-import { isObject } from "./definition.ts";
+import { isObject } from "../files/exact-json.ts";
 
 /** A schema that is an object. */
 export type Schema = Record<string, unknown>;

@@ -9,6 +9,7 @@ import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions, isTenant } from "../command/connection.ts";
 import { excerpt, table } from "../command/layout.ts";
 import { createHandle, EXIT_CODES, limitOption, readPages, withPlanOptions } from "../command/subcommand.ts";
+import { writeText } from "../files/documents.ts";
 import { escapeControls } from "../output/control-characters.ts";
 import { openOutput } from "../output/output.ts";
 import { formatCount, plural } from "../output/progress.ts";
@@ -16,7 +17,6 @@ import { generateAsyncApi } from "./asyncapi.ts";
 import { type Context, listDescribed, pull, push } from "./catalogue.ts";
 import { check, type CheckOptions } from "./check.ts";
 import { type Definition, formatDefinition } from "./definition.ts";
-import { writeText } from "./documents.ts";
 import { readAndReport } from "./folder.ts";
 import { requireUsableSchemas, warnOfNonSchemas } from "./validate.ts";
 

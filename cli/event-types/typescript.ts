@@ -1,8 +1,9 @@
 import { compile, type JSONSchema } from "json-schema-to-typescript";
 
 import { UsageError } from "../command/usage-error.ts";
+import { isObject } from "../files/exact-json.ts";
 import { withoutControls } from "../output/control-characters.ts";
-import { type Definition, isObject } from "./definition.ts";
+import { type Definition } from "./definition.ts";
 import { createNamer, toDraft07 } from "./draft-07.ts";
 import { indexSchema, type Schema } from "./references.ts";
 

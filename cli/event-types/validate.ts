@@ -1,13 +1,7 @@
 import { whyNotASchema } from "../../json-schema/not-a-schema.ts";
-import { UsageError } from "../command/usage-error.ts";
+import { invalidFile } from "../files/documents.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { type DefinitionFile } from "./folder.ts";
-
-/** The error for a file that Weir does not accept. Each problem starts with the member that it is about. */
-export function invalidFile(path: string, problems: readonly string[]): UsageError {
-  const lines = [`${path} is not valid:`, ...problems.map((problem) => `  ${problem}`)];
-  return new UsageError(lines.map((line) => withoutControls(line)).join("\n"));
-}
 
 /** Throws the UsageError that pushing would, without a server, if a file's schema cannot be used. */
 export async function requireUsableSchemas(files: readonly DefinitionFile[]): Promise<void> {

@@ -98,8 +98,13 @@ export function describeMissingCredentials(subscription: Subscription): string {
   );
 }
 
-function missingCredentialsOf({ destination }: Subscription): string {
-  return destination.case === "pull" ? "" : (destination.value?.missingCredentials.join(", ") ?? "");
+/** The fields of the destination whose credentials a change of origin erased. */
+export function missingCredentialsIn({ destination }: Subscription): readonly string[] {
+  return destination.case === "pull" ? [] : (destination.value?.missingCredentials ?? []);
+}
+
+function missingCredentialsOf(subscription: Subscription): string {
+  return missingCredentialsIn(subscription).join(", ");
 }
 
 /** The number of unfinished deliveries. */

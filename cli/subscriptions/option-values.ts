@@ -11,8 +11,12 @@ const MAX_FILE_BYTES = 262_144;
 
 /** Returns the value of an environment variable, without surrounding space. @param owner what it is for. */
 export function readVariable(variable: string, owner: string): string {
-  const value = Object.hasOwn(process.env, variable) ? process.env[variable]! : "";
-  return notEmpty(value, `The environment variable of ${owner}`);
+  return notEmpty(variableOrEmpty(variable), `The environment variable of ${owner}`);
+}
+
+/** Like {@link readVariable}, but returns "" for a variable that is missing or empty. */
+export function variableOrEmpty(variable: string): string {
+  return Object.hasOwn(process.env, variable) ? process.env[variable]!.trim() : "";
 }
 
 /** Returns the content of a file, without surrounding space. @param owner what it is for. */

@@ -13,6 +13,7 @@ import { describeAttempts } from "../deliveries/format.ts";
 import {
   addTenantOption,
   type Context,
+  ENDPOINT_CALL,
   EXPOSE_SCOPES,
   handle,
   parentOf,
@@ -21,6 +22,7 @@ import {
   WRITE_SCOPE,
 } from "../deliveries/subcommand.ts";
 import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
+import { defineFileCommands } from "./apply/commands.ts";
 import {
   backlogOf,
   describeMissingCredentials,
@@ -48,9 +50,6 @@ const ACTIONS = [
     "Start sending again, after a pause or after Weir disabled it. It also closes the circuit and makes retries due",
   ],
 ] as const;
-
-/** For calls that wait for the endpoint, whose own timeout is at most a minute. */
-const ENDPOINT_CALL = { timeoutMs: 70_000 };
 
 /** Defines `weir subscriptions` and its subcommands. */
 export function define(command: WeirCommand): void {
@@ -124,6 +123,7 @@ export function define(command: WeirCommand): void {
     remove,
     { 1: "not found, or not confirmed" },
   );
+  defineFileCommands(command);
 }
 
 async function list({ client, options, print }: Context<ListOptions>): Promise<void> {

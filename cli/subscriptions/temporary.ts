@@ -47,18 +47,23 @@ export async function createTemporarySubscription(
   return { name, [Symbol.asyncDispose]: async () => void (await remove(client, name)) };
 }
 
+/** Whether `weir listen` created a subscription. */
+export function isTemporary({ name, description }: Subscription): boolean {
+  return NAME.test(name) && description.startsWith(DESCRIPTION);
+}
+
 /**
  * Whether a subscription belongs to a listener that is gone: a delivery has waited for an hour, and none has succeeded
  * in that time. One without a backlog cannot be told from an idle listener's, but it holds nothing either.
  *
  * @param now by the server's clock.
  */
-export function isAbandoned({ name, description, state, health }: Subscription, now: Timestamp): boolean {
+export function isAbandoned(subscription: Subscription, now: Timestamp): boolean {
+  const { state, health } = subscription;
   const isOld = (time: Timestamp): boolean =>
     toDate(now).getTime() - toDate(time).getTime() > ABANDONED_AFTER_MS;
   return (
-    NAME.test(name) &&
-    description.startsWith(DESCRIPTION) &&
+    isTemporary(subscription) &&
     state === SubscriptionState.ACTIVE &&
     health?.oldestPendingTime !== undefined &&
     isOld(health.oldestPendingTime) &&

@@ -138,6 +138,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /com\.acme\.order\.heard/,
     },
   ],
+  "docs/subscription-files.md": [
+    {
+      has: "subscriptions export",
+      after: "cat subscriptions.yaml",
+      prints: /subscriptions\.yaml written[^]*Nothing to change[^]*env: SUBSCRIPTION_ORDERS_SECRET/,
+    },
+  ],
   "docs/deliveries.md": [
     { has: "--failing", prints: /No deliveries|DELIVERY/ },
     { has: "deliveries recover", prints: /--yes/ },

@@ -5,7 +5,7 @@ import { decodeText } from "../command/text.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { OutputError } from "../output/output.ts";
-import { parseExact } from "./definition.ts";
+import { parseExact } from "./exact-json.ts";
 import { parseYaml } from "./yaml.ts";
 
 /** Whether a file's name says that it is JSON or YAML. */
@@ -71,4 +71,10 @@ export function errorIn(path: string, error: unknown): UsageError {
   const { code, message } = error as NodeJS.ErrnoException;
   const problem = code === "ENOENT" ? "There is no such file or folder." : message;
   return new UsageError(withoutControls(`${path}: ${problem}`));
+}
+
+/** The error for a file that Weir does not accept. Each problem starts with the member that it is about. */
+export function invalidFile(path: string, problems: readonly string[]): UsageError {
+  const lines = [`${path} is not valid:`, ...problems.map((problem) => `  ${problem}`)];
+  return new UsageError(lines.map((line) => withoutControls(line)).join("\n"));
 }

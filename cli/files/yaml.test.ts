@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { parseExact } from "./definition.ts";
+import { parseExact } from "./exact-json.ts";
 import { parseYaml, updateYaml } from "./yaml.ts";
 
 test.each([

@@ -1,0 +1,96 @@
+import { type Subscription, toApiJson, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
+import { type DeleteSubscriptionResponse } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "../../../sdk/index.ts";
+import { Code, hasCode } from "../../command/failure.ts";
+import { toText } from "../../command/layout.ts";
+import { type PlanOptions, runPlan } from "../../command/subcommand.ts";
+import { type Context } from "../../deliveries/subcommand.ts";
+import { backlogOf } from "../format.ts";
+import { create, remove, update } from "./calls.ts";
+import { concealed, describePlan } from "./describe.ts";
+import { hasSigningSecret } from "./fields.ts";
+import { type Change, type Plan } from "./plan.ts";
+
+/** After any other error, such as a timeout, the change may have been made. */
+const REJECTIONS = [
+  Code.InvalidArgument,
+  Code.NotFound,
+  Code.AlreadyExists,
+  Code.PermissionDenied,
+  Code.ResourceExhausted,
+  Code.FailedPrecondition,
+  Code.Aborted,
+  Code.Unauthenticated,
+];
+
+/**
+ * Shows a plan that has no problems, asks the user to type `word`, and makes the changes in order. Resolves with the exit
+ * code. If a change fails, it says which were made and which were not, and throws the error.
+ */
+export function applyPlan(context: Context<PlanOptions>, plan: Plan, word: string): Promise<number> {
+  const { changes } = plan;
+  const shown = { json: toJson(changes), text: describePlan(plan), isEmpty: changes.length === 0 };
+  return runPlan(context, shown, word, async () => {
+    let made = 0;
+    try {
+      for (const change of changes) {
+        const [result, lines] = await make(context.client, change);
+        made += 1;
+        await context.print([result], toText(lines));
+      }
+    } catch (error) {
+      const cause = weirErrorOf(error);
+      process.stderr.write(
+        describeProgress(changes, made, cause !== undefined && !hasCode(cause, ...REJECTIONS)),
+      );
+      throw error;
+    }
+  });
+}
+
+async function make(
+  client: WeirDeliveryClient,
+  change: Change,
+): Promise<readonly [result: Subscription | DeleteSubscriptionResponse, lines: readonly string[]]> {
+  const { name } = change;
+  if (change.action === "delete") {
+    const response = await remove(client, change.before);
+    const subscription = concealed(response.subscription!);
+    return [
+      { ...response, subscription },
+      [`Deleted ${name}. Unfinished deliveries cancelled: ${backlogOf(subscription)}.`],
+    ];
+  }
+  const { wanted } = change;
+  if (change.action === "update")
+    return [concealed(await update(client, wanted.subscription), wanted.hidden), [`Changed ${name}`]];
+  const created = await create(client, wanted);
+  const advice = `  Its signing secret is not shown. To get one, run: weir subscriptions rotate-secret ${name} --overlap 0`;
+  return [
+    concealed(created, wanted.hidden),
+    [`Created ${name}`, ...(hasSigningSecret(created) && !wanted.secret ? [advice] : [])],
+  ];
+}
+
+function toJson(changes: readonly Change[]): unknown {
+  return {
+    subscriptions: changes.flatMap((each) =>
+      each.action === "delete" ? [] : [toApiJson(concealed(each.after, each.wanted.hidden))],
+    ),
+    deletions: changes.flatMap((each) =>
+      each.action === "delete" ? [toApiJson(concealed(each.before))] : [],
+    ),
+  };
+}
+
+/** @param isUnknown whether the change that failed may have been made. */
+function describeProgress(changes: readonly Change[], made: number, isUnknown: boolean): string {
+  const outcomeOf = (index: number): string => {
+    if (index < made) return "Applied";
+    return index === made && isUnknown ? "May have been applied" : "Not applied";
+  };
+  return toText([
+    `Stopped after ${made} of ${changes.length} changes. Running the command again plans what is left.`,
+    ...changes.map(({ action, name }, index) => `  ${outcomeOf(index)}: ${action} ${name}`),
+  ]);
+}

@@ -1,0 +1,79 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
+import { type DeleteSubscriptionResponse } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "../../../sdk/index.ts";
+import { Code, hasCode } from "../../command/failure.ts";
+import { ENDPOINT_CALL, parentOf } from "../../deliveries/subcommand.ts";
+import { listSubscriptions } from "../list.ts";
+import { isTemporary } from "../temporary.ts";
+import { maskFor } from "./fields.ts";
+
+// The calls of `export` and `apply`. Each waits at a tenant's rate limit, which a file of twenty subscriptions can reach.
+
+const MAX_WAIT_MS = 60_000;
+
+/** An owner's subscriptions, without those of `weir listen`. */
+export function listOwned(client: WeirDeliveryClient, parent: string): Promise<Subscription[]> {
+  return withinLimit(async () => {
+    const query = { parent: await parentOf(client, { tenant: parent || undefined }) };
+    return (await listSubscriptions(client, query)).items.filter((each) => !isTemporary(each));
+  });
+}
+
+/** Creates a subscription. The result leaves out the signing secret. */
+export async function create(
+  { subscriptions }: WeirDeliveryClient,
+  wanted: {
+    readonly parent: string;
+    readonly id: string;
+    readonly subscription: Subscription;
+    readonly secret?: string;
+  },
+  validateOnly = false,
+): Promise<Subscription> {
+  const { parent, id, subscription, secret = "" } = wanted;
+  const request = { parent, subscriptionId: id, subscription, secret, validateOnly };
+  return (await withinLimit(() => subscriptions.createSubscription(request, ENDPOINT_CALL))).subscription!;
+}
+
+/** Returns what {@link update} would make of a subscription. */
+export async function validateUpdate(
+  { subscriptions }: WeirDeliveryClient,
+  subscription: Subscription,
+): Promise<Subscription> {
+  const request = { subscription, updateMask: { paths: maskFor(subscription) } };
+  return (await withinLimit(() => subscriptions.validateSubscriptionUpdate(request))).subscription!;
+}
+
+/** Replaces all settings of a subscription, if it still has its etag. */
+export async function update(
+  { subscriptions }: WeirDeliveryClient,
+  subscription: Subscription,
+): Promise<Subscription> {
+  const request = { subscription, updateMask: { paths: maskFor(subscription) } };
+  return (await withinLimit(() => subscriptions.updateSubscription(request, ENDPOINT_CALL))).subscription!;
+}
+
+/** Deletes a subscription, if it still has its etag. */
+export function remove(
+  { subscriptions }: WeirDeliveryClient,
+  { name, etag }: Subscription,
+  validateOnly = false,
+): Promise<DeleteSubscriptionResponse> {
+  return withinLimit(() => subscriptions.deleteSubscription({ name, etag, validateOnly }));
+}
+
+async function withinLimit<T>(call: () => Promise<T>): Promise<T> {
+  const deadline = performance.now() + MAX_WAIT_MS;
+  for (;;) {
+    try {
+      return await call();
+    } catch (cause) {
+      const error = weirErrorOf(cause);
+      const waitMs = (hasCode(error, Code.ResourceExhausted) && error!.retryAfterMs) || Infinity;
+      if (performance.now() + waitMs > deadline) throw cause;
+      await sleep(waitMs);
+    }
+  }
+}

@@ -1,0 +1,98 @@
+import { type WeirCommand } from "../../command/command.ts";
+import { type ConnectionOptions, isTenant } from "../../command/connection.ts";
+import { toText } from "../../command/layout.ts";
+import { type PlanOptions, withPlanOptions } from "../../command/subcommand.ts";
+import { addTenantOption, type Context, handle, READ_SCOPE } from "../../deliveries/subcommand.ts";
+import { warnOfUnknownTypes } from "../../event-types/unknown-types.ts";
+import { applyPlan } from "./apply.ts";
+import { exportSubscriptions } from "./export.ts";
+import { formatPath, includesPath, type Path, SIGNING_SECRET } from "./fields.ts";
+import { type Entry, pathOfOwner, readSubscriptionFile, rejectedFile, type Remark } from "./file.ts";
+import { planChanges } from "./plan.ts";
+
+interface ApplyOptions extends PlanOptions, ConnectionOptions {
+  readonly prune?: true;
+  readonly updateSecrets?: true;
+}
+
+/** Adds `export` and `apply` to `weir subscriptions`. */
+export function defineFileCommands(command: WeirCommand): void {
+  handle(
+    addTenantOption(command.command("export"), true)
+      .description(
+        "Write subscriptions as YAML, with the names of variables for their secrets. See docs/subscription-files.md",
+      )
+      .argument(
+        "[file]",
+        "the file to write, or to update for the owners that it names (default: standard output)",
+      )
+      .option("--prune", "remove from the file the subscriptions that Weir does not have"),
+    READ_SCOPE,
+    exportSubscriptions,
+  );
+  handle(
+    withPlanOptions(
+      command
+        .command("apply")
+        .description(
+          "Create and change subscriptions to match a file, after showing the changes. See docs/subscription-files.md",
+        )
+        .argument("[file]", "the YAML file", "subscriptions.yaml")
+        .option(
+          "--prune",
+          "delete the other subscriptions of the owners that the file names, and cancel their deliveries",
+        )
+        .option(
+          "--update-secrets",
+          "send header values, secret URLs and other credentials again, but no signing secret",
+        ),
+    ),
+    "the scopes subscriptions.read, subscriptions.write and events.read",
+    applyFile,
+    { 1: "not confirmed, a subscription changed in the meantime, or an endpoint did not consent" },
+  );
+}
+
+async function applyFile(context: Context<ApplyOptions>, path: string): Promise<number> {
+  const { client, options } = context;
+  const { owners, entries, locate } = readSubscriptionFile(path);
+  if (isTenant(options) && owners.length > 1) {
+    const problem = "A tenant's token has one owner. Keep either subscriptions or that one tenant.";
+    throw rejectedFile(path, locate([[["tenants"], problem]]));
+  }
+  const { prune, updateSecrets } = options;
+  const plan = await planChanges(client, { wanted: entries, owners, prune, updateSecrets });
+
+  const problems = plan.problems.map(({ parent, id, path: at, description }): Remark => {
+    const entry = entries.find((each) => each.parent === parent && each.id === id)!;
+    const cause = includesPath(entry.unavailable, at) ? `${describeUnset(entry, at)}. ` : "";
+    return [[...pathOfOwner(parent), id, ...at], cause + description];
+  });
+  if (problems.length > 0) throw rejectedFile(path, locate(problems));
+
+  const warnings = entries.flatMap((entry) =>
+    entry.unavailable
+      .filter((at) => !includesPath([SIGNING_SECRET], at))
+      .map((at): Remark => [
+        [...pathOfOwner(entry.parent), entry.id, ...at],
+        `${describeUnset(entry, at)}, so the stored value stays.`,
+      ]),
+  );
+  process.stderr.write(toText(locate(warnings).map((warning) => `Warning: ${path}: ${warning}`)));
+  for (const change of plan.changes) {
+    if (
+      change.action === "delete" ||
+      (change.action === "update" && change.before.filter === change.after.filter)
+    )
+      continue;
+    if (!includesPath(change.wanted.hidden ?? [], ["filter"]))
+      await warnOfUnknownTypes(options, change.after.filter, { subscription: change.name });
+  }
+  return applyPlan(context, plan, "apply");
+}
+
+/** Only a name in upper case is repeated, because any other may be a secret that was written in its place. */
+function describeUnset({ variables }: Entry, path: Path): string {
+  const name = variables.get(formatPath(path))!;
+  return `The environment variable ${/^[A-Z\d_]+$/.test(name) ? `${name} ` : ""}is not set, or is empty`;
+}

@@ -1,0 +1,69 @@
+import { isDeepStrictEqual } from "node:util";
+
+import { type Subscription, SubscriptionState } from "../../../sdk/deliveries.ts";
+import { excerpt, nameOf, toText } from "../../command/layout.ts";
+import { plural } from "../../output/progress.ts";
+import { backlogOf } from "../format.ts";
+import { hasToken, includesPath, isUrl, type Path, type Setting, settingsOf, withValues } from "./fields.ts";
+import { type Change, type Plan } from "./plan.ts";
+
+/** A plan for people. It has no secret and no hidden value. */
+export function describePlan({ changes, others, hasUncomparedSecrets }: Plan): string {
+  return toText([
+    ...changes.flatMap(describeChange),
+    ...(changes.length === 0 ? ["Nothing to change."] : []),
+    ...(hasUncomparedSecrets
+      ? ["Secrets were not compared, because Weir does not return them. --update-secrets sends them again."]
+      : []),
+    ...(others > 0
+      ? [`Keeping ${plural(others, "other subscription")}. --prune deletes what is not listed.`]
+      : []),
+  ]);
+}
+
+/** Returns a subscription from Weir without the values that must not be printed. */
+export function concealed(subscription: Subscription, hidden: readonly Path[] = []): Subscription {
+  const settings = [...settingsOf(subscription).values()].filter((each) => isHidden(each, hidden));
+  return withValues(
+    subscription,
+    settings.map((each) => [each.path, standInFor(each)]),
+  );
+}
+
+function describeChange(change: Change): string[] {
+  const { name } = change;
+  if (change.action === "delete")
+    return [`Delete ${name}. Unfinished deliveries to cancel: ${backlogOf(change.before)}.`];
+  const { hidden = [], unavailable = [] } = change.wanted;
+  const before = change.action === "update" ? change.before : undefined;
+  const [was, is] = [before && settingsOf(before), settingsOf(change.after)];
+  const line = (sign: string, key: string, setting: Setting | undefined): string[] =>
+    setting === undefined ? [] : [`  ${excerpt(`${sign} ${key}: ${describeValue(setting, hidden)}`)}`];
+  const lines = [...new Set([...is.keys(), ...(was?.keys() ?? [])])].flatMap((key) => {
+    const [old, now] = [was?.get(key), is.get(key)];
+    if (!isDeepStrictEqual(old?.value, now?.value)) return [...line("-", key, old), ...line("+", key, now)];
+    return now!.isSecret && !includesPath(unavailable, now!.path) ? [`  ~ ${key}: (secret, sent again)`] : [];
+  });
+  if (before === undefined) return [`Create ${name}`, ...lines];
+  const isActive = before.state === SubscriptionState.ACTIVE;
+  return [
+    `Change ${name}${isActive ? "" : `, which stays ${nameOf(SubscriptionState, before.state)}`}`,
+    ...lines,
+  ];
+}
+
+function describeValue(setting: Setting, hidden: readonly Path[]): string {
+  if (setting.isSecret) return `${standInFor(setting)} (secret)`.trim();
+  return isHidden(setting, hidden)
+    ? `${standInFor(setting)} (not shown)`.trim()
+    : JSON.stringify(setting.value);
+}
+
+function isHidden(setting: Setting, hidden: readonly Path[]): boolean {
+  return !setting.isSecret && (includesPath(hidden, setting.path) || hasToken(setting));
+}
+
+/** The origin of a URL, and nothing of any other text. */
+function standInFor({ field, value }: Setting): string {
+  return (isUrl(field) && URL.parse(value as string)?.origin) || "";
+}

@@ -1,0 +1,166 @@
+import {
+  type DescField,
+  type DescMessage,
+  fromJson,
+  getOption,
+  type JsonObject,
+  type JsonValue,
+  toJson,
+} from "@bufbuild/protobuf";
+import { DurationSchema } from "@bufbuild/protobuf/wkt";
+
+import { field_behavior, FieldBehavior, stored_with } from "../../../sdk/gen/weir/v1/options_pb.ts";
+import {
+  Signature,
+  type Subscription,
+  SubscriptionSchema,
+} from "../../../sdk/gen/weir/v1/subscription_pb.ts";
+import { formatDuration } from "../../command/duration.ts";
+
+// The settings of a subscription, derived from its message, so that a new field needs no change to `export` and `apply`.
+
+/** The names of nested fields, as in the proto file, and then a map's key or a list's index. */
+export type Path = readonly string[];
+
+/** A value that a user can write: a field that is not a group of others, or one entry of a map. */
+export interface Setting {
+  readonly path: Path;
+  readonly field: DescField;
+  /** As a file has it. */
+  readonly value: JsonValue;
+  /** Weir does not return it, or only its origin. */
+  readonly isSecret: boolean;
+}
+
+/** The one field that is secret or not by the user's choice, and the field with that choice. */
+export const WEBHOOK_URL: Path = ["webhook", "url"];
+export const SECRET_URL: Path = ["webhook", "secret_url"];
+/** The signing secret, which is a field of CreateSubscriptionRequest. */
+export const SIGNING_SECRET: Path = ["secret"];
+
+const IDENTITY: readonly DescField[] = [SubscriptionSchema.field.name, SubscriptionSchema.field.etag];
+const TOKEN_PARAMETER = /token|key|secret|sig|auth|pass|code/i;
+/** Like the end of a Slack or Discord URL, and unlike a UUID or a word. */
+const TOKEN_SEGMENT = /^(?=.*[a-z])(?=.*[A-Z])(?=.*\d)[\w-]{20,}$|^[A-Za-z\d]{24}$/;
+
+/** A path as messages show it. */
+export function formatPath(path: Path): string {
+  return path.join(".");
+}
+
+export function includesPath(paths: readonly Path[], path: Path): boolean {
+  return paths.some((each) => formatPath(each) === formatPath(path));
+}
+
+/** The fields of a message that a user can write. */
+export function writableFields(message: DescMessage): DescField[] {
+  return message.fields.filter((field) => !hasBehavior(field, "OUTPUT_ONLY") && !IDENTITY.includes(field));
+}
+
+export function hasBehavior(field: DescField, behavior: keyof typeof FieldBehavior): boolean {
+  return getOption(field, field_behavior) === FieldBehavior[behavior];
+}
+
+export function isDuration({ message }: DescField): boolean {
+  return message?.typeName === DurationSchema.typeName;
+}
+
+/** The lower-case names of an enum field's values, and their names in the API. The first is the default. */
+export function choicesIn(field: DescField): Map<string, string> {
+  const values = field.enum?.values.filter(({ number }) => number > 0) ?? [];
+  return new Map(values.map(({ localName, name }) => [localName.toLowerCase(), name]));
+}
+
+/** An update mask with every setting that this version knows. Unlike "*", it leaves those of a newer server alone. */
+export function maskFor({ destination }: Subscription): string[] {
+  const pathsOf = (field: DescField): string[] =>
+    isGroup(field)
+      ? writableFields(field.message!).flatMap((inner) =>
+          pathsOf(inner).map((path) => `${field.name}.${path}`),
+        )
+      : [field.name];
+  return writableFields(SubscriptionSchema)
+    .filter(({ oneof, localName }) => oneof === undefined || localName === destination.case)
+    .flatMap(pathsOf);
+}
+
+/** The settings that are set, by formatted path. They include the secrets that a response leaves empty. */
+export function settingsOf(subscription: Subscription): Map<string, Setting> {
+  const { destination } = subscription;
+  const hasSecretUrl = destination.case === "webhook" && destination.value.secretUrl;
+  const settings = new Map<string, Setting>();
+
+  function add(path: Path, field: DescField, json: JsonValue): void {
+    const isSecret = hasBehavior(field, "INPUT_ONLY") || (hasSecretUrl && includesPath([WEBHOOK_URL], path));
+    settings.set(formatPath(path), { path, field, value: toFileValue(field, json), isSecret });
+  }
+
+  function addAll(message: DescMessage, json: JsonObject, parent: Path): void {
+    for (const field of writableFields(message)) {
+      const path = [...parent, field.name];
+      const value = json[field.name];
+      if (value === undefined) {
+        if (isLeftEmpty(field, json)) add(path, field, "");
+      } else if (isGroup(field)) addAll(field.message!, value as JsonObject, path);
+      else if (field.fieldKind !== "map") add(path, field, value);
+      else for (const [key, each] of Object.entries(value as JsonObject)) add([...path, key], field, each);
+    }
+  }
+
+  addAll(SubscriptionSchema, toProtoJson(subscription), []);
+  return settings;
+}
+
+/** Returns a copy of a subscription with other values for some of its text settings. */
+export function withValues(
+  subscription: Subscription,
+  values: readonly (readonly [Path, JsonValue])[],
+): Subscription {
+  const json = toProtoJson(subscription);
+  for (const [path, value] of values) setAt(json, path, value);
+  return fromJson(SubscriptionSchema, json);
+}
+
+/** Sets a nested member, and adds the objects on the way. */
+export function setAt(object: JsonObject, path: Path, value: JsonValue): void {
+  path.slice(0, -1).reduce((holder, key) => (holder[key] ??= {}) as JsonObject, object)[path.at(-1)!] = value;
+}
+
+/** Whether a subscription from Weir signs with a secret that its receiver must have too. */
+export function hasSigningSecret({ destination }: Subscription): boolean {
+  return destination.case === "webhook" && destination.value.signature === Signature.HMAC;
+}
+
+export function isUrl({ name }: DescField): boolean {
+  return /(^|_)url$/.test(name);
+}
+
+/** Whether a setting is a URL that seems to have a credential in it, although nobody has marked it as secret. */
+export function hasToken({ field, value }: Setting): boolean {
+  const url = isUrl(field) && typeof value === "string" ? URL.parse(value) : null;
+  if (url === null) return false;
+  return (
+    [...url.searchParams.keys()].some((name) => TOKEN_PARAMETER.test(name)) ||
+    url.pathname.split("/").some((segment) => TOKEN_SEGMENT.test(segment))
+  );
+}
+
+function isGroup(field: DescField): boolean {
+  return field.fieldKind === "message" && !field.message.typeName.startsWith("google.protobuf.");
+}
+
+function isLeftEmpty(field: DescField, holder: JsonObject): boolean {
+  if (!hasBehavior(field, "INPUT_ONLY") || field.fieldKind !== "scalar") return false;
+  const companion = getOption(field, stored_with);
+  return companion === "" || companion in holder;
+}
+
+function toProtoJson(subscription: Subscription): JsonObject {
+  return toJson(SubscriptionSchema, subscription, { useProtoFieldName: true }) as JsonObject;
+}
+
+function toFileValue(field: DescField, json: JsonValue): JsonValue {
+  if (Array.isArray(json)) return json.map((each) => toFileValue(field, each));
+  if (isDuration(field)) return formatDuration(fromJson(DurationSchema, json));
+  return [...choicesIn(field)].find(([, name]) => name === json)?.[0] ?? json;
+}

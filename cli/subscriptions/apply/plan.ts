@@ -1,0 +1,214 @@
+import { isDeepStrictEqual } from "node:util";
+
+import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
+import { weirErrorOf } from "../../../sdk/index.ts";
+import { Code, hasCode } from "../../command/failure.ts";
+import { missingCredentialsIn } from "../format.ts";
+import { create, listOwned, remove, validateUpdate } from "./calls.ts";
+import {
+  choicesIn,
+  formatPath,
+  hasBehavior,
+  includesPath,
+  type Path,
+  type Setting,
+  settingsOf,
+  SIGNING_SECRET,
+  withValues,
+} from "./fields.ts";
+
+/** A subscription as it should be. */
+export interface Wanted {
+  /** "tenants/{tenant}", or "" for the token's own. */
+  readonly parent: string;
+  readonly id: string;
+  /** Its settings, with the secrets. What is not set gets its default. */
+  readonly subscription: Subscription;
+  /** The signing secret, which is used only at creation. Default: Weir makes one. */
+  readonly secret?: string;
+  /** Settings that must not be printed, apart from those that are secrets anyway. */
+  readonly hidden?: readonly Path[];
+  /** Settings that are empty because their values are not at hand. They keep their stored values. */
+  readonly unavailable?: readonly Path[];
+}
+
+/** One call that changes a subscription. `after` is its result as Weir has validated it, with the defaults. */
+export type Change = { readonly name: string } & (
+  | { readonly action: "create"; readonly wanted: Wanted; readonly after: Subscription }
+  | {
+      readonly action: "update";
+      /** Its subscription is ready to send, with the name and the etag. */
+      readonly wanted: Wanted;
+      readonly before: Subscription;
+      readonly after: Subscription;
+    }
+  | { readonly action: "delete"; readonly before: Subscription }
+);
+
+/** Why a subscription cannot be as it is wanted. */
+export interface Problem extends Pick<Wanted, "parent" | "id"> {
+  readonly path: Path;
+  readonly description: string;
+}
+
+/** What would make Weir's subscriptions the wanted ones. It must not be applied if it has problems. */
+export interface Plan {
+  /** Deletions are last, so that a replacement exists before the old subscription goes. */
+  readonly changes: readonly Change[];
+  readonly problems: readonly Problem[];
+  /** How many of the owners' subscriptions stay although they are not wanted. */
+  readonly others: number;
+  /** Whether a subscription that does not change has secrets, which cannot be compared. */
+  readonly hasUncomparedSecrets: boolean;
+}
+
+export interface PlanRequest {
+  readonly wanted: readonly Wanted[];
+  /** The parents of the wanted subscriptions, and any others that should have none. */
+  readonly owners: readonly string[];
+  /** Delete these owners' other subscriptions, apart from those of `weir listen`. */
+  readonly prune?: boolean | undefined;
+  /** Change every subscription that has secrets, in order to send them again. */
+  readonly updateSecrets?: boolean | undefined;
+}
+
+type Report = (path: Path, description: string) => void;
+
+const NO_VALUE = "Its value is needed.";
+
+/** Compares the wanted subscriptions with Weir's, and has Weir validate each. It changes nothing. */
+export async function planChanges(client: WeirDeliveryClient, request: PlanRequest): Promise<Plan> {
+  const stored = new Map<string, Map<string, Subscription>>();
+  for (const parent of request.owners) {
+    const owned = await listOwned(client, parent);
+    stored.set(parent, new Map(owned.map((each) => [each.name.split("/").at(-1)!, each])));
+  }
+
+  const changes: Change[] = [];
+  const problems: Problem[] = [];
+  let hasUncomparedSecrets = false;
+  for (const wanted of request.wanted) {
+    const { parent, id } = wanted;
+    const before = stored.get(parent)!.get(id);
+    stored.get(parent)!.delete(id);
+    const found: Problem[] = [];
+    const report: Report = (path, description) => found.push({ parent, id, path, description });
+    const updateSecrets = request.updateSecrets === true;
+    checkValues(wanted, before, updateSecrets, report);
+    if (before !== undefined) checkFixedSettings(wanted.subscription, before, report);
+    if (found.length === 0) {
+      const planned = before
+        ? planUpdate(client, wanted, before, updateSecrets, report)
+        : planCreation(client, wanted);
+      const change = await planned.catch((error: unknown) => reportViolations(error, report));
+      if (change !== undefined) changes.push(change);
+      else hasUncomparedSecrets ||= secretsOf(wanted.subscription).length > 0;
+    }
+    problems.push(...found);
+  }
+
+  const others = [...stored.values()].flatMap((owned) => [...owned.values()]);
+  if (!request.prune) return { changes, problems, others: others.length, hasUncomparedSecrets };
+  for (const other of others) {
+    const { subscription } = await remove(client, other, true);
+    changes.push({ action: "delete", name: other.name, before: subscription! });
+  }
+  return { changes, problems, others: 0, hasUncomparedSecrets };
+}
+
+async function planCreation(client: WeirDeliveryClient, wanted: Wanted): Promise<Change> {
+  const after = await create(client, wanted, true);
+  return { action: "create", name: after.name, wanted, after };
+}
+
+async function planUpdate(
+  client: WeirDeliveryClient,
+  wanted: Wanted,
+  before: Subscription,
+  updateSecrets: boolean,
+  report: Report,
+): Promise<Change | undefined> {
+  const { name, etag } = before;
+  const { unavailable = [] } = wanted;
+  const was = settingsOf(before);
+  // A secret comes back empty, or as the origin of its URL. Either keeps the stored one.
+  const kept = unavailable.flatMap((path) => {
+    const setting = was.get(formatPath(path));
+    return setting === undefined ? [] : [[path, setting.value] as const];
+  });
+  const subscription = { ...withValues(wanted.subscription, kept), name, etag };
+  const after = await validateUpdate(client, subscription);
+  const is = settingsOf(after);
+
+  const [wasMissing, isMissing] = [missingPathsOf(before), missingPathsOf(after)];
+  for (const path of unavailable) {
+    if (includesPath(isMissing, path) && !includesPath(wasMissing, path))
+      report(path, `${NO_VALUE} The origin changes, and credentials do not move with it.`);
+  }
+  for (const [key, { path }] of settingsOf(subscription)) {
+    if (!is.has(key)) report(path, "This has no effect with the other settings. Remove it, or change them.");
+  }
+
+  const isSame =
+    was.size === is.size &&
+    [...was].every(([key, { value }]) => isDeepStrictEqual(value, is.get(key)?.value)) &&
+    wasMissing.length === isMissing.length &&
+    !(updateSecrets && secretsOf(after).length > 0);
+  return isSame ? undefined : { action: "update", name, wanted: { ...wanted, subscription }, before, after };
+}
+
+/** Reports the values that are not at hand, unless Weir has them already. */
+function checkValues(
+  { subscription, unavailable = [] }: Wanted,
+  before: Subscription | undefined,
+  updateSecrets: boolean,
+  report: Report,
+): void {
+  for (const { path, value } of secretsOf(subscription)) {
+    if (value === "" && !includesPath(unavailable, path)) report(path, "This secret is missing.");
+  }
+  if (before === undefined) {
+    for (const path of unavailable) report(path, `${NO_VALUE} The subscription does not exist yet.`);
+    return;
+  }
+  const was = settingsOf(before);
+  for (const path of unavailable.filter((each) => !includesPath([SIGNING_SECRET], each))) {
+    const stored = was.get(formatPath(path));
+    if (stored === undefined) report(path, `${NO_VALUE} Weir has none to keep.`);
+    else if (updateSecrets && stored.isSecret)
+      report(path, `${NO_VALUE} --update-secrets sends every secret.`);
+  }
+}
+
+function checkFixedSettings(wanted: Subscription, before: Subscription, report: Report): void {
+  const reportFixed = (path: Path, stored: string): void =>
+    report(
+      path,
+      `This cannot be changed, and ${before.name} has ${stored}. Keep that, or give the subscription a new id. --prune then deletes the old one, and cancels its unfinished deliveries.`,
+    );
+  const kind = before.destination.case;
+  if (wanted.destination.case !== kind)
+    return reportFixed([wanted.destination.case!], `the destination ${kind ?? "of a newer version of weir"}`);
+  const [was, is] = [settingsOf(before), settingsOf(wanted)];
+  for (const [key, { path, field }] of new Map([...was, ...is])) {
+    const [fallback = false] = choicesIn(field).keys();
+    const [stored, given] = [was, is].map((settings) => settings.get(key)?.value ?? fallback);
+    if (hasBehavior(field, "IMMUTABLE") && !isDeepStrictEqual(stored, given))
+      reportFixed(path, JSON.stringify(stored));
+  }
+}
+
+function reportViolations(error: unknown, report: Report): undefined {
+  const rejection = weirErrorOf(error);
+  if (!hasCode(rejection, Code.InvalidArgument) || rejection!.violations.length === 0) throw error;
+  for (const { field, description } of rejection!.violations)
+    report(field.replace(/^subscription(_id$|\.)/, "").match(/[^.[\]]+/g) ?? [], description);
+}
+
+function secretsOf(subscription: Subscription): Setting[] {
+  return [...settingsOf(subscription).values()].filter(({ isSecret }) => isSecret);
+}
+
+function missingPathsOf(subscription: Subscription): Path[] {
+  return missingCredentialsIn(subscription).map((field) => [subscription.destination.case!, field]);
+}

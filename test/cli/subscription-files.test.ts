@@ -1,0 +1,345 @@
+import { randomBytes } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Webhook } from "standardwebhooks";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+
+import { createTemporarySubscription } from "../../cli/subscriptions/temporary.ts";
+import {
+  createWeirDeliveryClient,
+  SubscriptionState,
+  type WeirDeliveryClient,
+} from "../../sdk/deliveries.ts";
+import { createWeirClient } from "../../sdk/index.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { startReceiver } from "../deliveries/receiver.ts";
+import { createCertificate } from "../support/certificate.ts";
+import { type Run, runInProcess } from "./command.ts";
+
+type Variables = Readonly<Record<string, string>>;
+
+const folder = mkdtempSync(join(tmpdir(), "weir-apply-"));
+const FILE = join(folder, "subscriptions.yaml");
+const SECRET = `whsec_${randomBytes(32).toString("base64")}`;
+const NOTHING = { code: 0, stdout: expect.stringMatching(/^Nothing to change\.\n/) as string };
+
+let fixture: DeliveryFixture;
+let token: string;
+let client: WeirDeliveryClient;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture({ env: { WEIR_TENANT_ALLOWED_NETWORKS: "127.0.0.0/8" } });
+  token = await fixture.weir.token();
+  client = createWeirDeliveryClient({ baseUrl: fixture.weir.baseUrl, token });
+}, 60_000);
+afterAll(async () => {
+  rmSync(folder, { recursive: true });
+  await fixture[Symbol.asyncDispose]();
+});
+
+/** Runs `weir subscriptions`, and checks that it prints no secret. */
+async function weir(words: string, variables: Variables = {}): Promise<Run> {
+  const env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: token, ...variables };
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+  const args = words.split(" ").map((word) => (word === "FILE" ? FILE : word));
+  const run = await runInProcess(["subscriptions", ...args]).finally(() => vi.unstubAllEnvs());
+  expect(run.stdout + run.stderr).not.toMatch(/s3cret|whsec_|PRIVATE KEY/);
+  return run;
+}
+
+function apply(text: string, variables: Variables = {}, flags = "--yes"): Promise<Run> {
+  writeFileSync(FILE, text);
+  return weir(`apply FILE ${flags}`.trim(), variables);
+}
+
+/** A file with the subscriptions of one tenant, each on its own line from line 4. Each test has its own tenant. */
+function fileOf(tenant: string, ...subscriptions: readonly string[]): string {
+  const lines = subscriptions.map((each) => `\n      ${each}`).join("") || " {}";
+  return `tenants:\n  ${tenant}:\n    subscriptions:${lines}\n`;
+}
+
+async function stored(tenant: string) {
+  const { subscriptions } = await client.subscriptions.listSubscriptions({ parent: `tenants/${tenant}` });
+  return subscriptions;
+}
+
+const idsOf = async (tenant: string) => (await stored(tenant)).map(({ name }) => name.split("/").at(-1));
+
+test("apply shows its plan, changes nothing the second time, and returns a removed field to its default", async () => {
+  const full = fileOf(
+    "plan",
+    "hook: {description: Old, webhook: {url: 'http://127.0.0.1:1/a', timeout: 20000ms, max_in_flight: 5}, retry: {retry_statuses: [404, 404]}}",
+    "queue: {pull: {}}",
+  );
+  const planned = await apply(full, {}, "--dry-run");
+  expect(planned.stdout).toMatch(
+    /^Create tenants\/plan\/subscriptions\/hook\n.*\+ webhook\.timeout: "20s"\n/s,
+  );
+  expect(await apply(full, {}, "")).toMatchObject({ code: 1, stderr: expect.stringContaining("--yes") });
+  expect(await stored("plan")).toEqual([]);
+
+  expect(await apply(full)).toMatchObject({
+    code: 0,
+    stderr: planned.stdout,
+    stdout: expect.stringMatching(/^Created \S+hook\n.*rotate-secret.*\nCreated \S+queue\n$/),
+  });
+  const created = await stored("plan");
+  expect(await apply(full)).toMatchObject(NOTHING);
+
+  const bare = fileOf("plan", "hook: {webhook: {url: 'http://127.0.0.1:1/a'}}", "queue: {pull: {}}");
+  expect(JSON.parse((await apply(bare, {}, "--dry-run --json")).stdout)).toMatchObject({
+    subscriptions: [{ name: "tenants/plan/subscriptions/hook", webhook: { timeout: "15s" } }],
+    deletions: [],
+  });
+  expect((await stored("plan")).map(({ etag }) => etag)).toEqual(created.map(({ etag }) => etag));
+
+  await client.subscriptions.pauseSubscription({ name: created[0]!.name });
+  expect((await apply(bare)).stderr).toBe(`Change tenants/plan/subscriptions/hook, which stays paused
+  - webhook.timeout: "20s"
+  + webhook.timeout: "15s"
+  - webhook.max_in_flight: 5
+  + webhook.max_in_flight: 50
+  - description: "Old"
+  - retry.retry_statuses: [404]
+`);
+  expect((await stored("plan"))[0]).toMatchObject({ description: "", state: SubscriptionState.PAUSED });
+  expect(await apply(bare)).toMatchObject(NOTHING);
+});
+
+test("secrets come from variables, are sent again on request, and the signing secret stays", async () => {
+  await using receiver = await startReceiver();
+  await using moved = await startReceiver();
+  const file = fileOf(
+    "keys",
+    "hook: {secret: {env: SIGN}, webhook: {url: {env: URL}, headers: {X-Key: {env: KEY}}}}",
+  );
+  const first = { SIGN: SECRET, URL: `${receiver.url}/s3cret-1`, KEY: "s3cret-1" };
+  const second = { SIGN: `whsec_${"A".repeat(40)}`, URL: `${receiver.url}/s3cret-2`, KEY: "s3cret-2" };
+  async function sent(to = receiver): Promise<unknown> {
+    await client.subscriptions.testSubscription({ name: "tenants/keys/subscriptions/hook" });
+    const { path, headers, body } = to.requests.at(-1)!;
+    new Webhook(SECRET).verify(body, headers as Record<string, string>);
+    return [path.split("/").at(-1), headers["x-key"]];
+  }
+  const needed = (name: string) => ({
+    code: 2,
+    stderr: expect.stringMatching(
+      `line 4: .*The environment variable ${name} is not set, or is empty`,
+    ) as string,
+  });
+
+  expect(await apply(file, { ...first, KEY: " " })).toMatchObject(needed("KEY"));
+  expect(await apply(file, { ...first, SIGN: "" })).toMatchObject(needed("SIGN"));
+  expect(await apply(file, first, "--yes --json")).toMatchObject({ code: 0 });
+  expect((await apply(file, second)).stdout).toMatch(/^Nothing to change\.\n.*--update-secrets/);
+  expect(await sent()).toEqual(["s3cret-1", "s3cret-1"]);
+
+  expect(await apply(file, { ...second, KEY: "" }, "--yes --update-secrets")).toMatchObject(needed("KEY"));
+  expect((await apply(file, second, "--yes --update-secrets")).stderr).toContain("~ webhook.headers.X-Key");
+  expect(await sent()).toEqual(["s3cret-2", "s3cret-2"]);
+
+  const described = file.replace("hook: {", "hook: {description: New, ");
+  expect(await apply(described, { URL: "", KEY: "" })).toMatchObject({
+    stdout: "Changed tenants/keys/subscriptions/hook\n",
+    stderr: expect.stringMatching(/^Warning: .*line 4: .*the stored value stays/),
+  });
+  expect(await sent()).toEqual(["s3cret-2", "s3cret-2"]);
+
+  const URL = `${moved.url}/s3cret-3`;
+  expect(await apply(described, { URL, KEY: "" })).toMatchObject(needed("KEY"));
+  expect(await apply(described, { URL, KEY: "s3cret-3" })).toMatchObject({ code: 0 });
+  expect(await sent(moved)).toEqual(["s3cret-3", "s3cret-3"]);
+});
+
+test("an exported file changes nothing, and recreates the subscriptions", async () => {
+  const { certificate: cert, key } = createCertificate();
+  const url = "https://127.0.0.1:1";
+  const values = {
+    full: {
+      url: `${url}/s3cret`,
+      secretUrl: true,
+      headers: { "X-Key": "s3cret" },
+      format: 5,
+      template: '{\n  "text": "${type}" \n}\n',
+      oauth: { tokenUrl: `${url}/token`, clientId: "007", clientSecret: "s3cret" },
+      tls: { ca: cert, clientCertificate: cert, clientKey: key },
+    },
+    unmarked: { url: `${url}/?token=s3cret`, signature: 2, tls: { ca: cert } },
+  } as const;
+  for (const [subscriptionId, value] of Object.entries(values)) {
+    const subscription = { description: "no\u009b", destination: { case: "webhook", value } } as const;
+    await client.subscriptions.createSubscription({ subscriptionId, subscription });
+  }
+  await client.subscriptions.createSubscription({
+    subscriptionId: "1e3",
+    subscription: { ordered: true, destination: { case: "pull", value: { coalesce: true } } },
+  });
+  const { stdout: exported } = await weir("export");
+  expect(exported).not.toContain("\u009b");
+  expect((await weir("export --json")).stdout.split("\n")).toHaveLength(4);
+  expect(await apply(exported, {}, "--prune")).toMatchObject(NOTHING);
+
+  expect((await apply("subscriptions: {}", {}, "--prune --yes --json")).stdout.split("\n")).toHaveLength(4);
+  const variables = {
+    SUBSCRIPTION_FULL_URL: values.full.url,
+    SUBSCRIPTION_FULL_X_KEY: "s3cret",
+    SUBSCRIPTION_FULL_CLIENT_SECRET: "s3cret",
+    SUBSCRIPTION_FULL_CLIENT_KEY: key,
+    SUBSCRIPTION_FULL_SECRET: SECRET,
+    SUBSCRIPTION_UNMARKED_URL: values.unmarked.url,
+  };
+  expect(exported.match(/(?<=env: )\w+/g)!.toSorted()).toEqual(Object.keys(variables).toSorted());
+  expect(await apply(exported, variables, "--yes --json")).toMatchObject({ code: 0 });
+  expect((await weir("export")).stdout).toBe(exported);
+  expect(await apply(exported, variables)).toMatchObject(NOTHING);
+  await apply("subscriptions: {}", {}, "--prune --yes");
+});
+
+test("export updates a file in place, and keeps its comments and variables", async () => {
+  const hook = "hook:\n        # Ask billing.\n        webhook:\n          url: {env: MY_URL}";
+  await apply(fileOf("kept", hook, "gone: {pull: {}}"), { MY_URL: "http://127.0.0.1:1/s3cret" });
+  await weir("delete gone --tenant kept --yes");
+  await weir("create added --tenant kept --pull");
+  expect((await weir("export FILE")).stdout).toMatch(/^Kept \S+gone, .*\n2 subscriptions, .* written\.\n$/);
+  expect((await weir("export FILE --prune")).stdout).toMatch(/^Removed \S+gone\n/);
+  expect((await weir("export FILE")).stdout).toContain("unchanged");
+  const text = readFileSync(FILE, "utf8");
+  expect(text).toMatch(/^tenants:.*# Ask billing\..*url: {env: MY_URL}.*added:.*delays: \[5s, /s);
+  expect(text).not.toMatch(/gone|s3cret|SUBSCRIPTION_/);
+  expect(await weir("apply FILE")).toMatchObject(NOTHING);
+});
+
+test("every problem is found before anything changes", async () => {
+  const url = "url: 'http://127.0.0.1:1'";
+  const template = `template: '"a"'`;
+  await apply(
+    fileOf(
+      "fixed",
+      "a: {pull: {}}",
+      "b: {pull: {}, ordered: true}",
+      `c: {webhook: {${url}, signature: ed25519}}`,
+      "d: {pull: {}}",
+      `e: {webhook: {${url}, format: template, ${template}}}`,
+    ),
+  );
+  const before = await stored("fixed");
+  const { code, stderr } = await apply(
+    fileOf(
+      "fixed",
+      "new: {pull: {}}",
+      `a: {webhook: {${url}}}`,
+      "b: {pull: {}}",
+      `c: {webhook: {${url}}}`,
+      "d: {pull: {lease: 2h}}",
+      `e: {webhook: {${url}, ${template}}}`,
+      "Bad_Id: {pull: {}, filter: 'type ='}",
+    ),
+  );
+  expect(code).toBe(2);
+  expect(stderr.replaceAll("tenants.fixed.subscriptions.", "").match(/line \d+: .*/g)).toEqual(
+    [
+      /^line 5: a\.webhook: This cannot be changed, .* has the destination pull\. .* a new id/,
+      /^line 6: b\.ordered: This cannot be changed, .* has true/,
+      /^line 7: c\.webhook\.signature: This cannot be changed, .* has "ed25519"/,
+      /^line 8: d\.pull\.lease: Must be from/,
+      /^line 9: e\.webhook\.template: This has no effect/,
+      /^line 10: Bad_Id: Use 1 to 63/,
+      /^line 10: Bad_Id\.filter: /,
+    ].map((pattern) => expect.stringMatching(pattern) as string),
+  );
+  expect((await stored("fixed")).map(({ etag }) => etag)).toEqual(before.map(({ etag }) => etag));
+});
+
+test("--prune stays within the file's owners, skips weir listen's, and says what it cancels", async () => {
+  const own = await fixture.pull();
+  await own.publish("one", "two");
+  await apply(fileOf("named", "a: {pull: {}}", "b: {pull: {}}"));
+  await apply(fileOf("unnamed", "a: {pull: {}}"));
+  await using listener = await createTemporarySubscription(client, "tenants/named", "");
+
+  const file = fileOf("named", "a: {pull: {}}");
+  expect((await apply(file)).stdout).toContain("Keeping 1 other subscription.");
+  expect((await apply(file, {}, "--prune --yes")).stdout).toMatch(
+    /^Deleted tenants\/named\/subscriptions\/b\..*\n$/,
+  );
+  expect(await idsOf("named")).toEqual(["a", listener.name.split("/").at(-1)]);
+  expect(await idsOf("unnamed")).toEqual(["a"]);
+  expect((await weir("export --tenant named")).stdout).not.toContain("listen");
+  expect((await apply("subscriptions: {}", {}, "--prune --dry-run")).stdout).toContain(
+    `Delete ${own.name}. Unfinished deliveries to cancel: 2.\n`,
+  );
+});
+
+test.each([
+  ["update", ["b: {pull: {}, description: Mine}"]],
+  ["delete", []],
+])("a concurrent edit stops the %s, and the command says what was applied", async (action, rest) => {
+  const tenant = `race-${action}`;
+  const name = (id: string): string => `tenants/${tenant}/subscriptions/${id}`;
+  await apply(fileOf(tenant, "b: {pull: {}}", "c: {pull: {}}"));
+  // The handshake of the first change comes after the plan and before the second change.
+  await using receiver = await startReceiver(async (_, response) => {
+    await client.subscriptions.updateSubscription({
+      subscription: { name: name("b"), description: "Theirs" },
+    });
+    response.setHeader("webhook-allowed-origin", "*");
+    return 200;
+  });
+  const file = fileOf(tenant, `a: {webhook: {url: '${receiver.url}', handshake: true}}`, ...rest);
+  expect(await apply(file, {}, "--prune --yes")).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(
+      `  Applied: create ${name("a")}\n  Not applied: ${action} ${name("b")}\n  Not applied: delete ${name("c")}\n`,
+    ),
+  });
+  expect((await stored(tenant)).map(({ description }) => description)).toEqual(["", "Theirs", ""]);
+});
+
+test("a change whose response is lost is reported as unknown, and the next run continues", async () => {
+  const file = fileOf("lost", "a: {pull: {}}", "b: {pull: {}}");
+  let creations = 0;
+  await using proxy = await startReceiver(async ({ path, body }, response) => {
+    const headers = { authorization: `Bearer ${token}`, "content-type": "application/proto" };
+    const answer = await fetch(fixture.weir.baseUrl + path, {
+      method: "POST",
+      headers,
+      body: new Uint8Array(body),
+    });
+    // The first two only validate.
+    if (path.endsWith("/CreateSubscription") && (creations += 1) === 3) response.destroy();
+    else response.writeHead(200, { "content-type": "application/proto" }).end(await answer.bytes());
+  });
+  expect(await apply(file, { WEIR_URL: new URL(proxy.url).origin })).toMatchObject({
+    code: 3,
+    stderr: expect.stringMatching(/May have been applied: create \S+a\n {2}Not applied: create \S+b\n/),
+  });
+  expect((await apply(file)).stdout).toBe("Created tenants/lost/subscriptions/b\n");
+});
+
+test("with a tenant's token, it waits at the rate limit", async () => {
+  const { tenants } = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
+  await tenants.updateTenant({ tenant: { name: "tenants/busy", limits: { requestsPerSecond: 10 } } });
+  const { secret } = await tenants.createTenantToken({ parent: "tenants/busy" });
+  // The burst pays for ten calls.
+  const file = fileOf("busy", ...Array.from({ length: 11 }, (_, index) => `s${index}: {pull: {}}`));
+  expect(await apply(file, { WEIR_TOKEN: secret }, "--dry-run")).toMatchObject({ code: 0, stderr: "" });
+});
+
+test("a tenant's token manages its own, and its export names the tenant", async () => {
+  const { stdout } = await runInProcess([
+    "tenants",
+    "token",
+    "self",
+    "--url",
+    fixture.weir.baseUrl,
+    "--token",
+    token,
+  ]);
+  const asTenant = { WEIR_TOKEN: stdout.trim() };
+  const file = "subscriptions:\n  a: {pull: {}}\n";
+  expect((await apply(file, asTenant)).stdout).toBe("Created tenants/self/subscriptions/a\n");
+  expect(await apply(file + fileOf("self"), asTenant, "--prune --yes")).toMatchObject({ code: 2 });
+  const { stdout: exported } = await weir("export", asTenant);
+  expect(exported).toMatch(/^tenants:\n {2}self:\n/);
+  expect(await apply(exported, asTenant)).toMatchObject(NOTHING);
+});
