@@ -8,7 +8,7 @@ import type { Events } from "./events.ts";
 import { type Route, serve } from "./http.ts";
 import { createTables, newOrderSchema, ORDER_PLACED, placeOrder, shipOrder } from "./orders.ts";
 import { publishEventType, settingsPage } from "./portal.ts";
-import { subscribePull, subscribeWebhook } from "./subscriptions.ts";
+import { applySubscriptions } from "./subscriptions.ts";
 
 const env = z
   .object({
@@ -62,8 +62,10 @@ const routes = new Map([
 ]);
 const server = await serve(env.PORT, routes);
 const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-secret = await subscribeWebhook(weir, "shop-partner", `${url}/webhook`);
-await subscribePull(weir, "shop-shipping");
+await applySubscriptions(`${url}/webhook`);
+// A real service keeps its secret, and names it in subscriptions.yaml. This one asks for a new one at every start.
+const rotation = { name: "subscriptions/shop-partner", overlap: { seconds: 0n } };
+secret = (await weir.subscriptions.rotateSecret(rotation)).secret;
 
 const stopping = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stopping.abort());
