@@ -33,14 +33,14 @@ export interface Timestamp {
   readonly nanos: number;
 }
 
-/** The position of a record in Kafka. */
+/** The position of a record in the log. */
 export interface LogPosition {
   readonly topic: string;
   readonly partition: number;
   readonly offset: bigint;
 }
 
-/** An event with its ingest metadata. It becomes one Kafka record and one database row. */
+/** An event with its ingest metadata. It becomes one record and one database row. */
 export interface AcceptedEvent {
   readonly event: CloudEvent;
   /** When the server accepted it, in milliseconds since 1970. */

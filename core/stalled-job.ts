@@ -19,7 +19,7 @@ const STALLED_MS = 15_000;
  */
 export function describeStall({ role, updatedAt, isLeased, hasError }: RunningJob, now: number): string {
   if (hasError || now - Number(updatedAt / 1_000n) < STALLED_MS) return "";
-  const waits = "is waiting for a lock, the event store or Kafka";
+  const waits = "is waiting for a lock, the event store or the event log";
   if (isLeased === true) return `Its worker ${waits}. If that reaches a time limit, the step is retried.`;
   const noWorker = `No worker with the ${role} role is running, or free to continue it`;
   return isLeased === false ? `${noWorker}.` : `${noWorker}, or a step ${waits}.`;

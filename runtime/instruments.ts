@@ -132,7 +132,7 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   "weir.persist.records": {
     unit: "{record}",
     help:
-      "Records consumed from Kafka, by outcome. duplicate: another record already stored the event; conflict: a duplicate " +
+      "Records consumed from the event log, by outcome. duplicate: another record already stored the event; conflict: a duplicate " +
       "with different content; redelivered: the same record was read again.",
     labels: { outcome: ["written", "duplicate", "conflict", "redelivered", "dead_lettered"] },
   },
@@ -148,7 +148,7 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   },
   "weir.persist.gaps": {
     unit: "{record}",
-    help: "Records that Kafka deleted before they were stored, or that can only have been stored in another database.",
+    help: "Records that the event log deleted before they were stored, or that can only have been stored in another database.",
     labels: { topic: TOPIC },
   },
   "weir.dead_letters": {
@@ -318,12 +318,12 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   "weir.producer.queue.size": { unit: "By", help: "Bytes queued or in flight.", labels: NONE },
   "weir.consumer.lag": {
     unit: "{record}",
-    help: "Records in Kafka that are not accounted for yet, even while the group is paused or stopped. Only one worker reports each partition, so the values can be summed.",
+    help: "Records in the event log that are not accounted for yet, even while the group is paused or stopped. Only one worker reports each partition, so the values can be summed.",
     labels: { group: "a consumer group's name", topic: TOPIC, partition: "a partition's number" },
   },
   "weir.consumer.divergence": {
     unit: "{record}",
-    help: "The checkpoint minus Kafka's committed offset. Briefly positive after each batch; negative if someone moved Kafka's offsets.",
+    help: "The checkpoint minus the committed offset. Briefly positive after each batch; negative if someone moved the committed offsets.",
     labels: { group: "a consumer group's name", topic: TOPIC, partition: "a partition's number" },
   },
   "weir.consumer.oldest.age": {

@@ -152,6 +152,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
         config.tenants.tenantsOnly,
       ),
       schema,
+      eventLog.name,
     ),
     schemaRunner: resources.use(createSchemaRunner()),
     apiKeys: createKeyVerifier({

@@ -20,7 +20,7 @@ import { rejectOthers } from "./tenants/tokens.ts";
 import { createTopicSetup } from "./topic-setup.ts";
 
 /**
- * Assembles the server from its features and returns its services in start order. Kafka and PostgreSQL may be
+ * Assembles the server from its features and returns its services in start order. The log and PostgreSQL may be
  * unavailable: the server starts anyway, reports what is missing, and recovers by itself.
  */
 export async function createServer(process: ServerProcess, features: readonly Feature[]): Promise<Service[]> {

@@ -31,7 +31,7 @@ const FEATURES: Readonly<Record<Exclude<RoleName, "deliver">, Feature>> = {
 };
 
 /**
- * Starts a worker. If Kafka or PostgreSQL is unavailable, it reports that and keeps retrying. Several workers can run side by
+ * Starts a worker. If the log or PostgreSQL is unavailable, it reports that and keeps retrying. Several workers can run side by
  * side and share the topic's partitions.
  */
 async function start(worker: WorkerProcess): Promise<readonly (Service | readonly Service[])[]> {

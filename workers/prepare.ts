@@ -34,7 +34,7 @@ const RETRY_MS = 500;
 
 /**
  * Migrates the database, records the event log, prepares the event store and creates missing topics. The database and
- * Kafka are handled concurrently, and each is waited for. Safe to run again, and from several processes at once.
+ * the log are handled concurrently, and each is waited for. Safe to run again, and from several processes at once.
  *
  * Returns one error message for each service that failed.
  */

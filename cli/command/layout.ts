@@ -32,7 +32,7 @@ export function time(timestamp: Timestamp | undefined): string {
   return timestamp === undefined ? "" : `${toDate(timestamp).toISOString().slice(0, -".000Z".length)}Z`;
 }
 
-/** Formats a Kafka position as `weir where --at` takes it. */
+/** Formats a log position as `weir where --at` takes it. */
 export function formatPosition({ topic, partition, offset }: LogPosition): string {
   return `${topic}/${partition}/${offset}`;
 }

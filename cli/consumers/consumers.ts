@@ -57,7 +57,7 @@ const EXIT_CODES = {
 };
 const TARGETS_HELP = `
 Targets for --to:
-  stored                the store's checkpoint, even if Kafka has lost the offset
+  stored                the store's checkpoint, even if the log has lost the offset
   earliest              the start of the log: reread everything, store it once
   latest                the end of the log: skip all unread records
   2026-11-01T09:30:00Z  the first record accepted at or after this time
@@ -118,7 +118,7 @@ export function define(command: WeirCommand): void {
   ).addHelpText("after", TARGETS_HELP);
   add(
     "clear-checkpoints <group>",
-    "Delete a stopped group's checkpoints, so that it next starts from Kafka's offsets",
+    "Delete a stopped group's checkpoints, so that it next starts from its committed offsets",
     [plan, yes],
     clearCheckpoints,
   );

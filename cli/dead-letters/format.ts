@@ -112,6 +112,6 @@ function skippedOf({ counts }: Redrive): readonly (readonly [label: string, coun
     ["From another topic", Number(counts.foreignTopic)],
     ["At the replay limit", Number(counts.budgetExhausted)],
     ["Too large", Number(counts.tooLarge)],
-    ["Rejected by Kafka", Number(counts.refused)],
+    ["Rejected by the log", Number(counts.refused)],
   ];
 }

@@ -23,15 +23,18 @@ export function describeErasure(erasure: Erasure): string {
     ["dead letters", count(counts?.deadLetters)],
     ["deliveries", ifAny(counts?.cancelledDeliveries, " cancelled")],
     ["outbox entries", ifAny(counts?.outboxEntries)],
-    ["not stored yet", ifAny(counts?.unstoredRecords, " in Kafka, among which more events may match")],
+    [
+      "not stored yet",
+      ifAny(counts?.unstoredRecords, " in the event log, among which more events may match"),
+    ],
     ["near misses", ifAny(counts?.nearMisses, ", with the text inside a longer word or address")],
     ["not examined", notExamined(erasure)],
     ["not reached", unreachedOutboxes.join(", ")],
     [
-      "Kafka's copy",
+      "log's copy",
       kafkaExpireTime === undefined
         ? "never expires, because the topic has no retention limit"
-        : `expires ${time(kafkaExpireTime)}, and is deleted with its log segment`,
+        : `expires ${time(kafkaExpireTime)}, and is deleted with its part of the event log`,
     ],
   ]);
   return [

@@ -86,7 +86,7 @@ async function where(options: Options, nameOrSource: string, id?: string): Promi
     process.stderr.write(`${weirError.message}\n`);
     if (weirError.reason === "EVENT_NOT_FOUND" && at === undefined && !isTenant(options))
       process.stderr.write(
-        "To look in Kafka, add --at TOPIC/PARTITION/OFFSET with the position from the event's receipt.\n",
+        "To look in the event log, add --at TOPIC/PARTITION/OFFSET with the position from the event's receipt.\n",
       );
     return 1;
   }

@@ -69,7 +69,7 @@ export type MemberState = "STARTING" | "RUNNING" | "PAUSING" | "PAUSED" | "STOPP
 /**
  * An event for a member.
  * - RUN, PAUSE, STOP: the group's desired state. A restart counts as STOP.
- * - JOINED: it has joined the Kafka group.
+ * - JOINED: it has joined the consumer group.
  * - LOST: it has dropped out of the group and is rejoining.
  * - LEFT: it has finished its work in flight and left.
  * - FAILED: it needs an operator.

@@ -6,7 +6,7 @@ import { createEvaluator } from "../filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "../filter/examine.ts";
 import { type Condition, type Filter, type Visible } from "../filter/tree.ts";
 
-/** What can be read of a record that is no valid event, or that Kafka no longer has. */
+/** What can be read of a record that is no valid event, or that the log no longer has. */
 export interface InvalidRecord extends Pick<StoredEvent, "position" | "acceptTime"> {
   readonly attributes: Omit<RecordAttributes, "time"> | undefined;
   /** Its value, or the start of it. */

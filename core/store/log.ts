@@ -18,7 +18,7 @@ export interface StoredLog {
   /**
    * Finds, in each partition, the offset of the first event accepted at or after a time, or the end if there is none.
    * The result is never too late. It can be too early if many events accepted before that time were stored after it,
-   * such as when the store was rebuilt from Kafka.
+   * such as when the store was rebuilt from the log.
    */
   offsetsSince(topic: string, query: SinceQuery, signal?: AbortSignal): Promise<LogOffsets>;
   /**

@@ -10,7 +10,7 @@ import { read } from "../db/read.ts";
 /**
  * The outcome of a record that the checkpoint has passed:
  * - stored: its event has a row, or had one until it expired, written from this record or from one that it duplicates.
- * - conflict: a different event with the same source, id and time has the row, so this one exists only in Kafka.
+ * - conflict: a different event with the same source, id and time has the row, so this one exists only in the log.
  * - dead_lettered: it became a dead letter.
  * - skipped: the checkpoint moved past it without reading it.
  */

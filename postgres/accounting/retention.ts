@@ -47,7 +47,7 @@ with deleted as (
 select count(*)::int as count from deleted`;
 
 /**
- * Deletes expired rows of resolved dead letters, replays and skips. It keeps every row about an offset that Kafka still
+ * Deletes expired rows of resolved dead letters, replays and skips. It keeps every row about an offset that the log still
  * has, because the audit needs it, and a replay for as long as its dead letter. Safe to call from several processes.
  */
 export async function deleteAccountingRows(
@@ -93,7 +93,7 @@ export async function accountingDeletedUntil(
 }
 
 /**
- * Deletes the duplicates that were recorded before a time, and returns how many. Kafka must no longer have their records.
+ * Deletes the duplicates that were recorded before a time, and returns how many. The log must no longer have their records.
  */
 export async function deleteDuplicates(db: Database, before: Date, signal: AbortSignal): Promise<number> {
   for (let removed = 0; ;) {

@@ -51,7 +51,7 @@ export async function listGroups(db: Database): Promise<readonly string[]> {
   return rows.map((row) => row.group);
 }
 
-/** A partition's offsets as the brokers report them. `topicId` is undefined if they report none. */
+/** A partition's offsets as the log reports them. `topicId` is undefined if it reports none. */
 interface LogOffsets {
   readonly start: bigint;
   readonly end: bigint;
@@ -90,7 +90,7 @@ export interface CheckpointMove {
   readonly to: bigint;
   /** The log start offset. */
   readonly logStart: bigint;
-  /** Undefined if the brokers report none. */
+  /** Undefined if the log reports none. */
   readonly topicId: string | undefined;
 }
 
@@ -161,7 +161,7 @@ export async function moveCheckpoints(
 
 /**
  * Clears a group's offsets and returns the checkpoints as they were. The transaction must ensure that the group is not
- * consuming. The rows are kept so that their owners stay fenced. Afterwards the group resumes from Kafka's committed
+ * consuming. The rows are kept so that their owners stay fenced. Afterwards the group resumes from the log's committed
  * offsets, or another group can take over the topic.
  */
 export async function clearCheckpoints(

@@ -96,7 +96,7 @@ export interface MemberReport {
   readonly group: string;
   /** Uniquely identifies the host and process. */
   readonly worker: string;
-  /** Its current or last Kafka member id; empty until it has joined. */
+  /** Its current or last member id; empty until it has joined. */
   readonly memberId: string;
   readonly state: MemberState;
   /** The revision of the desired state that it is acting on; 0 if there is none. */

@@ -137,7 +137,7 @@ export function renewRestart(
  * Enters the MOVING step once the members have left. Fences any worker that could still write, then calls `chooseSeeks` with
  * the final checkpoints. Returns undefined if the lease is lost.
  *
- * @throws OtherGroupError if another group stores the topic. This is checked here, before Kafka's committed offsets are changed.
+ * @throws OtherGroupError if another group stores the topic. This is checked here, before the log's committed offsets are changed.
  */
 export function beginMoving(
   db: Database,
@@ -154,7 +154,7 @@ export function beginMoving(
 }
 
 /**
- * Enters the STARTING step once Kafka's committed offsets have been changed: moves the checkpoints and tells the group to run.
+ * Enters the STARTING step once the log's committed offsets have been changed: moves the checkpoints and tells the group to run.
  * Returns undefined if the lease is lost.
  */
 export function beginStarting(

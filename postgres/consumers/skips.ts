@@ -11,9 +11,9 @@ export type GroupPartition = Pick<ConsumedRange, "group" | "topic" | "partition"
 export type SkipKind =
   /** Control records, aborted transactions and compacted records. */
   | "NO_RECORD"
-  /** Kafka deleted the records before they were read. */
+  /** The log deleted the records before they were read. */
   | "LOST"
-  /** The group had no checkpoint in this database and started at its committed Kafka offset. */
+  /** The group had no checkpoint in this database and started at its committed offset. */
   | "ELSEWHERE"
   /** A restart of the group jumped over them. */
   | "RESTART";

@@ -57,7 +57,7 @@ export async function setUpSession(client: pg.ClientBase, options: SessionOption
   const settings = {
     ...REQUIRED_SETTINGS,
     ...(facts.version >= 17 && { transaction_timeout: "0" }),
-    // Kafka offsets are committed after the rows, so a commit must be durable. Every other level waits for the disk.
+    // The log's offsets are committed after the rows, so a commit must be durable. Every other level waits for the disk.
     synchronous_commit: facts.synchronousCommit === "off" ? "on" : facts.synchronousCommit,
     ...options.settings,
   };

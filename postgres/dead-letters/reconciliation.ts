@@ -116,7 +116,7 @@ async function insertForeign(tx: Tx, records: readonly ForeignRecord[]): Promise
   });
 }
 
-/** Deletes the rows of foreign records below `logStart`, which Kafka has deleted. */
+/** Deletes the rows of foreign records below `logStart`, which the log has deleted. */
 export async function deleteExpiredForeign(
   db: Database,
   { topic, partition }: Pick<LogPosition, "topic" | "partition">,

@@ -128,7 +128,7 @@ async function findTimes(db: Database, times: readonly bigint[]): Promise<Readon
 export type ApplyList = (events: readonly StoredEvent[]) => Promise<readonly StoredEvent[]>;
 
 /**
- * Creates the check for events that come from Kafka. It may miss what was listed in the last {@link MAX_STALE_MS}. Events
+ * Creates the check for events that come from the log. It may miss what was listed in the last {@link MAX_STALE_MS}. Events
  * that are later than everything on the list, as nearly all are, cost no look-up.
  */
 export function createListCheck(db: Database): ApplyList {

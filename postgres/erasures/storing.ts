@@ -13,7 +13,7 @@ from unnest($3::int4[], $4::int8[], $5::int8[]) as log (partition, first, last)
 left join consumer.checkpoint on group_id = $1 and topic = $2 and checkpoint.partition = log.partition`;
 
 /**
- * Counts the offsets below `ends` that Kafka still has and that are not stored: those that the group has yet to read, and those
+ * Counts the offsets below `ends` that the log still has and that are not stored: those that the group has yet to read, and those
  * that it skipped.
  */
 export async function countNotStored(

@@ -38,7 +38,7 @@ export interface DeadLetterFact {
   readonly principal: string;
   readonly time: bigint;
   readonly recordedAt: bigint;
-  /** The Kafka record's timestamp. This is the accept time if Weir produced the record and it is not a replay. */
+  /** The record's timestamp. This is the accept time if Weir produced the record and it is not a replay. */
   readonly recordTime: bigint;
   readonly replays: number;
   readonly lastReplay: bigint | undefined;

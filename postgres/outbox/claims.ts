@@ -22,7 +22,7 @@ export interface ClaimedEntry {
   readonly event: RecordedEvent | undefined;
 }
 
-/** An entry that Kafka has acknowledged. */
+/** An entry that the log has acknowledged. */
 export interface PublishedEntry {
   readonly entry: ClaimedEntry;
   readonly position: LogPosition;

@@ -84,7 +84,7 @@ delete from consumer.expired_range where ctid = any(array(
   where topic = $1 and partition = $2 and (to_offset <= $3 or expired.log_since < checkpoint.log_since)
   limit ${BATCH_SIZE} for update of expired skip locked))`;
 
-/** Deletes the ranges whose records Kafka no longer has. */
+/** Deletes the ranges whose records the log no longer has. */
 export async function forgetExpired(
   db: Database,
   { topic, starts }: LogStarts,

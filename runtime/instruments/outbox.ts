@@ -31,7 +31,7 @@ export const OUTBOX_COUNTERS: Instruments<OutboxCounters> = {
   },
   "weir.outbox.pass.failures": {
     unit: "{pass}",
-    help: "Relay passes that published nothing because Kafka or the outbox's database failed.",
+    help: "Relay passes that published nothing because the event log or the outbox's database failed.",
     labels,
   },
 };

@@ -27,7 +27,7 @@ export interface PlainReceipt {
   readonly name: string;
   /** The key that chose the event's partition. Events with the same key stay in order. */
   readonly partitionKey: string;
-  /** The event's position in Kafka. The offset is a decimal string, because it has 64 bits. */
+  /** The event's position in the log. The offset is a decimal string, because it has 64 bits. */
   readonly position: { readonly topic: string; readonly partition: number; readonly offset: string };
   /** When Weir accepted the event, in RFC 3339. */
   readonly acceptTime: string;

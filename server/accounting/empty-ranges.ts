@@ -8,7 +8,7 @@ import {
 } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-/** The accounting of an offset range after its skips were checked against Kafka. */
+/** The accounting of an offset range after its skips were checked against the log. */
 export interface Checked {
   readonly unaccounted: bigint;
   readonly unaccountedRanges: OffsetRange[];
@@ -24,7 +24,7 @@ const MAX_FETCHES = 500;
 const FETCH_BYTES = 65_536;
 
 /**
- * Checks ranges that were skipped as "no record" against Kafka. An offset that does have a record, and that nothing
+ * Checks ranges that were skipped as "no record" against the log. An offset that does have a record, and that nothing
  * else accounts for, is unaccounted. If there are too many ranges, it checks a sample spread over the partition.
  */
 export async function checkEmpty(

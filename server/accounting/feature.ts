@@ -3,7 +3,7 @@ import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createAccountingService } from "./service.ts";
 
-/** Lets operators check that every record in Kafka is accounted for in PostgreSQL. */
+/** Lets operators check that every record in the log is accounted for in PostgreSQL. */
 export function accountingFeature(context: ServerContext): FeatureParts {
   const service = createAccountingService({
     ...context.persist,
@@ -13,6 +13,7 @@ export function accountingFeature(context: ServerContext): FeatureParts {
     store: context.storeOn(context.readDatabase),
     schema: context.schema,
     admin: context.eventLog.admin,
+    logName: context.eventLog.name,
   });
   return { rpcServices: [rpcService(AccountingService, ["kafka", "postgresql", "opensearch"], service)] };
 }

@@ -38,6 +38,8 @@ export interface AccountingServiceOptions {
   readonly store: EventReader;
   readonly schema: ReadSource;
   readonly admin: Pick<Admin, "logRanges" | "readFrom" | "hasTopic">;
+  /** What messages call the event log. */
+  readonly logName: string;
   /** The consumer group that stores events, and the topic that it consumes. */
   readonly group: string;
   readonly topic: string;
@@ -46,7 +48,7 @@ export interface AccountingServiceOptions {
 /** Each audit occupies a connection, and concurrent audits return the same result. */
 const MAX_AUDITS = 2;
 
-/** Implements weir.admin.v1.AccountingService, which compares the Kafka log with the database, and measures the store. */
+/** Implements weir.admin.v1.AccountingService, which compares the event log with the database, and measures the store. */
 export function createAccountingService(
   options: AccountingServiceOptions,
 ): ServiceImpl<typeof AccountingService> {
@@ -58,7 +60,7 @@ export function createAccountingService(
       try {
         yield* auditLog(options, signal);
       } catch (error) {
-        throw toAuditError(error, options.schema);
+        throw toAuditError(error, options);
       } finally {
         running -= 1;
       }
@@ -99,7 +101,7 @@ async function* auditLog(
     const to = highWater < end ? highWater : end;
     let range = { group, topic, partition, from: start, to, logSince };
     let accounts = await accountFor(database, store, range, signal);
-    // Kafka may have deleted records during the audit, and retention may then have deleted their rows.
+    // The log may have deleted records during the audit, and retention may then have deleted their rows.
     while (accounts.unaccounted > 0n) {
       const from = (await admin.logRanges(topic)).get(partition)?.start ?? 0n;
       if (from <= accounts.unaccountedRanges[0]!.from || from > to) break;
@@ -141,13 +143,13 @@ function capacityReached(): ConnectError {
   });
 }
 
-function toAuditError(error: unknown, source: ReadSource): unknown {
-  if (!(error instanceof EventLogError)) return toReadError(error, source) ?? error;
+function toAuditError(error: unknown, { schema, logName }: AccountingServiceOptions): unknown {
+  if (!(error instanceof EventLogError)) return toReadError(error, schema) ?? error;
   return toConnectError(
     {
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: "Kafka is unavailable, so the log's offsets cannot be read. Retry later.",
+      message: `${logName} is unavailable, so the log's offsets cannot be read. Retry later.`,
       retryAfterMs: 1_000,
     },
     error,

@@ -115,12 +115,12 @@ export function createClearCheckpoints({
   }
 }
 
-/** A group's committed offsets in Kafka, by topic and partition. */
+/** A group's committed offsets in the log, by topic and partition. */
 type Committed = ReadonlyMap<string, ReadonlyMap<number, bigint>>;
 /** Topic ids, by topic and partition. */
 type Logs = ReadonlyMap<string, ReadonlyMap<number, Pick<LogRange, "topicId">>>;
 
-/** @throws ConnectError OFFSETS_AHEAD if resuming at Kafka's offsets would skip records that are not stored. */
+/** @throws ConnectError OFFSETS_AHEAD if resuming at the log's offsets would skip records that are not stored. */
 function requireNothingSkipped(
   group: string,
   checkpoints: readonly Checkpoint[],
@@ -128,7 +128,7 @@ function requireNothingSkipped(
   logs: Logs,
 ): void {
   const ahead = checkpoints.filter(({ topic, partition, nextOffset = 0n, logId }) => {
-    // A checkpoint from a different log cannot be compared with Kafka's offset.
+    // A checkpoint from a different log cannot be compared with the committed offset.
     const isSame = !isDifferentLog(logId, logs.get(topic)?.get(partition)?.topicId);
     return isSame && (committed.get(topic)?.get(partition) ?? 0n) > nextOffset;
   });
@@ -138,14 +138,14 @@ function requireNothingSkipped(
 function offsetsAhead(group: string, ahead: readonly Checkpoint[], committed: Committed): ConnectError {
   const details = ahead.map(({ topic, partition, nextOffset }) => {
     const offset = committed.get(topic)?.get(partition);
-    return `partition ${partition} of ${topic} is stored up to ${nextOffset}, but Kafka's offset is ${offset}`;
+    return `partition ${partition} of ${topic} is stored up to ${nextOffset}, but the committed offset is ${offset}`;
   });
   const more = details.length > 3 ? `; and ${details.length - 3} more` : "";
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "OFFSETS_AHEAD",
     message:
-      `The Kafka offsets of ${formatConsumerName(group)} are ahead of its checkpoints, so clearing them would skip records. ` +
+      `The committed offsets of ${formatConsumerName(group)} are ahead of its checkpoints, so clearing them would skip records. ` +
       `Nothing was cleared. Call RestartConsumer with the target "stored" (weir consumers restart --to stored) to reset the offsets. (${details.slice(0, 3).join("; ")}${more}.)`,
   });
 }

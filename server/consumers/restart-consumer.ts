@@ -133,7 +133,7 @@ function readTarget(target: RestartConsumerRequest["target"]): RequestedTarget {
           "time",
           'The time is in the future. To skip unread records and resume at the end of the topic, use "latest".',
         );
-      // Kafka timestamps are in milliseconds. Rounding down skips nothing that was accepted at or after the time.
+      // The log's timestamps are in milliseconds. Rounding down skips nothing that was accepted at or after the time.
       return { kind: "TIME", since: Math.max(0, Number(micros / 1_000n)) };
     }
     case "explicit":

@@ -24,7 +24,7 @@ export interface OffsetState {
   readonly topic: string;
   readonly log: ReadonlyMap<number, Omit<LogRange, "committed">>;
   readonly checkpoints: readonly Checkpoint[];
-  /** Kafka's committed offsets. */
+  /** The log's committed offsets. */
   readonly committed: ReadonlyMap<number, bigint>;
 }
 

@@ -36,7 +36,7 @@ export interface RestartRunnerOptions {
   readonly leaseMs?: number;
   /** Time limits in milliseconds for workers to finish and for all members to leave; 30 s and 60 s by default. */
   readonly drainMs?: readonly [workers: number, all: number];
-  /** The time limit for saving the offsets in each of Kafka and PostgreSQL, in milliseconds; 30 s by default. */
+  /** The time limit for saving the offsets in each of the log and PostgreSQL, in milliseconds; 30 s by default. */
   readonly moveMs?: number;
 }
 
@@ -94,7 +94,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
   }
 
   /**
-   * The group's members in Kafka (undefined if Kafka is unavailable), and whether any worker still reports work in
+   * The group's members in the log (undefined if the log is unavailable), and whether any worker still reports work in
    * flight.
    */
   async function remainingMembers(group: string): Promise<{
@@ -150,7 +150,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     }
   }
 
-  /** Moves the committed offsets in Kafka. Returns the reason and message on failure. */
+  /** Moves the committed offsets in the log. Returns the reason and message on failure. */
   async function moveOffsets(
     group: string,
     seeks: Restart["seeks"],

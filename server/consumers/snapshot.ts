@@ -20,7 +20,7 @@ export interface SnapshotSources {
   /** The consumer group that stores events, and the topic that it consumes. */
   readonly group: string;
   readonly topic: string;
-  /** The Kafka client id of Weir's processes. */
+  /** The client id of Weir's processes. */
   readonly clientId: string;
 }
 
@@ -32,18 +32,18 @@ export interface GroupRecord {
   readonly restart: Restart | undefined;
 }
 
-/** A group's state in PostgreSQL and Kafka at one moment. */
+/** A group's state in PostgreSQL and the log at one moment. */
 export interface GroupSnapshot extends GroupRecord, Pick<SnapshotSources, "clientId"> {
   readonly group: string;
   readonly checkpoints: readonly Checkpoint[];
-  /** If undefined, Kafka is not queried. */
+  /** If undefined, the log is not queried. */
   readonly topic: string | undefined;
-  /** Undefined if Kafka is unavailable; `unknown` then gives the reason. */
+  /** Undefined if the log is unavailable; `unknown` then gives the reason. */
   readonly log: GroupLog | undefined;
   readonly unknown: string;
 }
 
-/** The state of a group and its topic in Kafka. */
+/** The state of a group and its topic in the log. */
 export interface GroupLog {
   readonly ranges: ReadonlyMap<number, Omit<LogRange, "committed">>;
   readonly committed: ReadonlyMap<number, bigint>;
@@ -55,8 +55,8 @@ export interface GroupLog {
   readonly oldestByPartition: ReadonlyMap<number, number>;
 }
 
-/** After this, the snapshot is returned without Kafka's part. */
-const KAFKA_TIMEOUT_MS = 3_000;
+/** After this, the snapshot is returned without the log's part. */
+const LOG_TIMEOUT_MS = 3_000;
 
 /** A group's state in PostgreSQL. */
 export async function readGroup(database: Database, group: string): Promise<GroupRecord> {
@@ -82,7 +82,7 @@ export async function takeSnapshot(
   const topic = topicOf(sources, group, checkpoints);
   const known = { ...record, group, checkpoints, topic, clientId: sources.clientId };
   if (topic === undefined) return { ...known, log: undefined, unknown: "" };
-  const limit = AbortSignal.timeout(KAFKA_TIMEOUT_MS);
+  const limit = AbortSignal.timeout(LOG_TIMEOUT_MS);
   try {
     const offsets = await abortable(readOffsets(sources, group, topic), AbortSignal.any([signal, limit]));
     return { ...known, ...offsets, unknown: "" };
@@ -90,12 +90,12 @@ export async function takeSnapshot(
     signal.throwIfAborted();
     if (!limit.aborted && !(error instanceof EventLogError)) throw error;
     const why = limit.aborted
-      ? `Kafka did not respond within ${KAFKA_TIMEOUT_MS / 1_000} s`
+      ? `it did not respond within ${LOG_TIMEOUT_MS / 1_000} s`
       : (error as Error).message;
     return {
       ...known,
       log: undefined,
-      unknown: `Could not read the group's offsets and members from Kafka: ${why}.`,
+      unknown: `Could not read the group's offsets and members from the event log: ${why}.`,
     };
   }
 }

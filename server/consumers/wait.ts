@@ -38,7 +38,7 @@ export interface DoAndWaitOptions {
 }
 
 /**
- * Time reserved before the call's deadline for describing the group, which can wait 3 s for Kafka. At most a quarter of
+ * Time reserved before the call's deadline for describing the group, which can wait 3 s for the log. At most a quarter of
  * the remaining time is reserved.
  */
 const DESCRIPTION_MS = 3_500;
@@ -71,7 +71,7 @@ function notReached(group: string, { control, members, restart }: GroupRecord): 
   const live = members.filter(({ gone }) => !gone);
   const workers = live.map(({ state: own, worker }) => `${worker} is ${own}`);
   const status = step === undefined ? `not ${control.desired} yet` : `still being restarted (${step})`;
-  // The workers have stopped, so the restart is waiting for Kafka.
+  // The workers have stopped, so the restart is waiting for the log.
   const isBlocked = step === "DRAINING" && live.every(({ state: own }) => own === "STOPPED");
   return toConnectError({
     code: Code.DeadlineExceeded,
@@ -80,7 +80,7 @@ function notReached(group: string, { control, members, restart }: GroupRecord): 
       `${formatConsumerName(group)} is ${status}. The command remains in effect; follow its progress with GetConsumer (weir consumers show). ` +
       (live.length === 0 ? "It has no live workers." : `${workers.slice(0, 5).join(", ")}.`) +
       (isBlocked
-        ? " The restart is waiting for the Kafka group to be empty. Dead workers drop out within seconds; foreign members must be stopped."
+        ? " The restart is waiting for the consumer group to be empty. Dead workers drop out within seconds; foreign members must be stopped."
         : ""),
     metadata: { desired_state: control.desired, observed_state: state, ...(step && { restart_step: step }) },
   });

@@ -45,7 +45,7 @@ export type StepMessage = MessageInitShape<typeof ReplayStepSchema>;
 export interface Run {
   readonly steps: StepMessage[];
   readonly published: number;
-  /** Records that Kafka rejected individually. */
+  /** Records that the log rejected individually. */
   readonly refused: number;
   readonly stoppedAt?: string;
   readonly stopReason?: Reason;
@@ -53,7 +53,7 @@ export interface Run {
 
 /**
  * Publishes the dead letters one at a time, each after the previous one is acknowledged and marked as replayed. A
- * record that Kafka rejects individually is skipped. Any other failure ends the run.
+ * record that the log rejects individually is skipped. Any other failure ends the run.
  */
 export async function runPlan(
   options: RunOptions,
@@ -183,7 +183,12 @@ async function publish(
     }
     case "refused":
       return result.isRecordSpecific
-        ? { message: { outcome: ReplayOutcome.REFUSED, why: `Kafka rejected the record: ${result.detail}` } }
+        ? {
+            message: {
+              outcome: ReplayOutcome.REFUSED,
+              why: `The event log rejected the record: ${result.detail}`,
+            },
+          }
         : unavailable(`Nothing was published: ${result.detail}`);
     case "unknown": {
       const why = `The record was sent but not acknowledged, so it may have been published: ${result.detail}`;

@@ -105,7 +105,7 @@ async function findUnresolved(
       reason: "DEAD_LETTER_NOT_FOUND",
       description:
         group === ""
-          ? "A foreign record does not count as unresolved. It disappears when Kafka deletes it."
+          ? "A foreign record does not count as unresolved. It disappears when the event log deletes it."
           : `The consumer group ${owner.group} has no such dead letter.`,
     })),
   });

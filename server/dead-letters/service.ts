@@ -31,7 +31,7 @@ export interface DeadLetterAdminOptions extends ReplayOptions {
 
 /**
  * Implements weir.admin.v1.DeadLetterAdminService. The index is in PostgreSQL and the dead letters themselves are in
- * Kafka.
+ * the log.
  */
 export function createDeadLetterAdmin(
   options: DeadLetterAdminOptions,

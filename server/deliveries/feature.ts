@@ -27,7 +27,7 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
     ...createPullMethods({
       database: pullDatabase,
       store: context.storeOn(pullDatabase),
-      withPermit: createAdminLimiter(pulls, schema, pullCapacityReached),
+      withPermit: createAdminLimiter(pulls, schema, context.eventLog.name, pullCapacityReached),
       waiters: resources.use(createPullWaiters(adminDatabase.listener)),
       stopping,
     }),

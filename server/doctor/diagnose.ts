@@ -20,8 +20,8 @@ import { checkWebhooks } from "./webhooks.ts";
 
 /** Runs every check whose settings are valid, concurrently, and returns the findings in a fixed order. Changes nothing. */
 export async function diagnose(sampleToken: string | undefined): Promise<readonly Finding[]> {
-  // Before any connection is opened, so that loading does not use up its timeout. The Kafka check reports a failure.
-  await run("Kafka", LOG_SETTINGS, (config) => loadEventLogLibraries(config).then(() => []));
+  // Before any connection is opened, so that loading does not use up its timeout. The log's check reports a failure.
+  await run("Event log", LOG_SETTINGS, (config) => loadEventLogLibraries(config).then(() => []));
   const findings = await Promise.all([
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
@@ -32,7 +32,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     run("Event store", ["database", "opensearch"], checkStore),
     run("Webhooks", ["database", "webhooks"], checkWebhooks),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
-    run("Kafka", LOG_DIAGNOSIS_SETTINGS, async (config) => diagnoseEventLog(config, await findUsedLog())),
+    run("Event log", LOG_DIAGNOSIS_SETTINGS, async (config) => diagnoseEventLog(config, await findUsedLog())),
     run("API keys", ["database", "tenants"], (config) => checkApiKeys(config, sampleToken)),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),

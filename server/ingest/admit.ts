@@ -57,8 +57,8 @@ export interface Admission {
   /** All violations for which the event would be rejected now. Empty if it would be published. */
   check(decoded: Decoded): readonly Violation[];
   /**
-   * Validates the event, publishes it, and waits for the broker's acknowledgement. If the signal is aborted, a record
-   * that was sent may be in Kafka (PUBLISH_OUTCOME_UNKNOWN), and an unsent one never will be (PRODUCER_UNAVAILABLE).
+   * Validates the event, publishes it, and waits for the log's acknowledgement. If the signal is aborted, a record
+   * that was sent may be in the log (PUBLISH_OUTCOME_UNKNOWN), and an unsent one never will be (PRODUCER_UNAVAILABLE).
    */
   admit(submission: Submission, signal: AbortSignal): Promise<Admitted>;
   /**
@@ -211,7 +211,7 @@ function recordSizeViolations(event: CloudEvent, maxRecordBytes: number): Violat
   const actual = (encodeKafkaBinary(event).value?.byteLength ?? 0) + RECORD_OVERHEAD;
   if (actual <= maxRecordBytes) return [];
   const metadata = { limit: String(maxRecordBytes), actual: String(actual), unit: "bytes" };
-  const description = `The event needs ${String(actual)} bytes in Kafka, and the limit is ${String(maxRecordBytes)}. It is stored as JSON, because its datacontenttype is a CloudEvents type.`;
+  const description = `The event needs ${String(actual)} bytes in the event log, and the limit is ${String(maxRecordBytes)}. It is stored as JSON, because its datacontenttype is a CloudEvents type.`;
   return [{ field: "", reason: "TOO_LARGE", description, metadata }];
 }
 
@@ -228,17 +228,17 @@ function failureOfPublish(
     return {
       code: Code.Unavailable,
       reason: "PUBLISH_OUTCOME_UNKNOWN",
-      message: `The event was sent to Kafka but not acknowledged, so it is unknown whether it was written: ${result.detail}. Send it again: a duplicate with the same source, id and time is stored once.`,
+      message: `The event was sent to the event log but not acknowledged, so it is unknown whether it was written: ${result.detail}. Send it again: a duplicate with the same source, id and time is stored once.`,
       retryAfterMs: RETRY_AFTER_MS,
     };
   }
   const { cause, detail } = result;
   if (cause === "TOO_LARGE") {
-    const description = `The event exceeds Kafka's size limit: ${detail}.`;
+    const description = `The event exceeds the event log's size limit: ${detail}.`;
     return failureOf([{ field: "", reason: "TOO_LARGE", description }], path);
   }
   const rejection = { code: Code.Unavailable, reason: "PRODUCER_UNAVAILABLE", metadata: { cause } } as const;
-  // A permanent rejection by the broker needs an operator. Retrying will not help.
+  // A permanent rejection by the log needs an operator. Retrying will not help.
   if (cause === "REJECTED") return { ...rejection, message: `Nothing was published: ${detail}.` };
   const message = `Nothing was published: ${detail}. Send the event again.`;
   return { ...rejection, message, retryAfterMs: RETRY_AFTER_MS };

@@ -10,7 +10,7 @@ import { createStoredWatch } from "./receipts.ts";
 import { createIngest } from "./service.ts";
 import { createValidator } from "./validate.ts";
 
-/** Accepts events over RPC and plain HTTP and publishes them to Kafka. */
+/** Accepts events over RPC and plain HTTP and publishes them to the log. */
 export function ingestFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, eventsTopic, streamsEnd } = context;
   const { limits } = config;

@@ -129,7 +129,7 @@ export const publishDoc: RouteDoc = (schemas) => ({
   operationId: "PublishCloudEvent",
   tag,
   summary: "Publish an event or a batch",
-  description: `Accepts an event and responds once Kafka has replicated it. Retries are safe: events with the same source, id and time are stored once.
+  description: `Accepts an event and responds once it is durable in the event log. Retries are safe: events with the same source, id and time are stored once.
 
 ${MODES}
 - Batch mode: as in \`/v1/events:batchCreate\`.

@@ -11,7 +11,7 @@ import { type Station } from "./stations.ts";
 /**
  * Returns when and by whom an event or one of its dead letters was erased, if it was.
  *
- * @param logged the event as it was read from Kafka, which still has its content.
+ * @param logged the event as it was read from the log, which still has its content.
  */
 export async function findErasure(
   db: Database,

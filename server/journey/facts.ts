@@ -141,7 +141,7 @@ export async function collectFacts(
  * The time that distinguishes the target from other events with the same name: the requested time, else that of the
  * record at the position, else that of the event accepted first. Returns undefined if there is none.
  *
- * @param logTime the event time of the Kafka record at the position.
+ * @param logTime the event time of the record at the position.
  */
 export function targetTime(
   { stored, duplicates, deadLetters }: Facts,

@@ -65,20 +65,20 @@ interface StoreLookup {
   readonly passed: ReadonlyMap<number, ConsumedPartition>;
   readonly skips: readonly Skipped[];
   readonly expiry: Expiry;
-  /** The deliveries of the stored event that the request most likely means. Kafka may yet point to another. */
+  /** The deliveries of the stored event that the request most likely means. The log may yet point to another. */
   readonly delivered: { readonly time: bigint; readonly facts: DeliveryFacts } | undefined;
 }
 
-/** Limits concurrent Kafka lookups across all journeys. */
-const KAFKA_LIMITS = { concurrency: 8, queue: 64, waitMs: 1_000 };
+/** Limits concurrent lookups in the log across all journeys. */
+const LOG_LIMITS = { concurrency: 8, queue: 64, waitMs: 1_000 };
 /** The limit on reported records that have no outcome yet. */
 const MAX_PENDING = 10;
 
 /**
- * Implements SearchService/GetEventJourney. Queries the outboxes, the database, and then Kafka for what those cannot know.
+ * Implements SearchService/GetEventJourney. Queries the outboxes, the database, and then the log for what those cannot know.
  */
 export function createGetEventJourney(options: JourneyOptions) {
-  const log = { ...options, semaphore: createSemaphore(KAFKA_LIMITS) };
+  const log = { ...options, semaphore: createSemaphore(LOG_LIMITS) };
   return async (request: GetEventJourneyRequest, context: HandlerContext): Promise<JourneyResponse> => {
     const { signal } = context;
     const { visibility } = await options.viewerOf(context);
@@ -96,19 +96,19 @@ export function createGetEventJourney(options: JourneyOptions) {
     );
     const lookup = createLogLookup(log, signal);
     try {
-      const inKafka = await readFromKafka(lookup, store, target.position);
-      rejectOtherEvent(target, store.facts, eventOf(inKafka));
+      const inLog = await readFromLog(lookup, store, target.position);
+      rejectOtherEvent(target, store.facts, eventOf(inLog));
       const response = await buildResponse(
         { ...options, showsText, signal },
         target,
         { ...store, recorded },
-        inKafka,
+        inLog,
         lookup,
       );
       if (response !== undefined) return response;
       throw await notFound(
         options,
-        { target, ...store, inKafka, lookup, unsearched: recorded.unavailable },
+        { target, ...store, inLog, lookup, unsearched: recorded.unavailable },
         signal,
       );
     } catch (error) {
@@ -176,8 +176,8 @@ function isPassed(passed: StoreLookup["passed"], topic: string, position: LogPos
   return position.topic === topic && position.offset < (passed.get(position.partition)?.highWater ?? 0n);
 }
 
-/** Reads the record at the position from Kafka, unless the database already knows when it was accepted. */
-async function readFromKafka(
+/** Reads the record at the position from the log, unless the database already knows when it was accepted. */
+async function readFromLog(
   lookup: LogLookup,
   { facts }: StoreLookup,
   position: LogPosition | undefined,
@@ -187,8 +187,8 @@ async function readFromKafka(
   return facts.stored.has(posKey) || facts.deadLetters.has(posKey) ? undefined : lookup.recordAt(position);
 }
 
-function eventOf(inKafka: RecordLookup | undefined): StoredEvent | undefined {
-  return inKafka?.record?.event.ok === true ? inKafka.record.event.value : undefined;
+function eventOf(inLog: RecordLookup | undefined): StoredEvent | undefined {
+  return inLog?.record?.event.ok === true ? inLog.record.event.value : undefined;
 }
 
 /** @throws ConnectError if the requested position holds a different event. */
@@ -229,11 +229,11 @@ async function buildResponse(
   }: JourneyOptions & { readonly showsText: boolean; readonly signal: AbortSignal },
   target: JourneyTarget,
   { facts, passed, skips, expiry, delivered, recorded }: StoreLookup & { readonly recorded: OutboxSearch },
-  inKafka: RecordLookup | undefined,
+  inLog: RecordLookup | undefined,
   lookup: LogLookup,
 ): Promise<JourneyResponse | undefined> {
   const { position } = target;
-  const logged = eventOf(inKafka);
+  const logged = eventOf(inLog);
   const eventTime =
     targetTime(facts, target, logged && occurredAt(logged)) ??
     delivered?.time ??
@@ -243,7 +243,7 @@ async function buildResponse(
   const own = factsOf(facts, eventTime, position);
   const held = expiry.held && occurredAt(expiry.held) === eventTime ? expiry.held : undefined;
   const accepted = held === undefined ? [] : [acceptanceOf(held)];
-  if (logged !== undefined && inKafka?.record?.isReplay === false) accepted.push(acceptanceOf(logged));
+  if (logged !== undefined && inLog?.record?.isReplay === false) accepted.push(acceptanceOf(logged));
   const isHere = (candidate: LogPosition): boolean =>
     position !== undefined && positionKey(candidate) === positionKey(position);
   const open = pendingPositions(own, position);
@@ -263,12 +263,12 @@ async function buildResponse(
   if (deliveries !== undefined) stations.push(...deliveryStations(deliveries, showsText));
   const erased = await findErasure(database, { ...target, time: eventTime }, own, logged, signal);
   if (erased !== undefined) stations.push(erasedStation(erased));
-  // A recorded replay proves that its record exists. A position from the caller must be confirmed by Kafka.
+  // A recorded replay proves that its record exists. A position from the caller must be confirmed by the log.
   const waiting = open.filter(
     (candidate) =>
       candidate.topic === topic &&
       !isPassed(passed, topic, candidate) &&
-      (!isHere(candidate) || inKafka?.record !== undefined || own.replays.has(positionKey(candidate))),
+      (!isHere(candidate) || inLog?.record !== undefined || own.replays.has(positionKey(candidate))),
   );
   // A published outbox entry also proves that its record exists.
   for (const { position: published } of entries) {
@@ -286,7 +286,7 @@ async function buildResponse(
     eventTime,
     recorded.entries.flatMap((entry) => entry.eventTime ?? []),
   );
-  // What retention has removed is not shown, even if Kafka still has it or a duplicate of it.
+  // What retention has removed is not shown, even if the log still has it or a duplicate of it.
   const kept = held ?? (expired.length === 0 && own.duplicates.size === 0 ? logged : undefined);
   const event = eventMessage(own, kept && erased ? toErased(kept, Number(erased.erasedAt / 1_000n)) : kept);
   return {
@@ -299,15 +299,15 @@ async function buildResponse(
     truncated: facts.truncated || others.length > MAX_ROWS || deliveries?.truncated === true,
     unknown: [
       ...unsearchedOutboxes(recorded, stations),
-      ...unknownAt(position, inKafka, own),
+      ...unknownAt(position, inLog, own),
       ...(waiting.length > 0 && ranges === undefined
-        ? ["The consumer lag is unknown: Kafka did not return the log end offsets."]
+        ? ["The consumer lag is unknown: the event log did not return the log end offsets."]
         : []),
       ...waiting
         .filter(isDeleted)
         .map(
           (candidate) =>
-            `The outcome of the record at ${describePosition(candidate)} is unknown: Kafka deleted it before the consumer group read it.`,
+            `The outcome of the record at ${describePosition(candidate)} is unknown: the event log deleted it before the consumer group read it.`,
         ),
       ...open
         .filter(
@@ -324,19 +324,19 @@ async function buildResponse(
   };
 }
 
-/** Explains what could not be learned from Kafka about the position. */
+/** Explains what could not be learned from the log about the position. */
 function unknownAt(
   position: LogPosition | undefined,
-  inKafka: RecordLookup | undefined,
+  inLog: RecordLookup | undefined,
   { replays }: Facts,
 ): readonly string[] {
-  if (position === undefined || inKafka === undefined) return [];
-  const { record, failure } = inKafka;
+  if (position === undefined || inLog === undefined) return [];
+  const { record, failure } = inLog;
   const where = describePosition(position);
   if (failure !== undefined)
     return [`Could not check whether the record at ${where} exists or when it was accepted: ${failure}.`];
   if (record === undefined)
-    return [`The accept time of the record at ${where} is unknown: Kafka no longer has it.`];
+    return [`The accept time of the record at ${where} is unknown: the event log no longer has it.`];
   if (!record.event.ok)
     return [
       `Could not check whether the record at ${where} is this event, because it cannot be decoded. ${record.event.violations[0].description}`,

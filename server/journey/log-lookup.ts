@@ -8,7 +8,7 @@ import { decodeRecord } from "#event-log/record.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type Semaphore } from "../semaphore.ts";
 
-/** Dependencies of a Kafka lookup. */
+/** Dependencies of a lookup in the log. */
 export interface LogOptions {
   readonly admin: Pick<Admin, "logRanges" | "readAt">;
   /** The only topic that may be read, and its configured partition count. */
@@ -18,18 +18,18 @@ export interface LogOptions {
   readonly semaphore: Semaphore;
 }
 
-/** The Kafka lookups of one request. They share a 5 s timeout. */
+/** One request's lookups in the log. They share a 5 s timeout. */
 export interface LogLookup {
   /** Reads the record at a position. */
   recordAt(position: LogPosition): Promise<RecordLookup>;
-  /** The offset range of each partition, or undefined if Kafka could not be queried. */
+  /** The offset range of each partition, or undefined if the log could not be queried. */
   ranges(): Promise<Ranges | undefined>;
 }
 
 /** Offset ranges by partition. */
 export type Ranges = ReadonlyMap<number, Pick<LogRange, "start" | "end" | "topicId">>;
 
-/** The result of reading one position from Kafka. */
+/** The result of reading one position from the log. */
 export interface RecordLookup {
   /** Undefined if there is no record or the lookup failed. */
   readonly record: LogRecord | undefined;
@@ -39,7 +39,7 @@ export interface RecordLookup {
   readonly isTransient?: boolean;
 }
 
-/** A decoded Kafka record. */
+/** A decoded record. */
 export interface LogRecord {
   readonly event: Result<StoredEvent>;
   /** The record was republished from a dead letter. */
@@ -59,12 +59,12 @@ export function createLogLookup(
     const either = AbortSignal.any([signal, timeout]);
     try {
       using permit = await semaphore.acquire(either);
-      if (permit === undefined) return "too many concurrent Kafka lookups";
+      if (permit === undefined) return "too many concurrent lookups in the event log";
       return { value: await abortable(request(), either) };
     } catch (error) {
       signal.throwIfAborted();
-      if (timeout.aborted) return "Kafka did not respond in time";
-      if (error instanceof EventLogError) return "Kafka is unavailable";
+      if (timeout.aborted) return "the event log did not respond in time";
+      if (error instanceof EventLogError) return "the event log is unavailable";
       throw error;
     }
   };

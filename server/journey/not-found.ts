@@ -18,8 +18,8 @@ export interface FailedLookup {
   readonly facts: Facts;
   /** The group's progress by partition. */
   readonly passed: ReadonlyMap<number, ConsumedPartition>;
-  /** What Kafka has at the requested position. */
-  readonly inKafka: RecordLookup | undefined;
+  /** What the log has at the requested position. */
+  readonly inLog: RecordLookup | undefined;
   readonly lookup: LogLookup;
   /** The names of the outboxes that could not be searched. */
   readonly unsearched: readonly string[];
@@ -50,15 +50,15 @@ export async function notFound(
     readonly group: string;
     readonly topic: string;
   },
-  { target, facts, passed, inKafka, lookup, unsearched }: FailedLookup,
+  { target, facts, passed, inLog, lookup, unsearched }: FailedLookup,
   signal: AbortSignal,
 ): Promise<ConnectError> {
   const name = quote(formatEventName(target.source, target.id));
-  if (target.position !== undefined && inKafka?.isTransient === true)
+  if (target.position !== undefined && inLog?.isTransient === true)
     return toConnectError({
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: `The database has no trace of ${name}, and the record at ${describePosition(target.position)} could not be read: ${inKafka.failure}. Retry later.`,
+      message: `The database has no trace of ${name}, and the record at ${describePosition(target.position)} could not be read: ${inLog.failure}. Retry later.`,
       retryAfterMs: 1_000,
     });
   const ranges = await lookup.ranges();
@@ -80,16 +80,16 @@ export async function notFound(
       ? [`It may be in an outbox that is unavailable: ${unsearched.join(", ")}.`]
       : []),
     ...(others > 0 ? [`Events with this name and a different time: ${others}.`] : []),
-    ...(target.position === undefined ? [] : [atPosition(target.position, inKafka, ranges)]),
+    ...(target.position === undefined ? [] : [atPosition(target.position, inLog, ranges)]),
     waiting === undefined
-      ? `The consumer lag is unknown: ${ranges === undefined ? "Kafka did not return the log end offsets" : "the consumer group has no checkpoint for some partitions"}.`
+      ? `The consumer lag is unknown: ${ranges === undefined ? "the event log did not return the log end offsets" : "the consumer group has no checkpoint for some partitions"}.`
       : waiting === 0n
         ? "All records in the topic have been consumed."
         : `${waiting === 1n ? "1 record has" : `${waiting} records have`} not been consumed yet, and ${mayBeAmong(waiting)}. Retry later, or pass the position from its receipt.`,
     ...(unread === 0n
       ? []
       : [
-          `${unread === 1n ? "1 record was" : `${unread} records were`} skipped without being read (because of a restart of the consumer group, or Kafka's retention), and ${mayBeAmong(unread)}. Pass the position from its receipt to check.`,
+          `${unread === 1n ? "1 record was" : `${unread} records were`} skipped without being read (because of a restart of the consumer group, or the event log's retention), and ${mayBeAmong(unread)}. Pass the position from its receipt to check.`,
         ]),
     ...(hasRemovedEvents && day !== undefined
       ? [`It may have expired: retention has removed events, and the earliest day that is kept is ${day}.`]
@@ -135,11 +135,11 @@ function inFlight(ranges: Ranges, passed: FailedLookup["passed"]): bigint | unde
 
 function atPosition(
   position: NonNullable<JourneyTarget["position"]>,
-  inKafka: RecordLookup | undefined,
+  inLog: RecordLookup | undefined,
   ranges: Ranges | undefined,
 ): string {
   const where = describePosition(position);
-  if (inKafka?.failure !== undefined) return `The record at ${where} could not be read: ${inKafka.failure}.`;
+  if (inLog?.failure !== undefined) return `The record at ${where} could not be read: ${inLog.failure}.`;
   const range = ranges?.get(position.partition);
   const rangeHint =
     range && ` The partition's log start offset is ${range.start} and its log end offset is ${range.end}.`;

@@ -12,7 +12,7 @@ import { deliveryStations } from "./delivery-stations.ts";
 
 /**
  * Returns the journey of a stored event as its tenant sees it, or undefined if the tenant sees no such event. It asks
- * neither outboxes, Kafka, duplicates nor dead letters, because what they hold under a name can be anyone's.
+ * neither outboxes, the log, duplicates nor dead letters, because what they hold under a name can be anyone's.
  */
 export async function tenantJourney(
   { database, store }: { readonly database: Database; readonly store: EventLookup },

@@ -24,7 +24,7 @@ const command = (args: string): string => `\`${weirCommand(args)}\``;
 
 const NO_LIST =
   "WARNING: No list of erased events was given. Events that were erased after the backup come back whole, from the backup or " +
-  "from Kafka. They can be searched, and are delivered once the hold ends.";
+  "from the event log. They can be searched, and are delivered once the hold ends.";
 
 /**
  * Puts a restored database on hold, unless it is, and queues the erasure of the items. Returns the report for the operator.
@@ -80,7 +80,7 @@ export async function releaseRestored(db: Database): Promise<string> {
         unfinished.id === hold.erasure && unfinished.state === "CANCELLED"
           ? `The hold stays, because ${name} was cancelled. Queue the list again with ${command("restore --erased FILE")}.`
           : `The hold stays, because ${name} has not completed. It needs workers with the roles persist and maintain, and waits ` +
-              `until they have stored what Kafka has. Follow it with ${command(`erasures get ${name}`)}, then run this again.`,
+              `until they have stored what the event log has. Follow it with ${command(`erasures get ${name}`)}, then run this again.`,
       );
     }
     await releaseHold(tx, hold);
@@ -108,7 +108,7 @@ async function requireSchema(db: Database): Promise<void> {
     );
 }
 
-/** A worker records Kafka's end offsets when it begins, so the erasure covers every event that is stored again. */
+/** A worker records the log's end offsets when it begins, so the erasure covers every event that is stored again. */
 async function queueErasure(tx: Tx, items: readonly ErasedItem[]): Promise<bigint> {
   const erasure = {
     reason: "restore",

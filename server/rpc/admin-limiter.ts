@@ -15,7 +15,7 @@ const RETRY_AFTER_MS = 1_000;
 /**
  * Runs work while holding a permit.
  *
- * @throws ConnectError if no permit is available, the call is aborted, or Kafka or PostgreSQL fails.
+ * @throws ConnectError if no permit is available, the call is aborted, or the log or PostgreSQL fails.
  */
 export type Limiter = <T>(signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
 
@@ -29,10 +29,11 @@ export type AdminLimiter = <T>(
 export function createAdminLimiter(
   semaphore: SharedSemaphore,
   schema: Pick<SchemaWatch, "behind">,
+  logName: string,
   noPermit: () => Error = capacityReached,
 ): AdminLimiter {
   return (context, work) => {
-    const withPermit = createLimiter(semaphore.shareOf(tenantIdOf(context)), schema, noPermit);
+    const withPermit = createLimiter(semaphore.shareOf(tenantIdOf(context)), schema, noPermit, logName);
     return withPermit(context.signal, () => work(context.signal));
   };
 }
@@ -42,6 +43,7 @@ export function createLimiter(
   semaphore: Permits,
   schema: Pick<SchemaWatch, "behind">,
   noPermit: () => Error,
+  logName = "The event log",
 ): Limiter {
   return async (signal, work) => {
     try {
@@ -51,7 +53,7 @@ export function createLimiter(
     } catch (error) {
       if (signal.aborted) throw abortErrorOf(signal);
       // Without the name, which may be the read replica's: admin calls use the primary.
-      throw toLogError(error) ?? toReadError(error, { behind: schema.behind }) ?? error;
+      throw toLogError(error, logName) ?? toReadError(error, { behind: schema.behind }) ?? error;
     }
   };
 }
@@ -67,13 +69,13 @@ export function capacityReached(): Error {
   });
 }
 
-function toLogError(error: unknown): Error | undefined {
+function toLogError(error: unknown, logName: string): Error | undefined {
   if (!(error instanceof EventLogError)) return undefined;
   return toConnectError(
     {
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: "Kafka is unavailable, so nothing was done. Retry later.",
+      message: `${logName} is unavailable, so nothing was done. Retry later.`,
       retryAfterMs: RETRY_AFTER_MS,
     },
     error,

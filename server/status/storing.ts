@@ -14,7 +14,7 @@ export interface StoringSources extends SnapshotSources {
   readonly checkpointAges: CheckpointAges;
 }
 
-const KAFKA_TIMEOUT_MS = 1_000;
+const LOG_TIMEOUT_MS = 1_000;
 
 /** Finds a deleted or replaced events topic, and partitions that store nothing although events wait. */
 export async function checkStoring(sources: StoringSources, signal: AbortSignal): Promise<Problem[]> {
@@ -30,7 +30,7 @@ export async function checkStoring(sources: StoringSources, signal: AbortSignal)
   ];
 }
 
-/** A log that cannot be read counts as the same. /readyz reports that Kafka is unavailable. */
+/** A log that cannot be read counts as the same. /readyz reports that the log is unavailable. */
 async function stateOfLog(
   { admin, topic }: StoringSources,
   { log, checkpoints }: GroupSnapshot,
@@ -43,7 +43,7 @@ async function stateOfLog(
     return isReplaced ? "replaced" : "same";
   }
   if (own.length === 0) return "same";
-  const exists = abortable(admin.hasTopic(topic), AbortSignal.timeout(KAFKA_TIMEOUT_MS));
+  const exists = abortable(admin.hasTopic(topic), AbortSignal.timeout(LOG_TIMEOUT_MS));
   return (await exists.catch(() => true)) ? "same" : "deleted";
 }
 

@@ -111,7 +111,7 @@ export async function reviewPortal(page: Page, name: string): Promise<void> {
   await review(page, `portal-${name}`);
   // A request is shown as it is sent, with Weir's user agent.
   const internals = page
-    .getByText(/weir|kafka|\blane|circuit|subscription/i)
+    .getByText(/weir|kafka|event log|\blane|circuit|subscription/i)
     .and(page.locator(":not(pre, pre *)"));
   expect(await internals.allInnerTexts()).toEqual([]);
   await page.setViewportSize({ width: 375, height: 800 });

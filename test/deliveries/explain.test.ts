@@ -249,7 +249,7 @@ describe("the CLI", () => {
     expect([unscoped.code, unscoped.stderr, reasonsIn(unscoped)]).toEqual([0, "", []]);
     expect(await weir(["where", event!, "--subscription", "none"])).toMatchObject({
       code: 1,
-      stderr: expect.not.stringContaining("Kafka") as string,
+      stderr: expect.not.stringContaining("event log") as string,
     });
   });
 

@@ -372,7 +372,7 @@ test("the CLI works with a tenant's token, and with --tenant for the operator", 
   await a.publish(PUBLIC);
   expect(await weir(operatorToken, `deliveries list --tenant ${a.id}`)).toContain(`${a.main}/deliveries/`);
   expect(await weir(a.token, "types list")).toMatch(new RegExp(`^${PUBLIC} +- `, "m"));
-  expect(await weir(a.token, "where shop none")).not.toContain("Kafka");
+  expect(await weir(a.token, "where shop none")).not.toContain("event log");
   expect(await weir(a.token, "status")).toContain("weir tenants whoami");
   expect(await weir(a.token, "deliveries pull main")).toContain(`"tenant":"${a.id}"`);
   expect(await weir(operatorToken, `deliveries pull x --tenant ${a.id}`)).toContain(`"tenant":"${a.id}"`);

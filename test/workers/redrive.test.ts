@@ -218,7 +218,7 @@ test("waits while Kafka accepts nothing, reports the dead letter and the reason,
   await expect
     .poll(async () => (await currentRedrive(bench, redrive)).error, soon)
     .toMatch(
-      /^Kafka did not accept the record of deadLetters\/.*5: this producer is not configured for topic not-there$/,
+      /^The event log did not accept the record of deadLetters\/.*5: this producer is not configured for topic not-there$/,
     );
   const { state, cursor, failures } = await currentRedrive(bench, redrive);
   expect(state).toBe("RUNNING");

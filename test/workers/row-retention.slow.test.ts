@@ -108,6 +108,7 @@ test("retention removes only expired rows that nothing needs, so the audit and t
   // An audit that read the log start just before Kafka and retention deleted anything.
   const stale = [earlier];
   const service = createAccountingService({
+    logName: "Kafka",
     ...owner,
     database: db,
     adminDatabase: db,

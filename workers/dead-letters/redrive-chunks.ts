@@ -65,7 +65,7 @@ const SCAN_MS = 5_000;
 
 /**
  * Yields the chunks of a redrive, starting at its cursor: the dead letters that ReplayDeadLetters would select, oldest
- * first, up to the redrive's snapshot time. Chunks are read and planned on demand. After a database or Kafka error,
+ * first, up to the redrive's snapshot time. Chunks are read and planned on demand. After an error of the database or the log,
  * create a new generator.
  */
 export async function* chunksOf(

@@ -53,7 +53,7 @@ type End = Exclude<RedriveState, "RUNNING"> | "fenced" | "failed" | "stopping";
 /**
  * Runs the group's open redrive, if any. Each chunk is published and then saved with the cursor in one transaction, so
  * after a crash another worker resumes it and at most one chunk is published twice. A lease with an epoch keeps other
- * workers out. Records that Kafka rejects individually are counted and skipped. If Kafka is unavailable or accepts
+ * workers out. Records that the log rejects individually are counted and skipped. If the log is unavailable or accepts
  * nothing, the redrive waits.
  */
 export function createRedriveRole(options: RedriveRoleOptions): Role {
@@ -107,7 +107,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
         }
         for (const [letter, reason] of rejected) {
           const logFields = { redrive: redrive.id, name: formatDeadLetterName(letter), reason };
-          log.warn("Kafka rejected the record of a dead letter; the redrive skips it", logFields);
+          log.warn("The event log rejected the record of a dead letter; the redrive skips it", logFields);
         }
         // Do not count dead letters that another replay published in the meantime.
         const own = chunk.steps.filter(({ action, letter }) => action !== "REPLAY" || unreplayed.has(letter));
@@ -191,7 +191,7 @@ type ChunkEnd =
 /** The result of publishing a chunk. */
 interface Published {
   readonly replayed: readonly ReplayedDeadLetter[];
-  /** Records that Kafka rejected individually, with the reasons. */
+  /** Records that the log rejected individually, with the reasons. */
   readonly rejected: ReadonlyMap<DeadLetterIdentity, string>;
   /** Why the chunk must be retried. */
   readonly failure: string | undefined;
@@ -212,7 +212,8 @@ async function publishAll(
     const result = await producer.publish(record, cancel.signal);
     if (result.outcome === "acknowledged" || isRecordRejection(result) || failure !== undefined)
       return result;
-    const what = result.outcome === "refused" ? "Kafka did not accept" : "Kafka did not acknowledge";
+    const what =
+      result.outcome === "refused" ? "The event log did not accept" : "The event log did not acknowledge";
     failure = `${what} the record of ${formatDeadLetterName(letter)}: ${result.detail}`;
     cancel.abort();
     return result;

@@ -137,7 +137,7 @@ export const findHeldEvents: Find = async ({ db }, query, cursor) => {
   };
 };
 
-/** Searches the dead letters, reading each from Kafka. */
+/** Searches the dead letters, reading each from the log. */
 export const findDeadLetters: Find = async ({ db, admin, group, letters }, query, cursor) => {
   const until = performance.now() + STEP_MS;
   const [time = "", topic = "", partition, offset = ""] = cursor ?? [];

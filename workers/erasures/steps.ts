@@ -74,7 +74,7 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
   if (erasure.endOffsets === null)
     return advance(options, erasure, {
       endOffsets: toEndOffsets(ranges),
-      // `weir restore` leaves these out, so that it works without Kafka.
+      // `weir restore` leaves these out, so that it works without the log.
       eventsExpireAt: erasure.eventsExpireAt ?? (await expiryOf(admin, options.events, Date.now())),
       deadLettersExpireAt:
         erasure.deadLettersExpireAt ?? (await expiryOf(admin, options.letters, Date.now())),

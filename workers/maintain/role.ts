@@ -36,7 +36,7 @@ export function createMaintain(options: MaintainOptions): Role {
   const { db, store, reconcile, log, now = () => new Date(), intervalMs = MINUTE_MS } = options;
   let lastError: string | undefined = "the first round of maintenance has not finished yet";
   const retention = [retentionTask(options), ...(options.rowRetention ?? [])];
-  // Reconciliation comes last, because it can block on an unavailable Kafka.
+  // Reconciliation comes last, because it can block on an unavailable log.
   const tasks: readonly Task[] = [
     ...store.tasks,
     ...retention,

@@ -13,7 +13,7 @@ import {
 
 /** Where the notices of one kind go. */
 export interface Destination {
-  /** Prepares for publishing. Returns undefined if the topics are turned off. Rejects if Kafka is unavailable. */
+  /** Prepares for publishing. Returns undefined if the topics are turned off. Rejects if the log is unavailable. */
   connect(hasFailed: boolean): Promise<Producer | undefined>;
   recordsOf(notice: Notice): Iterable<OutgoingRecord>;
   /** Called once for each notice, after it has been deleted. */
@@ -70,6 +70,6 @@ async function publishAll(
     const results = await Promise.all(chunk.map((record) => producer.publish(record, signal)));
     const failure = results.find((result) => result.outcome !== "acknowledged");
     if (failure !== undefined)
-      throw new EventLogError(`Kafka did not acknowledge a record: ${failure.detail}`);
+      throw new EventLogError(`The event log did not acknowledge a record: ${failure.detail}`);
   }
 }

@@ -13,11 +13,11 @@ import { createDeliveryTopics } from "./delivery-topics.ts";
 import { announceDue } from "./failures.ts";
 import { createPublisher, type Destination } from "./publisher.ts";
 
-/** Each round costs several statements and a Kafka request, however few notices it publishes. */
+/** Each round costs several statements and a request to the log, however few notices it publishes. */
 const POLL_MS = 2_000;
 const DROP_INTERVAL_MS = 60_000;
 
-/** The tasks that empty delivery.notice into Kafka. They use Kafka only when there is something to publish. */
+/** The tasks that empty delivery.notice into the log. They use the log only when there is something to publish. */
 export function createNoticeTasks(
   context: WorkerContext,
   db: Database,
@@ -33,7 +33,7 @@ export function createNoticeTasks(
       if (count === 0) continue;
       hasMore = true;
       telemetry.count("weir.deliveries.notices.dropped", { kind }, count);
-      log.warn("Dropped notices that waited for Kafka longer than WEIR_TOPIC_DELIVERY_MAX_DELAY", {
+      log.warn("Dropped notices that waited for the event log longer than WEIR_TOPIC_DELIVERY_MAX_DELAY", {
         kind,
         count,
       });

@@ -27,7 +27,7 @@ export interface PassOptions {
 export interface PassResult {
   readonly claimed: number;
   readonly published: number;
-  /** Why Kafka did not take an entry, if the reason was not the entry itself. */
+  /** Why the log did not take an entry, if the reason was not the entry itself. */
   readonly outage: string | undefined;
 }
 

@@ -19,7 +19,7 @@ export interface PublishOutcome {
   /** In sequence order. */
   readonly published: readonly PublishedEntry[];
   readonly rejected: readonly RejectedEntry[];
-  /** Why Kafka did not take an entry, if the reason was not the entry itself. */
+  /** Why the log did not take an entry, if the reason was not the entry itself. */
   readonly outage: string | undefined;
 }
 
@@ -77,7 +77,7 @@ export async function publishEntries(
   return { published, rejected, outage };
 }
 
-/** Returns the entry's Kafka record, or why its event is invalid. */
+/** Returns the entry's record, or why its event is invalid. */
 function toRecord(outbox: string, entry: ClaimedEntry, target: PublishTarget): OutgoingRecord | string {
   const { limits, topic, partitions } = target;
   if (entry.event === undefined)

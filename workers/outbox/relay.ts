@@ -82,7 +82,7 @@ export function createRelay(options: RelayOptions): Relay {
         return { claimed: 0, published: 0, outage: message };
       });
       if (signal.aborted) return;
-      // An empty claim does not show that Kafka is back: another relay may hold the entries.
+      // An empty claim does not show that the log is back: another relay may hold the entries.
       const error =
         outage ?? (claimed === 0 && failures > 0 ? options.target.producer.unhealthyReason : undefined);
       if (error !== undefined && published === 0) {

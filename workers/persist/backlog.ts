@@ -10,7 +10,7 @@ import { type Persist } from "./persist.ts";
 
 /** The lag metrics of a worker. */
 export interface Backlog extends Disposable {
-  /** Call periodically. Returns each partition's offset range, or an empty map if Kafka is unavailable. */
+  /** Call periodically. Returns each partition's offset range, or an empty map if the log is unavailable. */
   refresh(): Promise<ReadonlyMap<number, LogEnds>>;
 }
 
@@ -38,7 +38,7 @@ interface PartitionLabels {
 /** Measurements of one partition. Unknown values are undefined. */
 interface PartitionLag {
   readonly end: bigint;
-  /** The checkpoint minus Kafka's committed offset. */
+  /** The checkpoint minus the log's committed offset. */
   readonly divergence: bigint | undefined;
   /** The age of the first record that is not stored yet, in seconds. */
   readonly age: number | undefined;

@@ -23,7 +23,7 @@ it("names each partition, and gives one statement per log start offset", () => {
   expect(text).toMatch(
     /^FAILED: the checkpoint of events\/10 in group weir's is 7, beyond the log end offset 2; /,
   );
-  expect(text).toContain("; Kafka's committed offset of events/2 in group weir's is 7, ");
+  expect(text).toContain("; the committed offset of events/2 in group weir's is 7, ");
   expect(text).toContain(
     " of events/3 in group weir's is 7, and was beyond the log end offset, which is now 9; ",
   );

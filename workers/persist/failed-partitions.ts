@@ -5,7 +5,7 @@ export interface FailedPartition extends TopicPartition {
   readonly group: string;
   /** The offset at which reading should have resumed. */
   readonly offset: bigint;
-  /** The source of that offset: the checkpoint or, if there is none, Kafka's committed offset. */
+  /** The source of that offset: the checkpoint or, if there is none, the log's committed offset. */
   readonly by: "checkpoint" | "committed";
   readonly why: "BEYOND_END" | "ANOTHER_TOPIC";
   readonly logStart: bigint;
@@ -18,7 +18,7 @@ export interface FailedPartition extends TopicPartition {
  */
 export function describeFailed(failed: readonly FailedPartition[]): string {
   const found = failed.map(({ topic, partition, group, offset, by, why, logEnd }) => {
-    const what = `${by === "checkpoint" ? "the checkpoint" : "Kafka's committed offset"} of ${topic}/${partition} in group ${group} is ${offset}`;
+    const what = `${by === "checkpoint" ? "the checkpoint" : "the committed offset"} of ${topic}/${partition} in group ${group} is ${offset}`;
     if (why === "ANOTHER_TOPIC") return `${what}, and the topic has since been recreated`;
     return offset > logEnd
       ? `${what}, beyond the log end offset ${logEnd}`

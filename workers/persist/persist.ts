@@ -63,7 +63,7 @@ export interface Persist extends ConsumerHandler {
 
 /**
  * Stores the log. Each batch's rows and checkpoint are written in one transaction, and only then is its offset
- * committed to Kafka (invariants 4 to 7 in docs/architecture.md). A newly assigned partition is first taken over in the
+ * committed to the log (invariants 4 to 7 in docs/architecture.md). A newly assigned partition is first taken over in the
  * database, which fences its previous owner. After each transaction, a progress hint wakes anyone waiting for those
  * events.
  */
@@ -110,7 +110,7 @@ export function createPersist(options: PersistOptions): Persist {
     if (records === 0n) return;
     const what =
       kind === "ELSEWHERE"
-        ? `This database has no checkpoint, but the group has a committed offset in Kafka. Earlier records may be in another database. To store them here too, run: ${weirCommand(`consumers restart ${group} --to earliest`)}`
+        ? `This database has no checkpoint, but the group has a committed offset in the event log. Earlier records may be in another database. To store them here too, run: ${weirCommand(`consumers restart ${group} --to earliest`)}`
         : "Records left the log before they were stored and are lost";
     log.error(what, { topic, partition, records, checkpoint, committed, logStart });
     telemetry.count("weir.persist.gaps", { topic }, Number(records));
@@ -118,7 +118,7 @@ export function createPersist(options: PersistOptions): Persist {
   }
 
   /**
-   * Whether a missing checkpoint is due to a restore or failover, so that Kafka's committed offset covers rows that this
+   * Whether a missing checkpoint is due to a restore or failover, so that the log's committed offset covers rows that this
    * database has lost. Clearing a checkpoint on purpose starts a new generation.
    */
   function mayHaveLostBatches(claim: Claim): boolean {

@@ -5,7 +5,7 @@ import { type Persist, type InFlight } from "./persist.ts";
 
 /** Detects partitions that make no progress although nothing has failed. */
 export interface StallDetector {
-  /** Call periodically with each partition's offsets, or with an empty map if Kafka is unavailable. */
+  /** Call periodically with each partition's offsets, or with an empty map if the log is unavailable. */
   update(ranges: ReadonlyMap<number, Pick<LogRange, "end" | "stable">>): void;
   /** Call periodically. Logs each stall once. */
   logNewStalls(): void;

@@ -5,7 +5,7 @@ import { type Claim, REJECTED_LOG } from "#postgres/consumers/claims.ts";
 export type StartingOffset =
   /**
    * `gap` counts the records before `offset` that this database has not accounted for. Either they left the log unread,
-   * or there is no checkpoint and Kafka's committed offset is past them.
+   * or there is no checkpoint and the log's committed offset is past them.
    */
   | { readonly outcome: "start"; readonly offset: bigint; readonly gap: bigint }
   /** The log ends below `offset`. This is the first sighting, so check once more. */
@@ -20,9 +20,9 @@ export type StartingOffset =
 export type FindStart = (claim: Claim, log: LogRange) => StartingOffset;
 
 /**
- * Reading starts at the checkpoint, else at Kafka's committed offset, else at the log start (invariant 5 in
+ * Reading starts at the checkpoint, else at the log's committed offset, else at the log start (invariant 5 in
  * docs/architecture.md). An offset below the log start becomes the log start, with a gap. A committed offset without a
- * checkpoint is a gap too: Weir commits to Kafka only after the checkpoint, so those records went to another database.
+ * checkpoint is a gap too: Weir commits to the log only after the checkpoint, so those records went to another database.
  *
  * The partition fails if the topic was recreated after something was read from it, or if its log was rejected earlier,
  * even if it has since grown past the checkpoint. It also fails if the offset is beyond the log end twice in a row. One

@@ -55,7 +55,7 @@ export function Text({ children, className }: { readonly children: string; reado
   );
 }
 
-/** The position of a record in Kafka. */
+/** The position of a record in the log. */
 export function Position({ value }: { readonly value: LogPosition | undefined }) {
   if (value === undefined) return <Dash />;
   return (

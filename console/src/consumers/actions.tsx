@@ -37,7 +37,7 @@ export function ConsumerActions({ consumer }: { readonly consumer: Consumer }) {
           icon={Pause}
           scope="admin.write"
           disabledReason={restarting}
-          warning="While the group is paused, Weir accepts events but does not store them or create their deliveries. They wait in Kafka until you resume it."
+          warning="While the group is paused, Weir accepts events but does not store them or create their deliveries. They wait in the event log until you resume it."
           run={() => api.consumers.pauseConsumer({ name })}
           done="The group is pausing."
         >
@@ -96,7 +96,7 @@ function ClearDialog({ name, onClose }: { readonly name: string; readonly onClos
   return (
     <ConfirmDialog
       title={`Clear the checkpoints of ${idOf(name)}`}
-      description="Use this for a group that is being retired. Kafka's offsets, events and dead letters remain."
+      description="Use this for a group that is being retired. Its committed offsets, events and dead letters remain."
       plan={() => api.consumers.clearCheckpoints({ name, dryRun: true })}
       blocked={({ cleared }) => (cleared.length === 0 ? "The group has no checkpoints." : undefined)}
       phrase={idOf(name)}

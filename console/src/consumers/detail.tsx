@@ -100,7 +100,7 @@ function Problems({ consumer }: { readonly consumer: Consumer }) {
           {desiredState === DesiredState.RESTARTING
             ? "Restart requested"
             : labelOf(DesiredState, desiredState)}{" "}
-          by {changedBy} <Time value={changeTime} relative />. New events wait in Kafka.
+          by {changedBy} <Time value={changeTime} relative />. New events wait in the event log.
         </Notice>
       )}
       {members

@@ -37,7 +37,7 @@ function ConsumerList() {
   const [only, ...others] = query.data?.consumers ?? [];
   if (only !== undefined && others.length === 0) return <ConsumerDetail name={only.name} />;
   return (
-    <Page title="Consumers" description="The groups that move events from Kafka to PostgreSQL.">
+    <Page title="Consumers" description="The groups that move events from the event log to the event store.">
       <Panel flush query={query}>
         {({ consumers }) => (
           <Table

@@ -8,7 +8,7 @@ const SKIPPED = [
   ["foreignTopic", "from another topic"],
   ["budgetExhausted", "already replayed three times"],
   ["tooLarge", "too large"],
-  ["refused", "rejected by Kafka"],
+  ["refused", "rejected by the event log"],
 ] as const;
 
 /** How many dead letters a redrive skips, for any reason. */

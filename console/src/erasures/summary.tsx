@@ -26,7 +26,7 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
           ["Dead letters", <Count value={counts?.deadLetters} />],
           ["Cancelled deliveries", dryRun ? undefined : <Count value={counts?.cancelledDeliveries} />],
           ["Outbox entries", dryRun ? undefined : <Count value={counts?.outboxEntries} />],
-          ["Kafka's copy expires", kafkaExpireTime ? <Time value={kafkaExpireTime} /> : "Never"],
+          ["The event log's copy expires", kafkaExpireTime ? <Time value={kafkaExpireTime} /> : "Never"],
         ]}
       />
       {Boolean(counts?.unstoredRecords) && (

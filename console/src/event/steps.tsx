@@ -33,7 +33,9 @@ export function stepOf({ station, position }: Station): Step {
     case "accepted":
       return {
         ...DONE,
-        title: station.value.principal ? `Accepted from ${station.value.principal}` : "Written to Kafka",
+        title: station.value.principal
+          ? `Accepted from ${station.value.principal}`
+          : "Written to the event log",
         notes: [place],
       };
     case "stored":
@@ -115,7 +117,7 @@ export function stepOf({ station, position }: Station): Step {
   }
 }
 
-/** Describes a record that is in Kafka and has not been consumed. */
+/** Describes a record that is in the log and has not been consumed. */
 export function inFlightStep({ position, highWater }: InFlight): Step {
   const ahead =
     position && highWater !== undefined && `${plural(position.offset - highWater, "record")} ahead of it`;

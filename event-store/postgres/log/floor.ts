@@ -7,8 +7,8 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { PARTITIONS } from "../partitions/catalog.ts";
 import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
-// events.rollup_era has a permanent row for every Kafka partition that was ever stored, so finding each one's last
-// event takes one index probe. The `exists` check avoids scanning a whole Kafka partition when the table has no rows
+// events.rollup_era has a permanent row for every log partition that was ever stored, so finding each one's last
+// event takes one index probe. The `exists` check avoids scanning a whole log partition when the table has no rows
 // from a recreated topic.
 const raiseFrom = (table: string): string => `
 insert into events.log_floor as floor (topic, partition, log_since, next_offset, receive_time)

@@ -1,7 +1,7 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
-// A log segment is a period in which each offset of a Kafka partition is stored at most once. A new segment starts when
+// A log segment is a period in which each offset of a log partition is stored at most once. A new segment starts when
 // the consumer group is rewound or the topic is recreated. Derived data (rollups, row groups) keeps a position in each
 // segment, and so sees every row exactly once. Segments are the rows of events.rollup_era, identified by its `era`
 // column. They are unrelated to Kafka's segment files.

@@ -108,7 +108,7 @@ export const retentionCutoffs = consumer.table("retention", {
 /** RUNNING includes waiting for a worker. COMPLETED and CANCELLED are final. */
 export type RedriveState = "RUNNING" | "PAUSED" | "COMPLETED" | "CANCELLED";
 
-/** REPLAYED: published again. REFUSED: rejected by Kafka. The others say why a dead letter cannot be replayed. */
+/** REPLAYED: published again. REFUSED: rejected by the log. The others say why a dead letter cannot be replayed. */
 export type RedriveOutcome =
   | "REPLAYED"
   | "UNDECODABLE"

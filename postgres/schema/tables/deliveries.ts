@@ -141,7 +141,7 @@ export const attemptCounts = schema.table(
   (table) => [primaryKey({ columns: [table.subscription, table.time, table.durationBin] })],
 );
 
-/** An outbox for Kafka. See postgres/subscriptions/notices.ts for the bodies. */
+/** An outbox for the log. See postgres/subscriptions/notices.ts for the bodies. */
 export const notices = schema.table(
   "notice",
   {

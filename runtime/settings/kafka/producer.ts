@@ -43,7 +43,7 @@ export const PRODUCER: Group<ProducerConfig> = {
       default: "none",
       unit: "word",
       description:
-        "How records are compressed on the way to the brokers, which decompress them: none, gzip or zstd. Compression costs CPU on both sides, so use it only if the network is the bottleneck.",
+        "How records are compressed on the way to Kafka's brokers, which decompress them: none, gzip or zstd. Compression costs CPU on both sides, so use it only if the network is the bottleneck.",
     },
   },
   build: (values) => values,

@@ -33,14 +33,14 @@ export const TOPICS: Group<TopicsConfig> = {
       default: "manage",
       unit: "word",
       description:
-        "With manage, Weir creates missing topics and corrects their settings where Kafka allows it. With verify, it never creates or changes a topic, and reports differences.",
+        "Only for Kafka. With manage, Weir creates missing topics and corrects their settings where Kafka allows it. With verify, it never creates or changes a topic, and reports differences.",
     },
     replication: {
       name: "WEIR_TOPIC_REPLICATION",
       schema: integer(1, 9),
       unit: "copies",
       description:
-        "The replication factor of the topics that Weir creates. If unset, it is three, or the number of brokers if there are fewer.",
+        "The replication factor of the Kafka topics that Weir creates. If unset, it is three, or the number of brokers if there are fewer.",
     },
     events: {
       name: "WEIR_TOPIC_EVENTS",
@@ -55,14 +55,14 @@ export const TOPICS: Group<TopicsConfig> = {
       default: "12",
       unit: "partitions",
       description:
-        "The events topic's partition count. Weir does not start if the topic has a different count. To increase it, add partitions with Kafka's tools, then change this setting everywhere. Keys then move between partitions, so order is not kept across the change.",
+        "The events topic's partition count. Weir does not start if the topic has a different count. In PostgreSQL the count is fixed. To increase it in Kafka, add partitions with Kafka's tools, then change this setting everywhere. Keys then move between partitions, so order is not kept across the change.",
     },
     eventsRetentionMs: {
       name: "WEIR_TOPIC_EVENTS_RETENTION",
       schema: duration("1m", "3650d"),
       unit: "duration",
       description:
-        "How long Kafka keeps an event. If unset, it is 7d, and a topic with a longer retention keeps that. If set, it also shortens the retention of an existing topic, which deletes older records.",
+        "How long the event log keeps an event. If unset, it is 7d, and a topic with a longer retention keeps that. If set, it also shortens the retention of an existing topic, which deletes older records.",
     },
     eventsMaxBytes: {
       name: "WEIR_TOPIC_EVENTS_MAX_SIZE",

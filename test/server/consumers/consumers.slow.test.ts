@@ -365,7 +365,7 @@ test("checkpoints can be cleared only for a stopped group, which resumes at Kafk
     expect(await rejectionOf(clear(dryRun))).toMatchObject({
       code: Code.FailedPrecondition,
       reason: "OFFSETS_AHEAD",
-      message: expect.stringContaining("is stored up to 19, but Kafka's offset is 20") as string,
+      message: expect.stringContaining("is stored up to 19, but the committed offset is 20") as string,
     });
   expect((await get()).partitions[0]!.stored).toBe(19n);
   await bench.broker.admin.moveOffsets(bench.group, bench.events, new Map([[0, 19n]]));

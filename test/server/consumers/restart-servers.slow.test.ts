@@ -85,7 +85,7 @@ test("without Kafka, a group is described from the database, commands still work
   const { consumer } = await apart.getConsumer({ name });
   expect(consumer).toMatchObject({
     observedState: ConsumerState.RUNNING,
-    unknown: expect.stringContaining("Kafka") as string,
+    unknown: expect.stringContaining("members from the event log") as string,
     strangers: [],
   });
   const { stored, committed, logEnd, lag } = consumer!.partitions[0]!;

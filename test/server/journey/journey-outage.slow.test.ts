@@ -47,7 +47,7 @@ test("while Kafka is unavailable, a journey has what PostgreSQL knows and lists 
       `duplicate ${positionOf(next)}`,
     ]);
     expect(repeated.unknown).toEqual([
-      expect.stringMatching(/^Could not check whether the record at .*: Kafka /) as string,
+      expect.stringMatching(/^Could not check whether the record at .*: the event log /) as string,
     ]);
     const poison = { topic: suite.weir.topic, partition, offset: bad! };
     expect((await journeyOf(suite.clients, { name: "events/a:b", position: poison })).lines).toEqual([
@@ -58,7 +58,7 @@ test("while Kafka is unavailable, a journey has what PostgreSQL knows and lists 
     const rejection = await rejectionOf(suite.clients.search.getEventJourney(unseen));
     expect(rejection).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
     expect(rejection.metadata["in_flight"]).toBeUndefined();
-    expect(rejection.message).toContain("The consumer lag is unknown: Kafka did not return");
+    expect(rejection.message).toContain("The consumer lag is unknown: the event log did not return");
     // Only Kafka could know about this position, so the call fails instead of guessing.
     const only = await rejectionOf(suite.clients.search.getEventJourney({ ...unseen, position: beyond }));
     expect(only).toMatchObject({ code: Code.Unavailable, reason: "KAFKA_UNAVAILABLE" });

@@ -385,7 +385,7 @@ describe("an event in flight", () => {
       const journey = await journeyOf(suite.clients, { name });
       expect([journey.lines.length, journey.inFlight]).toEqual([3, []]);
       expect(journey.unknown).toEqual([
-        `The outcome of the record at "${topic}" partition ${partition} offset ${offset} is unknown: Kafka deleted it before the consumer group read it.`,
+        `The outcome of the record at "${topic}" partition ${partition} offset ${offset} is unknown: the event log deleted it before the consumer group read it.`,
       ]);
     });
   });

@@ -10,7 +10,7 @@ interface Range {
   readonly before: bigint;
 }
 
-/** A range of offsets in a range of Kafka partitions. */
+/** A range of offsets in a range of log partitions. */
 export interface LogRange {
   readonly partitions: Range;
   readonly offsets: Range;

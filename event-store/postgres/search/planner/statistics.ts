@@ -21,7 +21,7 @@ export interface StoreStatistics {
   readonly periods: readonly PeriodStatistics[];
   /** The time after which there are almost no events, in milliseconds since 1970; Infinity if unknown. */
   readonly end: number;
-  /** The offset after the last stored event of each Kafka partition; empty if unknown. */
+  /** The offset after the last stored event of each log partition; empty if unknown. */
   readonly logEnds: ReadonlyMap<number, bigint>;
   /**
    * An upper estimate of the number of skewed events (skew.ts), including the default partition; Infinity if unknown.

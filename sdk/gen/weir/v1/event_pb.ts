@@ -17,13 +17,13 @@ export const file_weir_v1_event: GenFile = /*@__PURE__*/
   fileDesc("ChN3ZWlyL3YxL2V2ZW50LnByb3RvEgd3ZWlyLnYxIj8KC0xvZ1Bvc2l0aW9uEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoBRIOCgZvZmZzZXQYAyABKAMimwMKBUV2ZW50EgwKBG5hbWUYASABKAkSMgoLY2xvdWRfZXZlbnQYAiABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50EjAKDHJlY2VpdmVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIwoIc2V2ZXJpdHkYBCABKA4yES53ZWlyLnYxLlNldmVyaXR5EgwKBHRhZ3MYBSADKAkSEQoJZGF0YV9zaXplGAYgASgDEiYKCHBvc2l0aW9uGAcgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhIXCg9zZXZlcml0eV9udW1iZXIYCCABKAUSEQoJdGltZV90ZXh0GAkgASgJEhEKCXByaW5jaXBhbBgKIAEoCRIVCg1kYXRhX3R5cGVfdXJsGAsgASgJEhkKDGRhdGFfcHJldmlldxgMIAEoCUgAiAEBEi4KCmVyYXNlX3RpbWUYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQg8KDV9kYXRhX3ByZXZpZXciuwEKB1JlY2VpcHQSDAoEbmFtZRgBIAEoCRIVCg1wYXJ0aXRpb25fa2V5GAIgASgJEiYKCHBvc2l0aW9uGAMgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhIdCgVzdGFnZRgEIAEoDjIOLndlaXIudjEuU3RhZ2USLwoLYWNjZXB0X3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2RlYWRfbGV0dGVyGAYgASgJKpoBCghTZXZlcml0eRIYChRTRVZFUklUWV9VTlNQRUNJRklFRBAAEhIKDlNFVkVSSVRZX1RSQUNFEAESEgoOU0VWRVJJVFlfREVCVUcQAhIRCg1TRVZFUklUWV9JTkZPEAMSEQoNU0VWRVJJVFlfV0FSThAEEhIKDlNFVkVSSVRZX0VSUk9SEAUSEgoOU0VWRVJJVFlfRkFUQUwQBipzCgVTdGFnZRIVChFTVEFHRV9VTlNQRUNJRklFRBAAEhIKDlNUQUdFX0FDQ0VQVEVEEAESEAoMU1RBR0VfU1RPUkVEEAISFwoTU1RBR0VfREVBRF9MRVRURVJFRBADEhQKEFNUQUdFX0ZBTk5FRF9PVVQQBGIGcHJvdG8z", [file_google_protobuf_timestamp, file_io_cloudevents_v1_cloudevents]);
 
 /**
- * The position of a record in Kafka.
+ * The position of a record in the event log.
  *
  * @generated from message weir.v1.LogPosition
  */
 export type LogPosition = Message<"weir.v1.LogPosition"> & {
   /**
-   * The Kafka topic.
+   * The topic.
    *
    * @generated from field: string topic = 1;
    */
@@ -103,7 +103,7 @@ export type Event = Message<"weir.v1.Event"> & {
   dataSize: bigint;
 
   /**
-   * The event's position in Kafka. Unset for a tenant.
+   * The event's position in the event log. Unset for a tenant.
    *
    * @generated from field: weir.v1.LogPosition position = 7;
    */
@@ -183,7 +183,7 @@ export type Receipt = Message<"weir.v1.Receipt"> & {
   partitionKey: string;
 
   /**
-   * The event's position in Kafka.
+   * The event's position in the event log.
    *
    * @generated from field: weir.v1.LogPosition position = 3;
    */
@@ -303,7 +303,8 @@ export const Stage = {
   UNSPECIFIED: 0,
 
   /**
-   * Written to Kafka and replicated as the topic is configured. From here on the event is never lost.
+   * Durable in the event log: replicated by Kafka as the topic is configured, or committed in PostgreSQL. From here
+   * on the event is lost only if the log is.
    *
    * @generated from enum value: STAGE_ACCEPTED = 1;
    */

@@ -42,10 +42,10 @@ export type CreateEventRequest = Message<"weir.v1.CreateEventRequest"> & {
    * - STAGE_DEAD_LETTERED, with the name of the dead letter.
    * - STAGE_ACCEPTED, if the call's deadline came first (the response is sent up to 250 ms before it), PostgreSQL is
    *   unavailable, the server is shutting down, or too many events are being waited for (WEIR_PROGRESS_WAITS). This is
-   *   not an error: the event is in Kafka and will be stored.
+   *   not an error: the event is in the event log and will be stored.
    *
    * The exception is an event that differs from a stored one with the same source, id and time. It is never stored and
-   * gets STAGE_ACCEPTED at once. It stays in Kafka for the topic's retention, and GetEventJourney, given the receipt's
+   * gets STAGE_ACCEPTED at once. It stays in the event log for the topic's retention, and GetEventJourney, given the receipt's
    * name and position, shows it as a duplicate that differs.
    *
    * Any other stage fails with UNIMPLEMENTED (STAGE_UNSUPPORTED). If the event is invalid too, its violations decide
@@ -351,7 +351,7 @@ export const ViolationSchema: GenMessage<Violation> = /*@__PURE__*/
   messageDesc(file_weir_v1_ingest, 9);
 
 /**
- * Accepts events. It needs only Kafka, and keeps working while PostgreSQL is unavailable.
+ * Accepts events. It needs only the event log, so with Kafka it keeps working while PostgreSQL is unavailable.
  *
  * Retries are safe: an event with the same source, id and time as an earlier one is acknowledged again and stored once.
  * Send an event again if you got no response, or PUBLISH_OUTCOME_UNKNOWN. Times are compared to the microsecond: events
@@ -362,7 +362,7 @@ export const ViolationSchema: GenMessage<Violation> = /*@__PURE__*/
  */
 export const IngestService: GenService<{
   /**
-   * Accepts one event and responds once Kafka has replicated it (acks=all).
+   * Accepts one event and responds once it is durable: replicated by Kafka (acks=all), or committed in PostgreSQL.
    *
    * Errors:
    * - INVALID_ARGUMENT (INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE), with every violation by field.

@@ -687,7 +687,7 @@ export const GetEventJourneyRequestSchema: GenMessage<GetEventJourneyRequest> = 
  */
 export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse"> & {
   /**
-   * The event without its data (use GetEvent for that). Unset if the event is not stored and was not read from Kafka,
+   * The event without its data (use GetEvent for that). Unset if the event is not stored and was not read from the event log,
    * or if it has expired and is not held.
    *
    * @generated from field: weir.v1.Event event = 1;
@@ -703,7 +703,7 @@ export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse">
   stations: Station[];
 
   /**
-   * Records of the event that are in Kafka and have not been consumed yet.
+   * Records of the event that are in the event log and have not been consumed yet.
    *
    * @generated from field: repeated weir.v1.InFlight in_flight = 3;
    */
@@ -890,7 +890,7 @@ export type Station_Recorded = Message<"weir.v1.Station.Recorded"> & {
   /**
    * One of:
    * - PENDING: it is waiting for a relay.
-   * - PUBLISHED: Kafka has acknowledged it.
+   * - PUBLISHED: the event log has acknowledged it.
    * - POISONED: it was rejected, and stays in the outbox until an operator requeues or discards it.
    *
    * @generated from field: string state = 2;
@@ -920,7 +920,7 @@ export const Station_RecordedSchema: GenMessage<Station_Recorded> = /*@__PURE__*
   messageDesc(file_weir_v1_search, 18, 0);
 
 /**
- * The event was accepted and written to Kafka.
+ * The event was accepted and written to the event log.
  *
  * @generated from message weir.v1.Station.Accepted
  */
@@ -1099,8 +1099,8 @@ export const Station_DismissedSchema: GenMessage<Station_Dismissed> = /*@__PURE_
 export type Station_Skipped = Message<"weir.v1.Station.Skipped"> & {
   /**
    * One of:
-   * - NO_RECORD: Kafka had no record there.
-   * - LOST: Kafka deleted the record before it was read.
+   * - NO_RECORD: the event log had no record there.
+   * - LOST: the event log deleted the record before it was read.
    * - ELSEWHERE: the consumer group started at a later offset.
    * - RESTART: a consumer restart skipped it.
    *
@@ -1132,7 +1132,7 @@ export const Station_SkippedSchema: GenMessage<Station_Skipped> = /*@__PURE__*/
 
 /**
  * The event was stored from `position`, and retention has since removed it. The station has no time. It is known if
- * the event is held, or if its position is known and Kafka still has the record.
+ * the event is held, or if its position is known and the event log still has the record.
  *
  * @generated from message weir.v1.Station.Expired
  */
@@ -1217,7 +1217,7 @@ export type InFlight = Message<"weir.v1.InFlight"> & {
   highWater?: bigint | undefined;
 
   /**
-   * The partition's log end offset. Lag is log_end − high_water. Unset if Kafka did not respond.
+   * The partition's log end offset. Lag is log_end − high_water. Unset if the event log did not respond.
    *
    * @generated from field: optional int64 log_end = 3;
    */
@@ -1333,7 +1333,7 @@ export const SearchService: GenService<{
   /**
    * Returns where an event is and every known step (station) that led there, in order. It also finds events that are
    * not stored: an outbox entry or a dead letter by the event's name, and an unconsumed record by the position from its
-   * receipt. Kafka is queried only if needed, for at most 5 s. If Kafka is unavailable, the response has the stations
+   * receipt. The event log is queried only if needed, for at most 5 s. If it is unavailable, the response has the stations
    * that PostgreSQL knows, and `unknown` explains what is missing.
    *
    * A tenant gets only a stored event's acceptance, its storing and the tenant's own deliveries, without positions or
@@ -1344,7 +1344,7 @@ export const SearchService: GenService<{
    *   the position holds a different event.
    * - NOT_FOUND (EVENT_NOT_FOUND) if there is no trace of the event. The error includes the number of unconsumed
    *   records and the start of the retention period.
-   * - UNAVAILABLE (KAFKA_UNAVAILABLE), with RetryInfo, if only Kafka knows what is at the position and it does not
+   * - UNAVAILABLE (KAFKA_UNAVAILABLE), with RetryInfo, if only the event log knows what is at the position and it does not
    *   respond.
    * - UNAVAILABLE and DEADLINE_EXCEEDED as for SearchEvents.
    *

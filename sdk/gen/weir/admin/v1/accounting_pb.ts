@@ -37,7 +37,7 @@ export const GetStorageRequestSchema: GenMessage<GetStorageRequest> = /*@__PURE_
  */
 export type GetStorageResponse = Message<"weir.admin.v1.GetStorageResponse"> & {
   /**
-   * The disk space of the stored events and their indexes. Deliveries, Kafka and detached partitions are not included.
+   * The disk space of the stored events and their indexes. Deliveries, the event log and detached partitions are not included.
    *
    * @generated from field: int64 bytes = 1;
    */
@@ -218,7 +218,7 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
   contradictedRanges: OffsetRange[];
 
   /**
-   * The number of offsets recorded as having no record that were not checked against Kafka. The audit checks a sample
+   * The number of offsets recorded as having no record that were not checked against the event log. The audit checks a sample
    * of 200 ranges per partition.
    *
    * @generated from field: int64 unchecked = 16;
@@ -356,7 +356,7 @@ export const AccountingService: GenService<{
    * Compares the events topic with the database. Every offset from the log start to the consumer group's high-water
    * mark must be a stored event, an expired event, a duplicate, a dead letter or a recorded skip. Any other offset is
    * reported as unaccounted. An offset that is both a skip and something else is reported as contradicted. Skips that claim
-   * the log has no record are checked against Kafka. The stream has one response per partition, in partition order.
+   * the log has no record are checked against it. The stream has one response per partition, in partition order.
    *
    * Everything is accounted for if each non-empty partition has a high_water between log_start and log_end, and no
    * unaccounted or contradicted offsets. A high_water below log_start means that records left the log before the group
@@ -366,7 +366,7 @@ export const AccountingService: GenService<{
    * within the caller's deadline.
    *
    * Errors:
-   * - UNAVAILABLE with RetryInfo if PostgreSQL (DATABASE_UNAVAILABLE) or Kafka (KAFKA_UNAVAILABLE) is unavailable, or
+   * - UNAVAILABLE with RetryInfo if PostgreSQL (DATABASE_UNAVAILABLE) or the event log (KAFKA_UNAVAILABLE) is unavailable, or
    *   if too many audits or streams are open (STREAM_CAPACITY).
    * - UNAVAILABLE (KAFKA_UNAVAILABLE) without RetryInfo if the topic does not exist.
    * - UNAVAILABLE (SHUTTING_DOWN) if the server stops.

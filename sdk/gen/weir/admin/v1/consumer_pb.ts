@@ -108,7 +108,7 @@ export type Consumer = Message<"weir.admin.v1.Consumer"> & {
   unknown: string;
 
   /**
-   * Foreign members: members of the Kafka group that are not Weir workers, as "client id (host)".
+   * Foreign members: members of the consumer group that are not Weir workers, as "client id (host)".
    *
    * @generated from field: repeated string strangers = 13;
    */
@@ -220,7 +220,7 @@ export type ConsumerPartition = Message<"weir.admin.v1.ConsumerPartition"> & {
   partition: number;
 
   /**
-   * Kafka's committed offset, which is the next offset to read.
+   * The log's committed offset, which is the next offset to read.
    *
    * @generated from field: optional int64 committed = 3;
    */
@@ -257,7 +257,7 @@ export type ConsumerPartition = Message<"weir.admin.v1.ConsumerPartition"> & {
 
   /**
    * stored minus committed. It is briefly positive after each batch, because the checkpoint is written first. A
-   * negative value suggests that someone moved Kafka's offsets.
+   * negative value suggests that someone moved the log's offsets.
    *
    * @generated from field: optional int64 divergence = 8;
    */
@@ -363,7 +363,7 @@ export type Seek = Message<"weir.admin.v1.Seek"> & {
   partition: number;
 
   /**
-   * The group's checkpoint or, without one, Kafka's committed offset. Absent if there is neither, or if they belong to
+   * The group's checkpoint or, without one, the log's committed offset. Absent if there is neither, or if they belong to
    * a different log.
    *
    * @generated from field: optional int64 from = 3;
@@ -767,7 +767,7 @@ export type RestartConsumerRequest = Message<"weir.admin.v1.RestartConsumerReque
    */
   target: {
     /**
-     * At the checkpoints, even if Kafka has lost the group's offsets.
+     * At the checkpoints, even if the event log has lost the group's offsets.
      *
      * @generated from field: weir.admin.v1.StoredTarget stored = 2;
      */
@@ -1037,7 +1037,7 @@ export type ClearedCheckpoint = Message<"weir.admin.v1.ClearedCheckpoint"> & {
   stored?: bigint | undefined;
 
   /**
-   * Kafka's committed offset, where the group will resume. If absent, it starts at the log start.
+   * The log's committed offset, where the group will resume. If absent, it starts at the log start.
    *
    * @generated from field: optional int64 committed = 4;
    */
@@ -1120,7 +1120,7 @@ export const ConsumerState = {
   UNSPECIFIED: 0,
 
   /**
-   * About to join the group, or waiting for Kafka or PostgreSQL.
+   * About to join the group, or waiting for the event log or PostgreSQL.
    *
    * @generated from enum value: CONSUMER_STATE_STARTING = 1;
    */
@@ -1203,7 +1203,7 @@ export const RestartStep = {
   DRAINING: 1,
 
   /**
-   * Kafka's offsets and then the checkpoints are being moved.
+   * The log's offsets and then the checkpoints are being moved.
    *
    * @generated from enum value: RESTART_STEP_MOVING = 2;
    */
@@ -1273,8 +1273,8 @@ export const ConsumerAdminService: GenService<{
     output: typeof ListConsumersResponseSchema;
   },
   /**
-   * Returns a group's current state, without waiting for transitions. If Kafka is unavailable, the fields that come
-   * from Kafka are absent and `unknown` gives the reason.
+   * Returns a group's current state, without waiting for transitions. If the event log is unavailable, the fields that come
+   * from the event log are absent and `unknown` gives the reason.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.GetConsumer
    */
@@ -1345,7 +1345,7 @@ export const ConsumerAdminService: GenService<{
    * Restarts a group at different offsets. By default this is a dry run, which changes nothing and returns the planned
    * seeks. Set dry_run to false to execute it.
    *
-   * The target is first resolved to an offset for each partition. Then all members drain and leave the group, Kafka's
+   * The target is first resolved to an offset for each partition. Then all members drain and leave the group, the log's
    * offsets and the checkpoints are moved, and the group starts with a new generation. If a step fails, the error names
    * it and the group stays stopped. Fix the cause and call RestartConsumer again, or call StartConsumer to continue at
    * the current offsets.
@@ -1378,14 +1378,14 @@ export const ConsumerAdminService: GenService<{
   },
   /**
    * Clears a group's checkpoints in PostgreSQL. By default this is a dry run; set dry_run to false to execute it.
-   * Kafka's committed offsets remain, and the group starts from them next time. Use it for a group that is being
+   * The log's committed offsets remain, and the group starts from them next time. Use it for a group that is being
    * retired or whose topic was moved. Events, dead letters and recorded skips remain.
    *
    * Errors, also for a dry run:
    * - FAILED_PRECONDITION (GROUP_HAS_MEMBERS) if the group is not stopped or still has members.
-   * - FAILED_PRECONDITION (OFFSETS_AHEAD) if Kafka's offsets are ahead of the checkpoints, so that records would be
+   * - FAILED_PRECONDITION (OFFSETS_AHEAD) if the log's offsets are ahead of the checkpoints, so that records would be
    *   skipped.
-   * - UNAVAILABLE (KAFKA_UNAVAILABLE) if Kafka is unavailable.
+   * - UNAVAILABLE (KAFKA_UNAVAILABLE) if the event log is unavailable.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.ClearCheckpoints
    */

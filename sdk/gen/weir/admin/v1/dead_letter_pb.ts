@@ -88,7 +88,7 @@ export type GetDeadLetterDepthResponse = Message<"weir.admin.v1.GetDeadLetterDep
 
   /**
    * An upper limit on the records in the dead-letter topic, from its start and end offsets. Compaction leaves gaps, and
-   * a dead letter can appear twice. Absent if Kafka is unavailable.
+   * a dead letter can appear twice. Absent if the event log is unavailable.
    *
    * @generated from field: optional int64 letter_topic_records = 7;
    */
@@ -569,7 +569,7 @@ export const ForeignOriginSchema: GenMessage<ForeignOrigin> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_dead_letter, 10);
 
 /**
- * An exact copy of a Kafka record.
+ * An exact copy of a record.
  *
  * @generated from message weir.admin.v1.DeadRecord
  */
@@ -756,7 +756,7 @@ export type ReplayDeadLettersResponse = Message<"weir.admin.v1.ReplayDeadLetters
 
   /**
    * Why the run stopped, if it did:
-   * - PRODUCER_UNAVAILABLE: Kafka did not accept a record, or a dead letter could not be read.
+   * - PRODUCER_UNAVAILABLE: the event log did not accept a record, or a dead letter could not be read.
    * - PUBLISH_OUTCOME_UNKNOWN: a record was sent but not acknowledged.
    * - DATABASE_UNAVAILABLE: a dead letter could not be locked or marked as replayed. If it was published, a later run
    *   may publish it again.
@@ -767,7 +767,7 @@ export type ReplayDeadLettersResponse = Message<"weir.admin.v1.ReplayDeadLetters
   stopReason: string;
 
   /**
-   * How many records Kafka rejected individually. The run skipped them, and their steps give the reasons.
+   * How many records the event log rejected individually. The run skipped them, and their steps give the reasons.
    *
    * @generated from field: int32 refused = 10;
    */
@@ -1112,7 +1112,7 @@ export type RedriveCounts = Message<"weir.admin.v1.RedriveCounts"> & {
   tooLarge: bigint;
 
   /**
-   * Kafka rejected their records individually. The workers log each name and reason. Always 0 in a dry run.
+   * The event log rejected their records individually. The workers log each name and reason. Always 0 in a dry run.
    *
    * @generated from field: int64 refused = 6;
    */
@@ -1720,7 +1720,7 @@ export const DeadLetterAdminService: GenService<{
    * - INVALID_ARGUMENT (INVALID_NAME) for an invalid name.
    * - NOT_FOUND (DEAD_LETTER_NOT_FOUND) if it does not exist, or is indexed but no longer in the topic. In the second
    *   case the error metadata has its reason, time, attempt, replays and position.
-   * - UNAVAILABLE (KAFKA_UNAVAILABLE) if Kafka is unavailable.
+   * - UNAVAILABLE (KAFKA_UNAVAILABLE) if the event log is unavailable.
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.GetDeadLetter
    */
@@ -1737,7 +1737,7 @@ export const DeadLetterAdminService: GenService<{
    *
    * It replays either the named dead letters (all or none), or the unresolved ones that match filter and
    * reason, oldest first. Records are published one at a time, in offset order within each partition. A record that
-   * Kafka rejects individually is skipped. If Kafka accepts nothing, the run stops and reports where; repeat the call
+   * the event log rejects individually is skipped. If it accepts nothing, the run stops and reports where; repeat the call
    * to continue. A record that fails again becomes a new dead letter with a higher attempt. If its event has been
    * stored in the meantime, it counts as a duplicate.
    *
@@ -1789,8 +1789,8 @@ export const DeadLetterAdminService: GenService<{
    *
    * One worker with the redrive role runs it at a time, oldest first, like ReplayDeadLetters but in chunks of up to
    * 1,000. It covers the dead letters that existed when it started. If the worker dies, another resumes it; one chunk
-   * may then be published twice, but each event is stored once. If Kafka is unavailable or accepts nothing, the redrive
-   * retries every 1 to 30 s, and Redrive.error gives the reason and the dead letter. A record that Kafka rejects
+   * may then be published twice, but each event is stored once. If the event log is unavailable or accepts nothing, the redrive
+   * retries every 1 to 30 s, and Redrive.error gives the reason and the dead letter. A record that the event log rejects
    * individually is counted and skipped.
    *
    * Errors:

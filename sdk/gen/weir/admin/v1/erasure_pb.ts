@@ -50,7 +50,7 @@ export type Erasure = Message<"weir.admin.v1.Erasure"> & {
   counts?: ErasureCounts | undefined;
 
   /**
-   * When Kafka's copy of the last of these events expires. Kafka deletes it with its log segment, which can be up to
+   * When the event log's copy of the last of these events expires. Kafka deletes it with its log segment, which can be up to
    * segment.ms later (7 days by default). Unset if the topic keeps records forever.
    *
    * @generated from field: google.protobuf.Timestamp kafka_expire_time = 5;
@@ -207,7 +207,7 @@ export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
   unexaminedDeadLetters: bigint;
 
   /**
-   * Offsets that Kafka still has, but that the consumer group skipped. A rewind would store them, unerased.
+   * Offsets that the event log still has, but that the consumer group skipped. A rewind would store them, unerased.
    *
    * @generated from field: int64 skipped_records = 6;
    */

@@ -262,7 +262,7 @@ export type OutboxEntry = Message<"weir.admin.v1.OutboxEntry"> & {
   publishTime?: Timestamp | undefined;
 
   /**
-   * Its position in Kafka. Set only in the state PUBLISHED.
+   * Its position in the event log. Set only in the state PUBLISHED.
    *
    * @generated from field: weir.v1.LogPosition position = 13;
    */
@@ -683,7 +683,7 @@ export const RelayState = {
   RUNNING: 1,
 
   /**
-   * Workers can reach it, but none of them can publish, for example because Kafka is unavailable. See last_error.
+   * Workers can reach it, but none of them can publish, for example because the event log is unavailable. See last_error.
    *
    * @generated from enum value: RELAY_STATE_FAILING = 2;
    */
@@ -738,7 +738,7 @@ export const OutboxEntryState = {
   PENDING: 1,
 
   /**
-   * Kafka has acknowledged it. It is deleted after WEIR_OUTBOX_RETENTION.
+   * The event log has acknowledged it. It is deleted after WEIR_OUTBOX_RETENTION.
    *
    * @generated from enum value: OUTBOX_ENTRY_STATE_PUBLISHED = 2;
    */
