@@ -1,4 +1,5 @@
 import { DELIVERY_TOPICS, type DeliveryTopic } from "#core/deliveries/change-events.ts";
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type Config } from "#runtime/config.ts";
 import { OperatorError } from "#runtime/service.ts";
 import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
@@ -22,9 +23,6 @@ export interface Topic extends TopicLayout {
   /** Whether the operator set the retention. If not, a longer one is kept. */
   readonly isRetentionExplicit: boolean;
 }
-
-/** The topics of the log in PostgreSQL. No Kafka topic can have such a name, so a position always says which log it is in. */
-export const POSTGRES_TOPICS = { events: "postgres~events", deadLetters: "postgres~dead-letters" } as const;
 
 /** Returns the events and dead-letter topics of the log that a configuration means. */
 export function topicsOf(

@@ -25,7 +25,7 @@ export interface StoredLog {
    * Finds the offsets at which the newest `count` matches start (fewer, if there are not enough). Events are ranked by
    * accept time, but never as older than an earlier event in the same partition.
    */
-  offsetsOfNewest(topic: string, query: NewestQuery, signal?: AbortSignal): Promise<LogOffsets>;
+  offsetsOfNewest(topic: string, query: NewestQuery, signal?: AbortSignal): Promise<Newest>;
   /** Returns whether an event was stored from each position, in order. None is from a duplicate's. */
   areStored(topic: string, positions: readonly Omit<LogPosition, "topic">[]): Promise<readonly boolean[]>;
   /** Counts the events stored from a range, for the audit. The cost grows with the range. */
@@ -111,6 +111,13 @@ export interface NewestQuery extends SearchQuery {
   readonly to: LogOffsets;
   /** The limit on records searched in each partition. */
   readonly lookBack: bigint;
+}
+
+/** The result of {@link StoredLog.offsetsOfNewest}. */
+export interface Newest {
+  readonly offsets: LogOffsets;
+  /** How many matches were found. */
+  readonly count: number;
 }
 
 /** The result of {@link StoredLog.retained}. */

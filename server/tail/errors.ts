@@ -3,16 +3,19 @@ import { toConnectError } from "../rpc/errors.ts";
 
 const RETRY_AFTER_MS = 1_000;
 
-/** The error for a position that retention has removed, or that belongs to a topic that was since recreated. */
-export function cursorExpired(oldestCursor: string, why: "RETENTION" | "ANOTHER_LOG"): ConnectError {
-  const what =
-    why === "RETENTION"
-      ? "Retention has removed events after this position."
-      : "The topic was recreated after this cursor was issued, so events may have been missed.";
+const WHY_EXPIRED = {
+  RETENTION: "Retention has removed events after this position.",
+  ANOTHER_LOG: "The topic was recreated after this cursor was issued, so events may have been missed.",
+  MOVED:
+    "The event log moved to Kafka after this cursor was issued. To get events from before the move, start from a time.",
+};
+
+/** The error for a position that retention has removed, or that belongs to a topic that was since recreated or moved. */
+export function cursorExpired(oldestCursor: string, why: keyof typeof WHY_EXPIRED): ConnectError {
   return toConnectError({
     code: Code.OutOfRange,
     reason: "CURSOR_EXPIRED",
-    message: `${what} Resume from oldest_cursor, or use ON_LAG_SKIP to skip ahead automatically.`,
+    message: `${WHY_EXPIRED[why]} Resume from oldest_cursor, or use ON_LAG_SKIP to skip ahead automatically.`,
     metadata: { oldest_cursor: oldestCursor },
   });
 }

@@ -7,7 +7,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { fromMillis, shownTo } from "../rpc/mappers.ts";
 import { type WorkMeter } from "../tenants/work.ts";
 import { type CursorOf } from "./cursors.ts";
-import { distance, furthest, validOffsets } from "./offsets.ts";
+import { distance, furthest, hasReached, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
 import { cursorExpired } from "./errors.ts";
 import { type TailQuery } from "./request.ts";
@@ -27,6 +27,14 @@ export interface TailMessagesOptions {
   readonly telemetry: Pick<Telemetry, "count" | "record">;
 }
 
+/** A tail's request, with its resolved start. */
+export interface OpenedTail extends TailQuery {
+  readonly from: TailPosition;
+  readonly form: Form;
+  /** The end of a log that gets no more events, and the cursor in the log that follows it. */
+  readonly until?: { readonly offsets: LogOffsets; readonly nextCursor: string };
+}
+
 /** Batch limits. They are small because each stalled client holds about one batch in memory. */
 const BATCH_EVENTS = 100;
 const BATCH_BYTES = 64 * 1024;
@@ -37,22 +45,29 @@ const RETRY_MS = 1_000;
 
 /**
  * Generates a tail's messages after `opened`. Each is built only when the previous one has been consumed; in between,
- * the tail holds only its position. Runs until the signal is aborted, then throws its reason.
+ * the tail holds only its position. Runs until the signal is aborted, then throws its reason, or to the end that `until` gives.
  */
 export async function* tailMessages(
   options: TailMessagesOptions,
-  query: TailQuery & { readonly from: TailPosition; readonly form: Form },
+  query: OpenedTail,
   signal: AbortSignal,
 ): AsyncGenerator<TailMessage> {
-  const next = createTail(options, query, signal);
+  let hasEnded = false;
+  const next = createTail(options, query, signal, () => (hasEnded = true));
   // No variable holds the message, so it can be garbage-collected while the client is stalled.
-  for (;;) yield await next();
+  do yield await next();
+  while (!hasEnded);
+}
+
+function heartbeatAt(cursor: string): TailMessage {
+  return { message: { case: "heartbeat", value: { cursor, time: fromMillis(Date.now()) } } };
 }
 
 function createTail(
   { reader, catchUp, cursorOf, work, telemetry }: TailMessagesOptions,
-  { from, form, matching, viewer, start, skips, heartbeatMs }: TailQuery & { from: TailPosition; form: Form },
+  { from, form, matching, viewer, start, skips, heartbeatMs, until }: OpenedTail,
   signal: AbortSignal,
+  onEnd: () => void,
 ): () => Promise<TailMessage> {
   const self = { tenant: viewer.visibility.tenant, work };
   const { ring } = reader;
@@ -194,11 +209,13 @@ function createTail(
       if (isTenant) visibility = await viewer.currentVisibility();
       const live = fromUnsent() ?? (since === reader.logs.since ? undefined : onLogReset()) ?? fromRing();
       if (live !== undefined) return live;
+      if (until !== undefined && hasReached(offsets, until.offsets)) {
+        onEnd();
+        // A client appends the positions of the next events to its cursor, so it needs one in their log.
+        return heartbeatAt(until.nextCursor);
+      }
       const left = due - performance.now();
-      if (left <= 0)
-        return {
-          message: { case: "heartbeat", value: { cursor: cursor(), time: fromMillis(Date.now()) } },
-        };
+      if (left <= 0) return heartbeatAt(cursor());
       if (chunkNumber !== undefined || ring.end === undefined) {
         await ring.wait(left, signal);
         continue;

@@ -2,6 +2,7 @@ import { checkScans } from "#core/filter/cost.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { allowedFieldsOf } from "#core/filter/field.ts";
 import { type Filter } from "#core/filter/tree.ts";
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type Violation, type Result } from "#core/reason.ts";
 import { decodeTailCursor, type TailPosition } from "#core/tail/cursor.ts";
 import { OnLag, OnLagSchema, type TailEventsRequest } from "#gen/weir/v1/tail_pb.ts";
@@ -13,10 +14,15 @@ import { type TailFilter } from "./chunk.ts";
 /** Where a tail starts. */
 export type TailStart =
   | { readonly at: "cursor"; readonly position: TailPosition }
+  /** In the log before `weir log move`. A cursor that was issued before the move has expired, and is given here. */
+  | { readonly at: "moved"; readonly position: TailPosition; readonly expiredCursor?: string }
   | { readonly at: "latest" }
   /** In milliseconds since 1970. */
   | { readonly at: "time"; readonly time: number }
   | { readonly at: "last"; readonly count: number };
+
+/** The name under which cursors into the log in PostgreSQL are issued after `weir log move`. */
+export const MOVED_TOPIC: string = `${POSTGRES_TOPICS.events}~moved`;
 
 /** A validated TailEvents request. */
 export interface TailQuery {
@@ -98,8 +104,13 @@ function readStart(
   };
   switch (start.case) {
     case "cursor": {
-      const position = decodeTailCursor(viewer.decrypt(start.value), topic);
+      const cursor = viewer.decrypt(start.value);
+      const position = decodeTailCursor(cursor, topic);
       if (position.ok) return { at: "cursor", position: position.value };
+      const moved = decodeTailCursor(cursor, MOVED_TOPIC);
+      if (moved.ok && topic !== POSTGRES_TOPICS.events) return { at: "moved", position: moved.value };
+      const expired = decodeTailCursor(cursor, POSTGRES_TOPICS.events);
+      if (expired.ok) return { at: "moved", position: expired.value, expiredCursor: start.value };
       violations.push(...position.violations);
       break;
     }

@@ -16,7 +16,7 @@ import { tailMessages } from "./messages.ts";
 import { type TailReader } from "./reader.ts";
 import { tailCapacityReached } from "./errors.ts";
 import { readTailRequest } from "./request.ts";
-import { findStart } from "./start.ts";
+import { createOpenTail } from "./moved-log.ts";
 import { createCatchUp } from "./catch-up.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 
@@ -53,6 +53,7 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
   );
   const plainCursorOf = createCursorOf(topic);
   const catchUp = createCatchUp({ ...options, semaphore });
+  const openTail = createOpenTail({ ...options, semaphore });
   return {
     async *tailEvents(request, context) {
       const viewer = await options.viewerOf(context);
@@ -69,11 +70,12 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
       responseHeader.set("cache-control", "no-store");
       responseHeader.set("x-accel-buffering", "no");
       try {
-        const from = await findStart(parts, parsed.value, signal);
-        await reader.checkErasures();
-        yield { message: { case: "opened", value: { cursor: cursorOf(from) } } };
         const withoutData = request.withPreview ? "preview" : "summary";
         const form = !parsed.value.withData ? withoutData : wantsJson(context) ? "json" : "data";
+        const { cursor, earlier, from } = await openTail(parts, { ...parsed.value, form }, signal);
+        await reader.checkErasures();
+        yield { message: { case: "opened", value: { cursor } } };
+        yield* earlier;
         yield* tailMessages(parts, { ...parsed.value, from, form }, signal);
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);

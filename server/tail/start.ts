@@ -15,7 +15,7 @@ export interface TailStartOptions {
   readonly store: StoredLog;
   readonly schema: ReadSource;
   readonly topic: string;
-  readonly reader: TailReader;
+  readonly reader: Pick<TailReader, "ring" | "logs">;
   readonly catchUp: CatchUp;
   /** Limits database reads by tails to `reads` at once. */
   readonly semaphore: SharedSemaphore;
@@ -24,13 +24,19 @@ export interface TailStartOptions {
   readonly work: WorkMeter;
 }
 
+/** Where a tail starts in one log. */
+export interface Start extends TailPosition {
+  /** For `last`: how many of the events asked for the log lacks, if all of it was searched. */
+  readonly lacking?: number;
+}
+
 /** How long to wait for the consumer group's progress to be known and to reach the cursor. */
 const PROGRESS_WAIT_MS = 3_000;
 /** How many records per partition `last` searches. */
 const LOOK_BACK = 100_000n;
 
 /**
- * Resolves the position at which a tail starts.
+ * Resolves the position at which a tail starts in one log.
  *
  * @throws ConnectError as documented for TailEvents, or a database error.
  */
@@ -38,7 +44,7 @@ export async function findStart(
   options: TailStartOptions,
   query: TailQuery,
   signal: AbortSignal,
-): Promise<TailPosition> {
+): Promise<Start> {
   const { start, skips } = query;
   const { reader, cursorOf } = options;
   const { ring } = reader;
@@ -64,12 +70,15 @@ export async function findStart(
       throw cursorAhead(query.viewer.visibility.tenant === undefined ? ahead : undefined);
     if (ring.numberFor(valid) !== undefined) return { offsets: valid, since };
   }
-  const offsets =
-    start.at === "cursor" ? start.position.offsets : await search(options, query, ring.end, now, signal);
+  const { offsets, lacking = 0 } =
+    start.at === "cursor"
+      ? { offsets: start.position.offsets }
+      : await search(options, query, ring.end, now, signal);
   const floor = await options.catchUp.floor();
   const oldest = furthest(offsets, floor.offsets);
   // `last` only promises events that still exist, so retention is not an error.
-  if (start.at === "last") return { offsets: oldest, since };
+  if (start.at === "last") return { offsets: oldest, since, lacking };
+  if (start.at === "moved" && start.expiredCursor !== undefined) return { offsets: oldest, since };
   const isExpired =
     !hasReached(offsets, floor.offsets) ||
     (start.at === "time" && floor.receiveTime !== undefined && start.time <= floor.receiveTime);
@@ -104,15 +113,18 @@ async function search(
   to: LogOffsets,
   now: number,
   signal: AbortSignal,
-): Promise<LogOffsets> {
+): Promise<Omit<Start, "since">> {
+  if (start.at !== "time" && start.at !== "last") return { offsets: new Map() };
   using permit = await semaphore.shareOf(visibility.tenant).acquire(signal);
   if (permit === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
   using _ = timeRead(work);
-  if (start.at === "time") return await store.offsetsSince(topic, { time: start.time, to }, signal);
-  if (start.at !== "last") return to;
-  return await store.offsetsOfNewest(
+  if (start.at === "time")
+    return { offsets: await store.offsetsSince(topic, { time: start.time, to }, signal) };
+  const { offsets, count } = await store.offsetsOfNewest(
     topic,
     { filter, visibility, now, count: start.count, to, lookBack: LOOK_BACK },
     signal,
   );
+  const isWhole = [...to.values()].every((end) => end <= LOOK_BACK);
+  return { offsets, lacking: isWhole ? start.count - count : 0 };
 }

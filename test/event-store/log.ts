@@ -113,10 +113,11 @@ export function testLog(subject: StoreUnderTest): void {
       to: end,
       lookBack: 100n,
     };
-    expect(await subject.store.offsetsOfNewest(topic, query)).toEqual(offsets(6n, 2n));
-    expect(await subject.store.offsetsOfNewest(topic, { ...query, count: 9, lookBack: 3n })).toEqual(
-      offsets(6n, 0n),
-    );
+    expect(await subject.store.offsetsOfNewest(topic, query)).toEqual({ offsets: offsets(6n, 2n), count: 2 });
+    expect(await subject.store.offsetsOfNewest(topic, { ...query, count: 9, lookBack: 3n })).toEqual({
+      offsets: offsets(6n, 0n),
+      count: 3,
+    });
   });
 
   test("only the offsets that gave an event count as stored", async () => {

@@ -155,9 +155,10 @@ export function testTenants(subject: StoreUnderTest): void {
   test("the newest matches in the log are visible ones", async () => {
     const to = new Map([[0, BigInt(EVENTS + namesakes.length)]]);
     const newest = { ...query, filter: undefined, count: 3, to, lookBack: 1_000n };
-    expect(await subject.store.offsetsOfNewest(topic, newest)).toEqual(
-      new Map([[0, seen.at(-3)!.position.offset]]),
-    );
+    expect(await subject.store.offsetsOfNewest(topic, newest)).toEqual({
+      offsets: new Map([[0, seen.at(-3)!.position.offset]]),
+      count: 3,
+    });
   });
 
   test("ids with special characters are compared byte for byte", async () => {

@@ -5,6 +5,7 @@ import {
   interleave,
   type LogChunk,
   type LogQuery,
+  type Newest,
   type NewestQuery,
   type SinceQuery,
 } from "#core/store/log.ts";
@@ -109,7 +110,7 @@ export async function offsetsOfNewest(
   topic: string,
   { filter, visibility, now, count, to, lookBack }: NewestQuery,
   signal?: AbortSignal,
-): Promise<LogOffsets> {
+): Promise<Newest> {
   const from = new Map([...to].map(([partition, end]) => [partition, end - min(end, lookBack)]));
   const log = await openLog(reader, topic, { from, to }, signal);
   const request = { filter: restrictFilter(filter, visibility), now, order: LAST_OFFSET_FIRST };
@@ -132,8 +133,6 @@ export async function offsetsOfNewest(
     matches.map((hit) => ({ stored: { acceptTime: hit.acceptTime, position: { ...hit, topic } } })),
   );
   const newest = ranked.toReversed().slice(0, count);
-  return new Map([
-    ...to,
-    ...newest.map(({ stored: { position } }) => [position.partition, position.offset] as const),
-  ]);
+  const starts = newest.map(({ stored: { position } }) => [position.partition, position.offset] as const);
+  return { offsets: new Map([...to, ...starts]), count: newest.length };
 }

@@ -1,3 +1,4 @@
+import { ownEventsTopics } from "#core/postgres-topics.ts";
 import { type LogFloor, type Retained } from "#core/store/log.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -60,12 +61,12 @@ export async function logFloor(db: Database, topic: string, signal?: AbortSignal
 }
 
 const RETAINED = `
-select exists (select from events.log_floor where topic = $1) as has_removed,
+select exists (select from events.log_floor where topic = any($1)) as has_removed,
   (select date_part('epoch', min(starts)) * 1000 from ${PARTITIONS}) as since`;
 
 /** Implements `StoredLog.retained`. */
 export async function retained(db: Database, topic: string, signal?: AbortSignal): Promise<Retained> {
-  const statement = { name: "log-floor.retained", text: RETAINED, values: [topic] };
+  const statement = { name: "log-floor.retained", text: RETAINED, values: [ownEventsTopics(topic)] };
   const [row] = await read<{ has_removed: boolean; since: number | null }>(db, statement, signal);
   return { hasRemovedEvents: row!.has_removed, since: row!.since ?? undefined };
 }

@@ -1,5 +1,5 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { type NewestQuery, type SinceQuery } from "#core/store/log.ts";
+import { type Newest, type NewestQuery, type SinceQuery } from "#core/store/log.ts";
 import { encodeArray, encodeTimestamptz } from "#postgres/db/binary-format.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
@@ -116,7 +116,7 @@ export async function offsetsOfNewest(
   topic: string,
   { filter, now, count, to, lookBack }: NewestQuery,
   signal?: AbortSignal,
-): Promise<LogOffsets> {
+): Promise<Newest> {
   const parameters = createParameters();
   const { bind } = parameters;
   const spans = `unnest(${bind(encodeArray("int4", [...to.keys()]), "int4[]")}, ${bind(encodeArray("int8", [...to.values()]), "int8[]")}) as span (part, high)`;
@@ -125,7 +125,7 @@ export async function offsetsOfNewest(
   // `latest` selects a suffix of each partition's matches, so no extra match follows the returned offset.
   const name = bind(topic, "text");
   const text = `
-    select partition, min("offset") as "offset" from (
+    select partition, min("offset") as "offset", count(*)::int as count from (
       select partition, "offset", max(receive_time) over (partition by partition order by "offset") as latest from ${spans} left join ${logStartTimes(name)} as log on log_partition = part
       cross join lateral (
         select partition, "offset", receive_time from (
@@ -136,12 +136,12 @@ export async function offsetsOfNewest(
       ) as found
       order by latest desc, partition, "offset" desc limit ${bind(count, "int8")}
     ) as newest group by partition`;
-  const rows = await read<{ partition: number; offset: string }>(
+  const rows = await read<{ partition: number; offset: string; count: number }>(
     db,
     { text, values: [...parameters.values] },
     signal,
   );
   const offsets = new Map(to);
   for (const { partition, offset } of rows) offsets.set(partition, BigInt(offset));
-  return offsets;
+  return { offsets, count: rows.reduce((sum, row) => sum + row.count, 0) };
 }
