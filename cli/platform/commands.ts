@@ -110,22 +110,39 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
         .exitCodes({ 0: "success", 1: "an invalid month, or a failure" }),
   ),
   ["store", "Move the events from PostgreSQL to OpenSearch", () => Promise.resolve({ define: defineStore })],
+  ["log", "Move the event log from PostgreSQL to Kafka", () => Promise.resolve({ define: defineLog })],
 ];
 
+const MOVE_EXIT_CODES = {
+  0: "done, or the plan was shown",
+  1: "not possible in the current state, or a failure",
+};
+
+function defineLog(log: WeirCommand): void {
+  log
+    .description(`Move an installation's event log from PostgreSQL to Kafka. ${SETTINGS}`)
+    .exitCodes(MOVE_EXIT_CODES);
+  const move = log.command("move");
+  move
+    .description(
+      "Copy the dead letters to $WEIR_KAFKA_BROKERS, switch, and delete the log in PostgreSQL. Weir must be stopped, everything " +
+        "stored, and Kafka's topics empty. After an interruption, run it again.",
+    )
+    .option("--yes", "carry out the plan, instead of only showing it")
+    .exitCodes(MOVE_EXIT_CODES)
+    .handler(() => execScript("log", "workers/log-move/main.ts", argumentsOf(move)));
+}
+
 function defineStore(store: WeirCommand): void {
-  const exitCodes = {
-    0: "done, or the plan was shown",
-    1: "not possible in the current state, or a failure",
-  };
   store
     .description(`Move an installation's events from PostgreSQL to OpenSearch, while it runs. ${SETTINGS}`)
-    .exitCodes(exitCodes);
+    .exitCodes(MOVE_EXIT_CODES);
   const add = (name: string, description: string): WeirCommand => {
     const command = store.command(name);
     return command
       .description(description)
       .option("--yes", "carry out the plan, instead of only showing it")
-      .exitCodes(exitCodes)
+      .exitCodes(MOVE_EXIT_CODES)
       .handler(() => execScript("store", "workers/move.ts", [name, ...argumentsOf(command)]));
   };
   add(

@@ -3,6 +3,7 @@ import { type DeadLetterIdentity, formatDeadLetterName, parseDeadLetterName } fr
 import { type DeadLetter } from "./dead-letter.ts";
 import { type KafkaHeader } from "../cloudevents/kafka-binary.ts";
 import { partitionForKey } from "../partition-key.ts";
+import { ownEventsTopics } from "../postgres-topics.ts";
 import { BATCH_OVERHEAD, recordSize } from "../record-size.ts";
 import { type Result } from "../reason.ts";
 import { timestampFrom, toMicrosWithin } from "../encoding/timestamp.ts";
@@ -86,7 +87,7 @@ export function planByIndex(candidate: ReplayCandidate, owner: ReplayOwner): Rep
     const why = "It is a record in the dead-letter topic that is not a Weir dead letter.";
     return { action: "UNDECODABLE", why };
   }
-  if (group !== owner.group || topic !== owner.topic) return foreign(group, topic, owner);
+  if (!isOwn(group, topic, owner)) return foreign(group, topic, owner);
   const attempt = nextAttempt(candidate);
   if (attempt > REPLAY_BUDGET) {
     const why = `The record has been replayed ${attempt - 1} times; the limit is ${REPLAY_BUDGET}.`;
@@ -116,7 +117,7 @@ export function planReplay(
     };
   }
   const { group, position } = letter.value;
-  if (group !== owner.group || position.topic !== owner.topic) return foreign(group, position.topic, owner);
+  if (!isOwn(group, position.topic, owner)) return foreign(group, position.topic, owner);
   if (position.partition !== candidate.partition || position.offset !== candidate.offset) {
     const why = `The dead letter belongs to a different record: ${formatDeadLetterName({ group, ...position })}.`;
     return { action: "UNDECODABLE", why };
@@ -136,6 +137,10 @@ export function planReplay(
 
 function nextAttempt({ attempt, replays }: ReplayCandidate): number {
   return attempt + replays + 1;
+}
+
+function isOwn(group: string, topic: string, owner: ReplayOwner): boolean {
+  return group === owner.group && ownEventsTopics(owner.topic).includes(topic);
 }
 
 function foreign(group: string, topic: string, owner: ReplayOwner): ReplayPlan {

@@ -1,6 +1,7 @@
 import { type DeadLetter, decodeDeadLetter, deadLetterId } from "#core/dead-letters/dead-letter.ts";
 import { type LogPosition } from "#core/event.ts";
 import { partitionFor } from "#core/partition-key.ts";
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type ReplayOwner, toReplayRecord } from "#core/dead-letters/replay.ts";
 import { type Result } from "#core/reason.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
@@ -48,6 +49,8 @@ export async function readDeadLetter(
   const key = Buffer.from(encodeUtf8(id));
   const { letterPosition: position } = lookup;
   if (position !== undefined && isBeforeLogStart(position, starts)) return undefined;
+  // `weir log move` has deleted that topic, and Kafka would reject its name.
+  if (position?.topic === POSTGRES_TOPICS.deadLetters && topic.name !== position.topic) return undefined;
   let atPosition: ReceivedRecord | undefined;
   if (position !== undefined) {
     try {

@@ -1,3 +1,5 @@
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
+
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -17,23 +19,24 @@ export type DeletedRows = Readonly<Record<"dead_letter" | "replay" | "skip", num
 
 const BATCH_SIZE = 10_000;
 
-/** SQL condition: the events topic no longer has this offset, or the row is from before the topic was recreated. */
-const leftLog = (partition: string, offset: string, recordedAt: string): string => `(
-  ${offset} < ($3::int8[])[${partition} + 1]
-  or ${recordedAt} < (select log_since from ${logStartTimes("$2")} as log where log_partition = ${partition}))`;
+/** SQL condition: the events topic no longer has this offset, or the row is from before it was recreated or moved to Kafka. */
+const leftLog = (topic: string, partition: string, offset: string, recordedAt: string): string => `
+case when ${topic} = $2 then ${offset} < ($3::int8[])[${partition} + 1]
+  or ${recordedAt} < (select log_since from ${logStartTimes("$2")} as log where log_partition = ${partition})
+else ${topic} = '${POSTGRES_TOPICS.events}' end`;
 
 // Reconciliation would restore the row of a dead letter that is still in its topic, as unresolved.
-const EXPIRED_DEAD_LETTER = `topic = $2 and greatest(replayed_at, resolved_at) < $1
-  and ${leftLog("expired.partition", `"offset"`, "recorded_at")}
+const EXPIRED_DEAD_LETTER = `greatest(replayed_at, resolved_at) < $1
+  and ${leftLog("topic", "expired.partition", `"offset"`, "recorded_at")}
   and (letter_topic <> $4 or letter_offset < ($5::int8[])[letter_partition + 1])`;
 
-const EXPIRED_REPLAY = `to_topic = $2 and replayed_at < $1 and ${leftLog("to_partition", "to_offset", "replayed_at")}
+const EXPIRED_REPLAY = `replayed_at < $1 and ${leftLog("to_topic", "to_partition", "to_offset", "replayed_at")}
   and not exists (
     select from consumer.dead_letter as letter
     where (letter.group_id, letter.topic, letter.partition, letter."offset")
       = (expired.group_id, expired.topic, expired.partition, expired."offset"))`;
 
-const EXPIRED_SKIP = `topic = $2 and recorded_at < $1 and ${leftLog("expired.partition", "to_offset - 1", "recorded_at")}`;
+const EXPIRED_SKIP = `recorded_at < $1 and ${leftLog("topic", "expired.partition", "to_offset - 1", "recorded_at")}`;
 
 const deleteBatch = (table: string, condition: string): string => `
 with deleted as (

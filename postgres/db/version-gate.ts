@@ -53,7 +53,15 @@ export async function findOlderProcesses(
   db: Pick<pg.ClientBase, "query">,
   feature: GatedFeature = FEATURES.at(-1)!,
 ): Promise<readonly string[]> {
-  const text = findBelow(FEATURES.indexOf(feature) + 1);
+  return await findProcesses(db, findBelow(FEATURES.indexOf(feature) + 1));
+}
+
+/** Like {@link findOlderProcesses}, but names all servers and workers. */
+export function findRunningProcesses(db: Pick<pg.ClientBase, "query">): Promise<readonly string[]> {
+  return findProcesses(db, findBelow(Number.MAX_SAFE_INTEGER));
+}
+
+async function findProcesses(db: Pick<pg.ClientBase, "query">, text: string): Promise<readonly string[]> {
   const look = async () => (await queryRow<{ processes: string[] }>(db, text, TIMEOUT_MS)).processes;
   // A session that is just ending has lost its lock and is still listed.
   return (await look()).length === 0 ? [] : look();

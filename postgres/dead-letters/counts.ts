@@ -1,4 +1,6 @@
-import { and, eq, isNull, sql } from "../db/drizzle.ts";
+import { ownEventsTopics } from "#core/postgres-topics.ts";
+
+import { and, eq, inArray, isNull, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { deadLetters, foreignRecords } from "../schema/tables/dead-letters.ts";
@@ -18,15 +20,17 @@ export interface DeadLetterCounts {
 }
 
 /**
- * Counts a group's dead letters from one topic.
+ * Counts a group's dead letters from one topic. If it is the events topic, those from before `weir log move` count too.
  *
  * @throws QueryTimeoutError if a query exceeds the pool's statement timeout.
  */
 export async function countDeadLetters(
   db: Database,
   of: { readonly group: string; readonly topic: string; readonly letterTopic: string },
+  { isEventsTopic = true } = {},
 ): Promise<DeadLetterCounts> {
   const { group, topic, partition, replayedAt } = deadLetters;
+  const topics = isEventsTopic ? ownEventsTopics(of.topic) : [of.topic];
   const count = sql`count(*)`.mapWith(BigInt);
   const replayed = sql`count(${replayedAt})`.mapWith(BigInt);
   const unresolved = sql`count(*) filter (where ${sql.raw(IS_UNRESOLVED)})`.mapWith(BigInt);
@@ -34,7 +38,7 @@ export async function countDeadLetters(
     ormRead(db)
       .select({ partition, deadLetters: count, replayed, unresolved })
       .from(deadLetters)
-      .where(and(eq(group, of.group), eq(topic, of.topic), isNull(deadLetters.erasedAt)))
+      .where(and(eq(group, of.group), inArray(topic, topics), isNull(deadLetters.erasedAt)))
       .groupBy(partition)
       .orderBy(partition),
     ormRead(db).select({ count }).from(foreignRecords).where(eq(foreignRecords.topic, of.letterTopic)),

@@ -2,6 +2,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
 
 import { formatConsumerName } from "#core/consumers/name.ts";
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { type Admin, type LogRange } from "#event-log/log.ts";
 import {
@@ -26,6 +27,8 @@ export interface ClearOptions {
   readonly database: Database;
   readonly store: EventWriter<Tx>;
   readonly admin: Pick<Admin, "committedOffsets" | "groupMembers" | "logRanges">;
+  /** The events topic. */
+  readonly topic: string;
   readonly withPermit: AdminLimiter;
   readonly requireKnownGroup: (group: string) => Promise<void>;
 }
@@ -35,6 +38,7 @@ export function createClearCheckpoints({
   database,
   store,
   admin,
+  topic: eventsTopic,
   withPermit,
   requireKnownGroup,
 }: ClearOptions) {
@@ -49,7 +53,10 @@ export function createClearCheckpoints({
         ({ nextOffset }) => nextOffset !== undefined,
       );
       await requireNoMembers(group);
-      const committed = await readCommitted(group, new Set(checkpoints.map(({ topic }) => topic)));
+      const topics = new Set(checkpoints.map(({ topic }) => topic));
+      // After `weir log move`, Kafka would reject this name.
+      if (eventsTopic !== POSTGRES_TOPICS.events) topics.delete(POSTGRES_TOPICS.events);
+      const committed = await readCommitted(group, topics);
       const logs = await readLogs(committed);
       const cleared = await (dryRun === false
         ? clear(group, committed, logs)

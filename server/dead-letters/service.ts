@@ -85,7 +85,11 @@ export function createDeadLetterAdmin(
 async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions, topic: string) {
   const isKnown = !topic.includes("\0");
   const counted = isKnown
-    ? await countDeadLetters(database, { group: owner.group, topic, letterTopic: letters.name })
+    ? await countDeadLetters(
+        database,
+        { group: owner.group, topic, letterTopic: letters.name },
+        { isEventsTopic: topic === owner.topic },
+      )
     : { partitions: [], foreign: 0n };
   if (topic !== owner.topic && counted.partitions.length === 0) {
     throw toConnectError({

@@ -1,4 +1,5 @@
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type Result } from "#core/reason.ts";
 import { REPLAY_OF } from "#core/dead-letters/replay.ts";
 import { EventLogError } from "#event-log/errors.ts";
@@ -75,6 +76,8 @@ export function createLogLookup(
   return {
     ranges,
     async recordAt(position) {
+      if (position.topic === POSTGRES_TOPICS.events && topic !== position.topic)
+        return { record: undefined, failure: "that log was deleted by the move to Kafka" };
       // The topic may have gained partitions since this server started.
       const count = position.partition < partitions ? partitions : ((await ranges())?.size ?? partitions);
       if (position.topic !== topic || position.partition >= count)

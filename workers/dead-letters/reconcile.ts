@@ -7,6 +7,7 @@ import {
 } from "#core/dead-letters/name.ts";
 import { matchesIndexedRecord, replayedFrom, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type Admin, type ReceivedRecord } from "#event-log/log.ts";
 import { principalOf } from "#event-log/record.ts";
 import { type Topic } from "#event-log/topics.ts";
@@ -213,7 +214,12 @@ function readOwn({ key, value }: ReceivedRecord, owner: Owner): DeadLetter | str
     attempt > MAX_ATTEMPT
   )
     return "It has an invalid group, topic, partition, offset or attempt.";
-  if (group !== owner.group || position.topic !== owner.topic || position.partition >= owner.partitions)
+  // `weir log move` copies dead letters to Kafka, whose topic may have fewer partitions.
+  const isOwnPartition =
+    position.topic === owner.topic
+      ? position.partition < owner.partitions
+      : position.topic === POSTGRES_TOPICS.events;
+  if (group !== owner.group || !isOwnPartition)
     return (
       `It is a dead letter of group ${group} for ${position.topic} partition ${position.partition}. This installation ` +
       `uses group ${owner.group} and topic ${owner.topic}, which has ${owner.partitions} partitions.`
