@@ -53,7 +53,8 @@ async function checkSampleKey(keys: readonly LoadedKey[], token: string): Promis
   const check = "Sample token";
   const load = () => Promise.resolve(keys);
   const verifier = createKeyVerifier({ load, onUse() {}, hasJwt: true, log: silentLogger });
-  const result = await verifier.authenticateOr(undefined)(`Bearer ${token}`);
+  // As for publishing, because another check reports the hold after a restore.
+  const result = await verifier.authenticateOr(undefined)(`Bearer ${token}`, "events.write");
   if ("reason" in result) {
     const remedy = 'Set WEIR_TOKEN to a key from `weir keys create`, without "Bearer".';
     return { check, status: "problem", message: result.message, remedy };

@@ -4,7 +4,6 @@ import { create, type Message } from "@bufbuild/protobuf";
 import { Code, ConnectError, createContextValues, createHandlerContext } from "@connectrpc/connect";
 
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
-import { sessionSettingsOf } from "#event-store/installation.ts";
 import { ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
@@ -31,12 +30,11 @@ interface LocalCall {
 const CALLER = { principal: WEIR_PRINCIPAL, scopes: new Set(SCOPES), expiresAt: Infinity };
 
 async function run({ method: name, request }: LocalCall): Promise<unknown> {
-  const config = loadConfig(["database", "opensearch"]);
+  const config = loadConfig(["database"]);
   await using database = createDatabase({
     ...config.database,
     poolSize: 1,
     applicationName: "weir keys",
-    settings: sessionSettingsOf(config.opensearch.cluster),
     logger: silentLogger,
   });
   const { pending } = await compareSchema({ probes: database.pool }).catch((error: unknown) => {
