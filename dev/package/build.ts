@@ -17,6 +17,7 @@ const FOLDERS =
 const NOT_SHIPPED = [
   /\.test\.ts$/,
   /\/(testing|dist|node_modules|package\.json|tsconfig[\w.]*\.json|README\.md)$/,
+  /^sdk\/python$/,
   // Of the scripts in dev/, only two are `weir` commands.
   /^dev\/(package|(?!start\.ts|token\.ts)[\w.-]+\.(ts|mjs))$/,
 ];

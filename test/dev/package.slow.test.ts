@@ -94,6 +94,11 @@ describe("the package, installed from a tarball without install scripts", () => 
     expect(globSync("node_modules/@weir/platform/dist/sdk/index.d.ts", { cwd: project })).toHaveLength(1);
   });
 
+  it("has only the manual of the Python package", () => {
+    const cwd = join(project, "node_modules/@weir/platform");
+    expect(globSync("{,dist/}sdk/python/*", { cwd })).toEqual(["sdk/python/README.md"]);
+  });
+
   it("depends on every library that it loads, even lazily", () => {
     const installed = join(project, "node_modules/@weir/platform");
     const { dependencies } = JSON.parse(readFileSync(join(installed, "package.json"), "utf8")) as {

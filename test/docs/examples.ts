@@ -326,11 +326,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/telemetry.md": notRun("It only sets variables.", "OTEL_METRICS_EXPORTER"),
   "docs/clients.md": notRun(
-    "test/interop/generated-clients.slow.test.ts generates both clients, and runs the fuller examples in examples/clients.",
+    "test/interop/generated-clients.slow.test.ts generates both clients, and runs a program with each.",
     "client -- python",
-    "import grpc",
     "client -- go",
   ),
+  "sdk/python/README.md": [{ runBy: "test/sdk/python.slow.test.ts" }],
   "examples/shop/README.md": notRun(
     "test/examples/shop.slow.test.ts runs the same script and request on other ports.",
     "npm run shop",

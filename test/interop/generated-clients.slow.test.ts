@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPython, need, offer, run } from "./program.ts";
 
-// Follows docs/clients.md: generates each client, and runs its example against a server.
+// Follows docs/clients.md: generates each client, and runs a program with it against a server.
 
 const ROOT = join(import.meta.dirname, "../..");
 /** With an empty cache, Go compiles its standard library and both generators. */
@@ -14,6 +14,7 @@ const TIMEOUT_MS = 600_000;
 
 const folder = mkdtempSync(join(tmpdir(), "weir-clients-"));
 cpSync(join(ROOT, "examples/clients"), folder, { recursive: true });
+cpSync(join(import.meta.dirname, "grpc-python"), join(folder, "python"), { recursive: true });
 
 const [python, go] = await Promise.all([
   offer("a generated Python client", () => installPython(join(folder, "python/requirements.txt"))),

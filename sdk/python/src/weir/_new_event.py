@@ -1,0 +1,181 @@
+"""Turns a dictionary into a CloudEvent. A value that would arrive as something else is an error."""
+
+import json
+import math
+import re
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from typing import Any, Required, TypedDict
+from uuid import uuid4
+
+from protobuf import Oneof
+from protobuf.wkt import Timestamp
+
+from .gen.io.cloudevents.v1.cloudevents_pb import CloudEvent
+
+Attribute = CloudEvent.CloudEventAttributeValue
+
+
+class NewEvent(TypedDict, total=False):
+    """An event to publish. Events with the same source, id and time are stored once."""
+
+    source: Required[str]
+    """Where it happened, a URI reference such as "/shop"."""
+    type: Required[str]
+    """What happened, such as "com.acme.order.placed"."""
+    id: str
+    """Default: a random UUID."""
+    time: datetime | str
+    """A datetime with a time zone, or RFC 3339 text. It is sent in UTC. Default: now."""
+    subject: str | None
+    """What it happened to. Events with the same source and subject stay in order."""
+    data: object
+    """Text and bytes are sent unchanged, and need a datacontenttype. None is no data. Anything else is sent as JSON."""
+    datacontenttype: str | None
+    dataschema: str | None
+    extensions: Mapping[str, str | int | bool | datetime | bytes | None]
+    """Extension attributes, such as {"tenant": "acme"}. An integer has 32 bits. None leaves the attribute out."""
+
+
+KEYS = list(NewEvent.__annotations__)
+RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
+
+
+def with_id_and_time(event: NewEvent) -> NewEvent:
+    """Returns a copy that is the same event however often it is sent."""
+    if not isinstance(event, Mapping):
+        raise TypeError(f"An event must be a dictionary, not {type(event).__name__}.")
+    fixed: NewEvent = {**event}
+    fixed.setdefault("id", str(uuid4()))
+    fixed.setdefault("time", datetime.now(UTC))
+    return fixed
+
+
+def to_message(event: NewEvent) -> CloudEvent:
+    """Raises a TypeError or ValueError that names the value. Weir checks everything that the message can carry."""
+    for key in event:
+        if key not in KEYS:
+            raise TypeError(f"Unknown key {key!r}. An event has {', '.join(KEYS)}.")
+    message = CloudEvent(
+        spec_version="1.0",
+        id=text("id", event.get("id")),
+        source=text("source", event.get("source")),
+        type=text("type", event.get("type")),
+        attributes={"time": attribute("ce_timestamp", timestamp("time", event.get("time")))},
+    )
+    if (subject := event.get("subject")) is not None:
+        message.attributes["subject"] = attribute("ce_string", text("subject", subject))
+    if (schema := event.get("dataschema")) is not None:
+        message.attributes["dataschema"] = attribute("ce_uri", text("dataschema", schema))
+    set_data(message, event.get("data"), event.get("datacontenttype"))
+
+    extensions = event.get("extensions", {})
+    if not isinstance(extensions, Mapping):
+        raise TypeError(f"extensions must be a dictionary, not {type(extensions).__name__}.")
+    for name, value in extensions.items():
+        if name in KEYS or name == "specversion":
+            raise ValueError(f"{name} cannot be the name of an extension.")
+        if value is not None:
+            message.attributes[text("The name of an extension", name)] = extension(f"extensions[{name!r}]", value)
+    return message
+
+
+def is_json(media_type: str) -> bool:
+    return media_type.partition(";")[0].strip().lower().endswith(("/json", "+json"))
+
+
+def set_data(message: CloudEvent, data: object, media_type: str | None) -> None:
+    if media_type is not None:
+        media_type = text("datacontenttype", media_type)
+    if isinstance(data, str | bytes | bytearray | memoryview):
+        # Without a media type, readers take the text "12" for the number 12.
+        if media_type is None:
+            raise TypeError('Text or bytes as data need a datacontenttype, such as "text/plain" or "application/json".')
+        payload = text("data", data).encode() if isinstance(data, str) else bytes(data)
+        message.data = oneof("binary_data", payload)
+    elif data is not None:
+        media_type = "application/json" if media_type is None else media_type
+        if not is_json(media_type):
+            raise TypeError(f"data must be text or bytes, because {media_type!r} is not a JSON media type.")
+        try:
+            encoded = json.dumps(json_value("data", data), ensure_ascii=False, separators=(",", ":"))
+        except RecursionError:
+            raise ValueError("data contains itself, or is nested too deeply.") from None
+        message.data = oneof("text_data", encoded)
+    if media_type is not None:
+        message.attributes["datacontenttype"] = attribute("ce_string", media_type)
+
+
+def json_value(path: str, value: object) -> object:
+    """json.dumps alone would write NaN, turn keys into text, and drop the field names of a named tuple."""
+    match value:
+        case float() if not math.isfinite(value):
+            raise ValueError(f"{path} is {value}, which JSON cannot represent. Send None or text instead.")
+        case None | int() | float():
+            return value
+        case str():
+            return text(path, value)
+        case datetime():
+            return in_utc(path, value).isoformat().replace("+00:00", "Z")
+        case Mapping():
+            return {text(f"A key of {path}", key): json_value(f"{path}[{key!r}]", item) for key, item in value.items()}
+        case list() | tuple() if not hasattr(value, "_fields"):
+            return [json_value(f"{path}[{index}]", item) for index, item in enumerate(value)]
+    raise TypeError(f"{path} has the type {type(value).__name__}, which JSON cannot represent. Convert it first.")
+
+
+def extension(path: str, value: object) -> Attribute:
+    match value:
+        case str():
+            return attribute("ce_string", text(path, value))
+        case bool():
+            return attribute("ce_boolean", value)
+        case int() if -(2**31) <= value < 2**31:
+            return attribute("ce_integer", value)
+        case int():
+            raise ValueError(f"{path} does not fit in the 32 bits of an integer attribute. Send it as text.")
+        case datetime():
+            return attribute("ce_timestamp", timestamp(path, value))
+        case bytes():
+            return attribute("ce_bytes", value)
+    raise TypeError(f"{path} must be a str, int, bool, datetime or bytes, not {type(value).__name__}.")
+
+
+def attribute(kind: str, value: object) -> Attribute:
+    return Attribute(attr=oneof(kind, value))
+
+
+def oneof(field: str, value: object) -> Any:  # noqa: ANN401
+    """mypy cannot infer the literal type of a field's name."""
+    return Oneof(field, value)
+
+
+def text(path: str, value: object) -> str:
+    if not isinstance(value, str):
+        raise TypeError(f"{path} must be a str, not {type(value).__name__}.")
+    try:
+        value.encode()
+    except UnicodeEncodeError:
+        raise ValueError(f"{path} contains a lone surrogate, which cannot be encoded as UTF-8.") from None
+    return value
+
+
+def in_utc(path: str, value: datetime) -> datetime:
+    if value.utcoffset() is None:
+        raise ValueError(f"{path} has no time zone. Give it one, as in datetime.now(UTC).")
+    return value.astimezone(UTC)
+
+
+def timestamp(path: str, value: object) -> Timestamp:
+    if isinstance(value, datetime):
+        return Timestamp.from_datetime(in_utc(path, value))
+    if not isinstance(value, str):
+        raise TypeError(f"{path} must be a datetime or RFC 3339 text, not {type(value).__name__}.")
+    # A datetime has no nanoseconds, and fromisoformat takes many forms that are not RFC 3339.
+    if (parts := RFC_3339.fullmatch(value.upper())) is None:
+        raise ValueError(f'{path} must be an RFC 3339 time with an offset, such as "2026-11-01T09:30:00Z".')
+    try:
+        seconds = Timestamp.from_datetime(datetime.fromisoformat(parts[1] + parts[3])).seconds
+    except (ValueError, OverflowError) as error:
+        raise ValueError(f"{path} is not a valid time: {error}.") from None
+    return Timestamp(seconds=seconds, nanos=int((parts[2] or "").ljust(9, "0")))

@@ -1,0 +1,105 @@
+"""Fixtures for a real Weir, named by WEIR_URL and WEIR_TOKEN. test/sdk/python.slow.test.ts starts one."""
+
+import os
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import urlsplit
+from uuid import uuid4
+
+import pytest
+
+import weir
+
+# In seconds. It only ends a test that hangs.
+LIMIT = 60
+
+
+@dataclass
+class Answer:
+    status: int
+    body: bytes = b""
+    headers: dict[str, str] = field(default_factory=dict)
+
+
+Forward = Callable[[bytes], Answer]
+# Gets a request's body and a way to send one to Weir. Returning None closes the connection without a response.
+Fault = Callable[[bytes, Forward], Answer | None]
+
+
+class Proxy(ThreadingHTTPServer):
+    """Forwards calls to Weir. Each fault of a method replaces one call, in order."""
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), ProxyHandler)
+        self.faults: defaultdict[str, list[Fault]] = defaultdict(list)
+        self.requests: defaultdict[str, list[bytes]] = defaultdict(list)
+        self.client = weir.Client(f"http://127.0.0.1:{self.server_port}", os.environ["WEIR_TOKEN"], timeout=LIMIT)
+
+
+class ProxyHandler(BaseHTTPRequestHandler):
+    server: Proxy
+
+    def do_POST(self) -> None:
+        method = self.path.rpartition("/")[2]
+        body = self.rfile.read(int(self.headers["content-length"]))
+        self.server.requests[method].append(body)
+        faults = self.server.faults[method]
+        answer = faults.pop(0)(body, self.forward) if faults else self.forward(body)
+        if answer is not None:
+            self.send_response(answer.status)
+            for name, value in {**answer.headers, "content-length": str(len(answer.body))}.items():
+                self.send_header(name, value)
+            self.end_headers()
+            self.wfile.write(answer.body)
+
+    def forward(self, body: bytes) -> Answer:
+        connection = HTTPConnection(urlsplit(os.environ["WEIR_URL"]).netloc, timeout=LIMIT)
+        connection.request("POST", self.path, body, {n: self.headers[n] for n in ("authorization", "content-type")})
+        response = connection.getresponse()
+        answer = Answer(response.status, response.read(), {"content-type": response.headers["content-type"]})
+        connection.close()
+        return answer
+
+
+def lose_response(body: bytes, forward: Forward) -> None:
+    assert forward(body).status == 200
+
+
+def respond(status: int, headers: dict[str, str] | None = None) -> Fault:
+    return lambda _body, _forward: Answer(status, headers=headers or {})
+
+
+def until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + LIMIT
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+def stored(client: weir.Client, source: str, count: int) -> list[weir.Event]:
+    """Waits for the events of a source, and returns them with their data, oldest first."""
+    until(lambda: len(list(client.search(f'source = "{source}"'))) >= count)
+    return list(client.search(f'source = "{source}"', order_by="time", with_data=True))
+
+
+@pytest.fixture
+def client() -> weir.Client:
+    return weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"], timeout=LIMIT)
+
+
+@pytest.fixture
+def source() -> str:
+    return f"/test-{uuid4().hex[:12]}"
+
+
+@pytest.fixture
+def proxy() -> Iterator[Proxy]:
+    with Proxy() as server:
+        threading.Thread(target=server.serve_forever, args=(0.02,)).start()
+        yield server
+        server.shutdown()

@@ -1,0 +1,128 @@
+import signal
+import sys
+import threading
+from functools import partial
+
+import pytest
+from conftest import LIMIT, Proxy, lose_response, respond, stored, until
+from protobuf.wkt import Duration
+
+import weir
+from weir._consume import Consumer
+from weir._new_event import oneof
+from weir.gen.weir.v1 import delivery_pb as pb
+from weir.gen.weir.v1.delivery_connect import DeliveryServiceClientSync
+from weir.gen.weir.v1.subscription_connect import SubscriptionServiceClientSync
+from weir.gen.weir.v1.subscription_pb import CreateSubscriptionRequest, Pull, RetryPolicy, Subscription
+
+DELIVERED = pb.DeliveryState.DELIVERED
+
+
+def subscribe(client: weir.Client, source: str, ids: str, lease: int = LIMIT) -> str:
+    """Creates a pull subscription with one delivery for each id, and returns its name."""
+    subscription = Subscription(
+        filter=f'source = "{source}"',
+        destination=oneof("pull", Pull(lease=Duration(seconds=lease))),
+        retry=RetryPolicy(delays=[Duration.from_seconds(0.01)] * 20),
+    )
+    request = CreateSubscriptionRequest(subscription_id=source[1:], subscription=subscription)
+    client.service(SubscriptionServiceClientSync).create_subscription(request)
+    client.publish_all({"source": source, "type": "t", "id": each, "data": {"id": each}} for each in ids)
+    stored(client, source, len(ids))
+    return f"subscriptions{source}"
+
+
+def deliveries(client: weir.Client, name: str) -> list[pb.Delivery]:
+    return client.service(DeliveryServiceClientSync).list_deliveries(pb.ListDeliveriesRequest(parent=name)).deliveries
+
+
+def test_acks_on_return_and_nacks_on_raise_through_outages(client: weir.Client, proxy: Proxy, source: str) -> None:
+    name = subscribe(client, source, "a")
+    proxy.faults["PullDeliveries"] = [respond(503)]
+    proxy.faults["NackDeliveries"] = [lose_response]
+    proxy.faults["AckDeliveries"] = [respond(502)]
+    stop, seen = threading.Event(), []
+
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        seen.append((event.data, delivery.attempt))
+        if delivery.attempt == 1:
+            raise LookupError("no \ud800 stock")
+        stop.set()
+
+    proxy.client.consume(source[1:], handle, stop=stop)
+    assert seen == [({"id": "a"}, 1), ({"id": "a"}, 2)]
+    request = pb.GetDeliveryRequest(name=deliveries(client, name)[0].name)
+    delivery = client.service(DeliveryServiceClientSync).get_delivery(request).delivery
+    assert delivery is not None
+    assert delivery.state == DELIVERED
+    assert [attempt.error for attempt in delivery.attempts] == ["LookupError: no ? stock", ""]
+
+
+def test_leases_no_more_than_its_concurrency_and_drains_on_ctrl_c(
+    client: weir.Client, source: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name = subscribe(client, source, "abcde")
+    all_running, is_stopping = threading.Barrier(3), threading.Event()
+    leased: list[pb.Delivery] = []
+    monkeypatch.setattr("weir._client.Consumer", partial(Consumer, stopping=is_stopping))
+    # A process that was started in the background inherits an ignored SIGINT.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        if all_running.wait(LIMIT) == 0:
+            leased.extend(each for each in deliveries(client, name) if each.leased)
+            signal.raise_signal(signal.SIGINT)
+        assert is_stopping.wait(LIMIT)
+
+    with pytest.raises(KeyboardInterrupt):
+        client.consume(name, handle, concurrency=3)
+    assert len(leased) == 3
+    states = sorted((each.state, each.leased) for each in deliveries(client, name))
+    assert states == [(pb.DeliveryState.PENDING, False)] * 2 + [(DELIVERED, False)] * 3
+
+
+def test_extends_a_lease_until_it_is_lost(client: weir.Client, proxy: Proxy, source: str) -> None:
+    name = subscribe(client, source, "a", lease=1)
+    proxy.faults["ExtendLeases"] = [respond(503)]
+    stop, lost = threading.Event(), []
+
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        stop.set()
+        until(lambda: len(proxy.requests["ExtendLeases"]) >= 2)
+        client.service(DeliveryServiceClientSync).cancel_delivery(pb.CancelDeliveryRequest(name=delivery.name))
+        lost.append(delivery.lease_lost.wait(LIMIT))
+
+    proxy.client.consume(name, handle, concurrency=1, stop=stop)
+    assert lost == [True]
+    assert pb.ExtendLeasesRequest.from_binary(proxy.requests["ExtendLeases"][1]).lease == Duration(seconds=1)
+
+
+def test_tells_a_handler_that_has_reached_max_lease(client: weir.Client, source: str) -> None:
+    stop, lost = threading.Event(), []
+
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        stop.set()
+        lost.append(delivery.lease_lost.wait(LIMIT))
+
+    client.consume(subscribe(client, source, "a"), handle, concurrency=1, max_lease=0.01, stop=stop)
+    assert lost == [True]
+
+
+def test_never_acks_work_that_was_not_done(client: weir.Client, source: str) -> None:
+    async def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        pass
+
+    name = subscribe(client, source, "a")
+    with pytest.raises(TypeError, match="not async"):
+        client.consume(name, handle)
+    with pytest.raises(TypeError, match="coroutine"):
+        client.consume(name, lambda event, delivery: handle(event, delivery), concurrency=1)
+    with pytest.raises(SystemExit):
+        client.consume(name, lambda _event, _delivery: sys.exit(), concurrency=1)
+    assert [(each.state, each.attempt_count) for each in deliveries(client, name)] == [(pb.DeliveryState.RETRYING, 2)]
+
+
+def test_raises_what_a_retry_would_not_help(client: weir.Client) -> None:
+    with pytest.raises(weir.WeirError) as raised:
+        client.consume("missing", print)
+    assert raised.value.reason == "SUBSCRIPTION_NOT_FOUND"
