@@ -119,11 +119,13 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
   describe("with its development tools", () => {
     beforeAll(async () => void (await bash(`pip install -r "$PIP_CONSTRAINT"`)), TIMEOUT_MS);
 
-    test.concurrent("its own tests pass against a real Weir", async () => {
+    test.concurrent("its own tests pass against a real Weir", async ({ expect }) => {
       expect(await bash(`pytest -q "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);
     });
 
-    test.concurrent("it passes ruff and mypy, and so do the README's programs with its types", async () => {
+    test.concurrent("it passes ruff and mypy, and so do the README's programs with its types", async ({
+      expect,
+    }) => {
       // A copy, because the other tests build from the clone meanwhile.
       const copy = join(folder, "checked");
       cpSync(sources, copy, { recursive: true, filter: (path) => !/__pycache__|_cache$/.test(path) });
@@ -135,7 +137,7 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
       expect(output.match(/^Success/gm)).toHaveLength(2);
     });
 
-    test.concurrent("a git URL and an sdist give the same files as the folder", async () => {
+    test.concurrent("a git URL and an sdist give the same files as the folder", async ({ expect }) => {
       await withoutNode(`
         pip install --no-deps --target from-git "git+file://$WEIR#subdirectory=sdk/python"
         (cd "$WEIR/sdk/python" && hatchling build --target sdist --directory "${project}")
