@@ -25,6 +25,11 @@ export interface Claim {
   readonly logId: string | undefined;
   /** When reading of this log began, as PostgreSQL timestamp text. Rows recorded earlier belong to a previous log. */
   readonly logSince: string;
+  /**
+   * If the log is in this database, when the server that granted the claim started. No other server accepts the claim, because
+   * after a failover the records that were read may be gone, and their offsets be those of new ones.
+   */
+  readonly serverStart?: string | undefined;
   /** The worker that holds the claim. */
   readonly owner: string;
 }
@@ -48,7 +53,8 @@ returning epoch, generation, next_offset, high_water, log_id, log_since::text, (
   select to_offset from consumer.skip
   where skip.group_id = known.group_id and skip.topic = known.topic and skip.partition = known.partition and recorded_at >= known.log_since
   order by from_offset desc limit 1
-) as skipped_to, batches = 0 and generation = 1 and (log_id <> '${REJECTED_LOG}' or exists (select from admin.restore)) as has_begun`;
+) as skipped_to, batches = 0 and generation = 1 and (log_id <> '${REJECTED_LOG}' or exists (select from admin.restore)) as has_begun,
+  (select pg_postmaster_start_time()::text from event_log.topic where name = known.topic) as server_start`;
 
 const SET_LOG_ID = `
 update consumer.checkpoint
@@ -66,6 +72,7 @@ interface TakeOverRow {
   readonly log_since: string;
   readonly skipped_to: string | null;
   readonly has_begun: boolean | null;
+  readonly server_start: string | null;
 }
 
 /**
@@ -139,6 +146,7 @@ export async function takeOver(
     hasBegun: row.has_begun === true,
     logId: row.log_id ?? undefined,
     logSince: row.log_since,
+    serverStart: row.server_start ?? undefined,
   };
 }
 

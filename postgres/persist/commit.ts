@@ -62,10 +62,11 @@ const ADVANCE = `
 update consumer.checkpoint as known
 set next_offset = greatest(known.next_offset, batch.next_offset), high_water = greatest(known.high_water, batch.next_offset),
   records = known.records + batch.records, batches = known.batches + 1, updated_at = now()
-from unnest($3::int4[], $4::int8[], $5::int8[], $6::int8[], $7::int8[], $8::int8[])
-  as batch (partition, epoch, generation, next_offset, records, least)
+from unnest($3::int4[], $4::int8[], $5::int8[], $6::int8[], $7::int8[], $8::int8[], $9::text[])
+  as batch (partition, epoch, generation, next_offset, records, least, server_start)
 where known.group_id = $1 and known.topic = $2 and known.partition = batch.partition and known.epoch = batch.epoch
-  and known.generation = batch.generation and (batch.least is null or known.next_offset >= batch.least)`;
+  and known.generation = batch.generation and (batch.least is null or known.next_offset >= batch.least)
+  and (batch.server_start is null or batch.server_start::timestamptz = pg_postmaster_start_time())`;
 
 /**
  * Stores batches, creates their deliveries and advances their checkpoints in one transaction, and returns one result per batch. The batches must be from
@@ -214,6 +215,10 @@ async function advanceCheckpoints(tx: Tx, batches: readonly ClaimedBatch[]): Pro
       list(({ batch }) => batch.nextOffset),
       list(({ batch }) => BigInt(batch.events.length + batch.deadLetters.length)),
       list(({ claim }) => claim.nextOffset),
+      encodeArray(
+        "text",
+        batches.map(({ claim }) => claim.serverStart),
+      ),
     ],
   });
   return rowCount === batches.length;
