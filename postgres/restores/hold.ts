@@ -51,6 +51,14 @@ export async function noteErasedList(tx: Tx, { id }: Hold, erasure: bigint | nul
   return hold!;
 }
 
+/** If the event log is in this database, expires the tail cursors that were issued so far, and returns true. */
+export async function markLogRestored(tx: Tx): Promise<boolean> {
+  const { rowCount } = await tx.query({
+    text: "update event_log.topic set restored_at = clock_timestamp() from admin.event_log where kind = 'postgres'",
+  });
+  return rowCount !== 0;
+}
+
 /** Stops the workers that were sending before the hold, by ending their leases. Call it once the hold has committed. */
 export async function fenceSenders(db: Database): Promise<void> {
   await db.pool.query(

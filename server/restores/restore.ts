@@ -8,6 +8,7 @@ import {
   fenceSenders,
   type Hold,
   lockHold,
+  markLogRestored,
   noteErasedList,
   placeHold,
   releaseHold,
@@ -26,6 +27,10 @@ const NO_LIST =
   "WARNING: No list of erased events was given. Events that were erased after the backup come back whole, from the backup or " +
   "from the event log. They can be searched, and are delivered once the hold ends.";
 
+const LOG_RESTORED =
+  "The event log is in this database, so events that were accepted after the backup are lost, unless their producers send them " +
+  "again. Older tail cursors have expired.";
+
 /**
  * Puts a restored database on hold, unless it is, and queues the erasure of the items. Returns the report for the operator.
  *
@@ -38,10 +43,15 @@ export async function holdRestored(db: Database, erased: readonly ErasedItem[] |
     throw new OperatorError(
       `Nothing is on hold, because an older version of Weir would ignore it: ${listProcesses(older)}. Stop it, then run this again.`,
     );
-  const hold = await transaction(db, async (tx) => {
-    const placed = await placeHold(tx);
-    if (erased === undefined) return placed;
-    return noteErasedList(tx, placed, erased.length === 0 ? placed.erasure : await queueErasure(tx, erased));
+  const { hold, hasLog } = await transaction(db, async (tx) => {
+    let placed = await placeHold(tx);
+    if (erased !== undefined)
+      placed = await noteErasedList(
+        tx,
+        placed,
+        erased.length === 0 ? placed.erasure : await queueErasure(tx, erased),
+      );
+    return { hold: placed, hasLog: await markLogRestored(tx) };
   });
   await fenceSenders(db);
   const since = await lastAuditedBefore(db, hold);
@@ -51,6 +61,7 @@ export async function holdRestored(db: Database, erased: readonly ErasedItem[] |
       : `each change since ${formatTime(since)}, and any that was under way then`;
   return [
     `${describeHold(hold)} Ingest and storing go on. The API keys of the backup can only publish.`,
+    ...(hasLog ? [LOG_RESTORED] : []),
     describeList(hold, erased),
     "These are as in the backup, even if they were revoked, deleted, changed or made private since:",
     (await listForReview(db)).map(describeReview).join("\n"),

@@ -5,7 +5,8 @@ const RETRY_AFTER_MS = 1_000;
 
 const WHY_EXPIRED = {
   RETENTION: "Retention has removed events after this position.",
-  ANOTHER_LOG: "The topic was recreated after this cursor was issued, so events may have been missed.",
+  ANOTHER_LOG:
+    "The topic was recreated or restored after this cursor was issued, so events may have been missed.",
   MOVED:
     "The event log moved to Kafka after this cursor was issued. To get events from before the move, start from a time.",
 };

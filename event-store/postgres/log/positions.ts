@@ -4,10 +4,12 @@ import { read } from "#postgres/db/read.ts";
 
 // Always returns at least one row, even without checkpoints. A cleared checkpoint, possibly from a previous group, does
 // not show how far the log was stored. In that case use the end of the log's last closed segment, which was the
-// high-water mark at that time.
+// high-water mark at that time. A log in this database begins anew when it is restored, because it then reuses offsets.
 const PROGRESS = `
-select partition, greatest(high_water, ended) as passed, floor(extract(epoch from greatest(log_since, created)) * 1000)::float8 as began
-from (select min(applied_at) as created from migration.applied) as database
+select partition, greatest(high_water, ended) as passed, floor(extract(epoch from greatest(log_since, created, restored)) * 1000)::float8 as began
+from (
+  select min(applied_at) as created, (select restored_at from event_log.topic where name = $2) as restored from migration.applied
+) as database
 left join consumer.checkpoint on topic = $2 and (group_id = $1 or next_offset is null)
 left join lateral (
   select end_offset as ended from events.rollup_era as era
