@@ -1,6 +1,6 @@
 // The one place that chooses an implementation of the event log.
 import { type Listener } from "#postgres/db/listener.ts";
-import { type Config } from "#runtime/config.ts";
+import { type Config, type Environment, loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { type Logger } from "#runtime/log.ts";
 import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
@@ -14,15 +14,6 @@ import { topicsOf } from "./topics.ts";
 
 /** The groups of settings that {@link openEventLog} reads. */
 export const LOG_SETTINGS = ["kafka", "topics", "database"] as const;
-/** The groups of settings that {@link diagnoseEventLog} reads. */
-export const LOG_DIAGNOSIS_SETTINGS = [
-  "kafka",
-  "topics",
-  "database",
-  "deliveryTopics",
-  "delivery",
-  "workers",
-] as const;
 
 type LogConfig = Pick<Config, (typeof LOG_SETTINGS)[number]>;
 
@@ -38,14 +29,18 @@ export async function openEventLog(config: LogConfig, log: Logger, listener?: Li
 }
 
 /** Loads the libraries that {@link diagnoseEventLog} needs. That blocks the event loop, for seconds on a busy machine. */
-export async function loadEventLogLibraries(config: LogConfig): Promise<void> {
+export async function loadEventLogLibraries(config: Pick<Config, "kafka">): Promise<void> {
   if (eventLogKind(config) === "kafka") await loadKafkaLibraries(config);
 }
 
-/** Runs the log's checks for `weir doctor`, within a time limit. Changes nothing. */
-export function diagnoseEventLog(
-  config: Pick<Config, (typeof LOG_DIAGNOSIS_SETTINGS)[number]>,
-  used?: UsedLog,
-): Promise<readonly Finding[]> {
-  return eventLogKind(config) === "kafka" ? diagnoseKafka(config, used) : diagnosePostgresLog(config);
+/**
+ * Runs the log's checks for `weir doctor`, within a time limit. Changes nothing.
+ *
+ * @throws ConfigError if a setting that this log's checks need is invalid.
+ */
+export async function diagnoseEventLog(used?: UsedLog, env?: Environment): Promise<readonly Finding[]> {
+  const config = loadConfig(["kafka", "topics", "deliveryTopics", "delivery", "workers"], env);
+  return eventLogKind(config) === "kafka"
+    ? diagnoseKafka(config, used)
+    : diagnosePostgresLog({ ...config, ...loadConfig(["database"], env) });
 }

@@ -1,3 +1,4 @@
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { isSampled, type TraceContext } from "#runtime/trace-context.ts";
 import { type Span, type Tracer } from "#runtime/tracing.ts";
 
@@ -23,7 +24,7 @@ export function traceProducer(producer: Producer, tracer: Tracer | undefined): P
     tracer.start("publish", {
       name: `send ${record.topic}`,
       attributes: {
-        "messaging.system.name": "kafka",
+        "messaging.system.name": systemOf(record.topic),
         "messaging.operation.name": "send",
         "messaging.operation.type": "send",
         "messaging.destination.name": record.topic,
@@ -92,7 +93,7 @@ export function traceHandler(
       const span = tracer.start("consume", {
         name: `process ${partition.topic}`,
         attributes: {
-          "messaging.system.name": "kafka",
+          "messaging.system.name": systemOf(partition.topic),
           "messaging.operation.name": "process",
           "messaging.operation.type": "process",
           "messaging.destination.name": partition.topic,
@@ -125,4 +126,8 @@ function commonParent(
 ): TraceContext | undefined {
   const traces = new Set(contexts.map(({ traceParent }) => traceParent?.split("-")[1]));
   return contexts.length === records.length && traces.size === 1 ? contexts[0] : undefined;
+}
+
+function systemOf(topic: string): "kafka" | "postgresql" {
+  return topic === POSTGRES_TOPICS.events || topic === POSTGRES_TOPICS.deadLetters ? "postgresql" : "kafka";
 }

@@ -20,7 +20,7 @@ export interface SpanAttributes {
     readonly "weir.reason": Reason;
   };
   readonly publish: {
-    readonly "messaging.system.name": "kafka";
+    readonly "messaging.system.name": "kafka" | "postgresql";
     readonly "messaging.operation.name": "send";
     readonly "messaging.operation.type": "send";
     readonly "messaging.destination.name": string;
@@ -29,7 +29,7 @@ export interface SpanAttributes {
     readonly "kafka.offset": number;
   };
   readonly consume: {
-    readonly "messaging.system.name": "kafka";
+    readonly "messaging.system.name": "kafka" | "postgresql";
     readonly "messaging.operation.name": "process";
     readonly "messaging.operation.type": "process";
     readonly "messaging.destination.name": string;
@@ -93,7 +93,7 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
     name: "send and the topic",
     help: "One record, from being queued to being acknowledged by the event log. It is a child of the request's span, or of the batch's span for a dead letter. The record's traceparent and the row's trace_parent refer to this span.",
     attributes: {
-      "messaging.system.name": "kafka.",
+      "messaging.system.name": "The event log: kafka or postgresql.",
       "messaging.operation.name": "send.",
       "messaging.operation.type": "send.",
       "messaging.destination.name": "The topic.",
@@ -107,7 +107,7 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
     name: "process and the topic",
     help: "One batch of a partition, until it is durable. It links to the span of every sampled record in the batch, and is not recorded if there is none. If all records belong to one trace, it is a child of the first record's span. Otherwise it starts a new trace.",
     attributes: {
-      "messaging.system.name": "kafka.",
+      "messaging.system.name": "The event log: kafka or postgresql.",
       "messaging.operation.name": "process.",
       "messaging.operation.type": "process.",
       "messaging.destination.name": "The topic.",

@@ -14,6 +14,11 @@ const PROBE = `
 select current_setting('transaction_read_only')::bool as "isReadOnly",
   (select min(wanted) from unnest($1::text[]) as wanted where not exists (select from event_log.topic where name = wanted)) as missing`;
 
+interface ProbeRow {
+  readonly isReadOnly: boolean;
+  readonly missing: string | null;
+}
+
 /** Creates the admin of the log in PostgreSQL. Disposing of it does nothing, because the log owns the connections. */
 export function createPostgresAdmin(connections: Connections): Admin & ConsumerAdmin {
   const { destination, appends, requests: db } = connections;
@@ -54,16 +59,18 @@ export function createPostgresAdmin(connections: Connections): Admin & ConsumerA
 
   async function probe(topics: readonly string[]): Promise<string | undefined> {
     // On the connections that appends use, so that it says whether they would work.
-    const { rows } = await appends.pool.query<{ isReadOnly: boolean; missing: string | null }>({
-      name: "event-log.probe",
-      text: PROBE,
-      values: [topics],
-    });
-    const { isReadOnly, missing } = rows[0]!;
-    if (!isReadOnly) return missing === null ? undefined : describeMissing(missing);
-    // Without traffic, nothing else would replace the connections to a former primary.
-    appends.dropConnections();
-    return `${destination} is read-only, so the event log cannot accept writes`;
+    const client = await appends.pool.connect();
+    let isWritable = false;
+    try {
+      const statement = { name: "event-log.probe", text: PROBE, values: [topics] };
+      const { isReadOnly, missing } = (await client.query<ProbeRow>(statement)).rows[0]!;
+      isWritable = !isReadOnly;
+      if (isReadOnly) return `${destination} is read-only, so the event log cannot accept writes`;
+      return missing === null ? undefined : describeMissing(missing);
+    } finally {
+      // Without traffic, nothing else would replace a connection to a former primary.
+      client.release(!isWritable);
+    }
   }
 
   return {

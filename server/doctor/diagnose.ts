@@ -1,9 +1,4 @@
-import {
-  diagnoseEventLog,
-  loadEventLogLibraries,
-  LOG_DIAGNOSIS_SETTINGS,
-  LOG_SETTINGS,
-} from "#event-log/open.ts";
+import { diagnoseEventLog, loadEventLogLibraries } from "#event-log/open.ts";
 import { diagnosePostgres } from "#postgres/diagnose.ts";
 import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
 import { type Config, ConfigError, loadConfig } from "#runtime/config.ts";
@@ -21,7 +16,7 @@ import { checkWebhooks } from "./webhooks.ts";
 /** Runs every check whose settings are valid, concurrently, and returns the findings in a fixed order. Changes nothing. */
 export async function diagnose(sampleToken: string | undefined): Promise<readonly Finding[]> {
   // Before any connection is opened, so that loading does not use up its timeout. The log's check reports a failure.
-  await run("Event log", LOG_SETTINGS, (config) => loadEventLogLibraries(config).then(() => []));
+  await run("Event log", ["kafka"], (config) => loadEventLogLibraries(config).then(() => []));
   const findings = await Promise.all([
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
@@ -32,7 +27,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     run("Event store", ["database", "opensearch"], checkStore),
     run("Webhooks", ["database", "webhooks"], checkWebhooks),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
-    run("Event log", LOG_DIAGNOSIS_SETTINGS, async (config) => diagnoseEventLog(config, await findUsedLog())),
+    run("Event log", [], async () => diagnoseEventLog(await findUsedLog())),
     run("API keys", ["database", "tenants"], (config) => checkApiKeys(config, sampleToken)),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),
