@@ -6,7 +6,7 @@ import { DELIVER_SETTINGS, tortureDelivery } from "../test/faults/deliver.ts";
 import { type KillOptions } from "../test/faults/kills.ts";
 import { OPENSEARCH_PARTS, tortureOpenSearch } from "../test/faults/opensearch.ts";
 import { OUTBOX_PARTS, tortureOutbox } from "../test/faults/outbox.ts";
-import { type Part, startPlatform } from "../test/faults/platform.ts";
+import { type Part, type PlatformOptions, startPlatform } from "../test/faults/platform.ts";
 import { torture, type TortureOptions } from "../test/faults/torture.ts";
 import { tortureTenant } from "./noisy-tenant/run.ts";
 
@@ -14,8 +14,9 @@ import { tortureTenant } from "./noisy-tenant/run.ts";
 // was lost, duplicated, altered or invented, a poison record was not dead-lettered, an offset is unaccounted for, or a
 // tail or webhook missed or reordered an event. For `outbox`, --events counts transactions. `tenant` kills nothing: it exits
 // with 1 if a noisy tenant costs its neighbour too much, and its --events are the deliveries that wait for that tenant.
+// With --no-kafka, the event log is in PostgreSQL, and there are two servers and two workers.
 
-interface Options extends KillOptions<Part> {
+interface Options extends KillOptions<Part>, Pick<PlatformOptions, "eventLog"> {
   readonly events: number;
   /** How long `tenant` measures each of its periods. */
   readonly seconds: number;
@@ -50,7 +51,7 @@ const TORTURES: Readonly<Record<string, Torture>> = {
     kills: 50,
     parts: ["worker", "broker", "PostgreSQL"],
     async run(options) {
-      await using platform = await startPlatform({ env: DELIVER_SETTINGS });
+      await using platform = await startPlatform({ eventLog: options.eventLog, env: DELIVER_SETTINGS });
       return await tortureDelivery(platform, { ...options, customers: 2_000 });
     },
   },
@@ -83,21 +84,39 @@ async function tortureLog(
   return report;
 }
 
-const { positionals, values } = parseArgs({
+/** The parts to kill instead, on a platform without Kafka. */
+function withoutKafka(parts: readonly Part[]): readonly Part[] {
+  const instead: Partial<Record<Part, readonly Part[]>> = {
+    broker: ["PostgreSQL"],
+    server: ["server", "second server"],
+    worker: ["worker", "second worker"],
+  };
+  return [...new Set(parts.flatMap((part) => instead[part] ?? part))];
+}
+
+const {
+  positionals,
+  values: { "no-kafka": noKafka = false, ...values },
+} = parseArgs({
   allowPositionals: true,
   options: {
     events: { type: "string" },
     kills: { type: "string" },
     seed: { type: "string" },
     seconds: { type: "string" },
+    "no-kafka": { type: "boolean" },
   },
 });
 const [name = ""] = positionals;
 const chosen = Object.hasOwn(TORTURES, name) ? TORTURES[name] : undefined;
 if (chosen === undefined || !Object.values(values).every((value) => /^\d+$/.test(value))) {
   process.stderr.write(
-    `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N] [--seconds N]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
+    `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N] [--seconds N] [--no-kafka]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
   );
+  process.exit(2);
+}
+if (noKafka && (name === "opensearch" || name === "tenant")) {
+  process.stderr.write(`The run ${name} needs Kafka.\n`);
   process.exit(2);
 }
 const seed = Number(values.seed ?? randomInt(2 ** 31));
@@ -107,7 +126,8 @@ const began = Date.now();
 const { isWell, ...result } = await chosen.run({
   events: Number(values.events ?? chosen.events),
   kills: Number(values.kills ?? chosen.kills),
-  parts: chosen.parts,
+  parts: noKafka ? withoutKafka(chosen.parts) : chosen.parts,
+  eventLog: noKafka ? "postgres" : "kafka",
   seconds: Number(values.seconds ?? 120),
   seed,
   say,

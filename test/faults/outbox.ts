@@ -3,14 +3,14 @@ import type pg from "pg";
 
 import { createRandom } from "../server/fuzz/random.ts";
 import { createKiller, type KillOptions, pause, runTogether, watchProgress } from "./kills.ts";
-import { type Part, type Platform, startPlatform } from "./platform.ts";
+import { type Part, type Platform, type PlatformOptions, startPlatform } from "./platform.ts";
 import { openPool, queryOnce } from "./query.ts";
 import { untilStored } from "./torture.ts";
 
 /** The parts between an application's commit and the stored event. */
 export const OUTBOX_PARTS: readonly Part[] = ["worker", "broker", "application PostgreSQL", "PostgreSQL"];
 
-export interface OutboxOptions extends KillOptions<Part> {
+export interface OutboxOptions extends KillOptions<Part>, Pick<PlatformOptions, "eventLog"> {
   /** The number of transactions. Each inserts one order and records one event. */
   readonly events: number;
 }
@@ -38,7 +38,11 @@ const MAX_EXAMPLES = 20;
 
 /** Records events in business transactions while parts are killed, then compares stored events with committed rows. */
 export async function tortureOutbox(options: OutboxOptions): Promise<OutboxResult> {
-  await using platform = await startPlatform({ outbox: true, env: { WEIR_OUTBOX_RETRY_DELAY: "50ms" } });
+  await using platform = await startPlatform({
+    eventLog: options.eventLog,
+    outbox: true,
+    env: { WEIR_OUTBOX_RETRY_DELAY: "50ms" },
+  });
   await using pool = openPool(platform.applicationUrl, WRITERS + 1);
   await pool.query("create table orders (id integer primary key, note text not null)");
   const failed = new AbortController();

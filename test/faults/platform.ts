@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SignJWT } from "jose";
 import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
+import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { describeExit, untilReady, type Child } from "../../dev/process/child.ts";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
 import { startKafka } from "../../dev/broker/kafka.ts";
@@ -15,6 +16,7 @@ import { postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { environment } from "../dev/launcher.ts";
 import { startLocalOpenSearch } from "../support/local-services.ts";
 import { type SCRIPTS, startProcess } from "../support/process.ts";
+import { startBalancer } from "./balancer.ts";
 import { queryOnce } from "./query.ts";
 
 /** The parts that every platform has. */
@@ -23,7 +25,7 @@ export const PARTS = ["server", "worker", "broker", "PostgreSQL"] as const;
 export const NODES = ["OpenSearch 1", "OpenSearch 2", "OpenSearch 3"] as const;
 /** A part that can be killed. */
 export type Part = OwnPart | (typeof NODES)[number];
-type OwnPart = (typeof PARTS)[number] | "second worker" | "application PostgreSQL";
+type OwnPart = (typeof PARTS)[number] | "second server" | "second worker" | "application PostgreSQL";
 
 /** A dedicated Weir. Its broker, PostgreSQL, server and worker are processes that can be killed and restarted. */
 export interface Platform extends AsyncDisposable {
@@ -33,7 +35,7 @@ export interface Platform extends AsyncDisposable {
   readonly applicationUrl: string;
   /** The URLs of the OpenSearch nodes, which run only with the `opensearch` option. */
   readonly nodeUrls: readonly string[];
-  /** `host:port` of the broker. */
+  /** `host:port` of the broker. Empty if the event log is in PostgreSQL. */
   readonly brokers: string;
   readonly token: string;
   /** Kills a part with SIGKILL, like a machine failure, and restarts it. Resolves once it is serving. */
@@ -52,6 +54,8 @@ export interface PlatformOptions {
   /** Whether to store events in an OpenSearch cluster of three nodes, with a shard for each and one replica. */
   readonly opensearch?: boolean;
   readonly secondWorker?: boolean;
+  /** With "postgres" there is no broker, but two servers behind `baseUrl`, and two workers. Default "kafka". */
+  readonly eventLog?: EventLogKind | undefined;
   /** Additional settings for each PostgreSQL. */
   readonly postgresSettings?: Readonly<Record<string, string>>;
 }
@@ -76,10 +80,11 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     await freePort(),
     await freePort(),
   ];
-  const cache = cacheFolder();
+  const hasKafka = options.eventLog !== "postgres";
+  const secondServerPort = await freePort();
+  const front = hasKafka ? port : stack.use(await startBalancer([port, secondServerPort])).port;
   const password = randomBytes(16).toString("hex");
   const secret = randomBytes(32).toString("hex");
-  const jars = await fetchKafkaJars(cache, { say: () => {} });
   const binaries = await postgresBinaries(user, join(tmpdir(), "weir-postgresql"));
   const databaseUrl = postgresUrl(postgresPort, password, "postgres");
   const applicationUrl = postgresUrl(applicationPort, password, "postgres");
@@ -88,7 +93,7 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     WEIR_KAFKA_CLIENT: process.env["WEIR_KAFKA_CLIENT"] ?? "",
     WEIR_PORT: String(port),
     WEIR_WORKERS_PORT: String(workersPort),
-    WEIR_KAFKA_BROKERS: `127.0.0.1:${kafkaPort}`,
+    WEIR_KAFKA_BROKERS: hasKafka ? `127.0.0.1:${kafkaPort}` : "",
     WEIR_DATABASE_URL: databaseUrl,
     WEIR_JWT_ALGORITHM: "HS256",
     WEIR_JWT_SECRET: secret,
@@ -122,8 +127,21 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     worker: async () => served(await node("worker", "workers", workerEnv), workersPort),
     "second worker": async () =>
       served(await node("second-worker", "workers", { WEIR_WORKERS_PORT: String(secondPort) }), secondPort),
-    broker: () =>
-      startKafka({ jars, dataDir: join(folder, "kafka"), logDir: folder, port: kafkaPort, controllerPort }),
+    "second server": async () =>
+      served(
+        await node("second-server", "server", { WEIR_PORT: String(secondServerPort) }),
+        secondServerPort,
+      ),
+    async broker() {
+      const jars = await fetchKafkaJars(cacheFolder(), { say: () => {} });
+      return startKafka({
+        jars,
+        dataDir: join(folder, "kafka"),
+        logDir: folder,
+        port: kafkaPort,
+        controllerPort,
+      });
+    },
     PostgreSQL: () => postgres("postgres", postgresPort),
     "application PostgreSQL": () => postgres("application", applicationPort),
   };
@@ -133,11 +151,11 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     running.set(part, await start[part]());
   };
   const stopAll = async (): Promise<void> => {
-    for (const part of ["second worker", ...PARTS, "application PostgreSQL"] as const)
+    for (const part of ["second server", "second worker", ...PARTS, "application PostgreSQL"] as const)
       await running.get(part)?.stop();
   };
   stack.defer(stopAll);
-  await Promise.all([begin("broker"), begin("PostgreSQL")]);
+  await Promise.all([hasKafka && begin("broker"), begin("PostgreSQL")]);
   if (options.outbox === true) {
     await begin("application PostgreSQL");
     await queryOnce(applicationUrl, OUTBOX_INSTALL_SQL);
@@ -146,11 +164,12 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
   const exit = await setup.exited;
   if (exit.code !== 0) throw new Error(describeExit(setup));
   await Promise.all([begin("server"), begin("worker")]);
-  if (options.secondWorker === true) await begin("second worker");
+  if (options.secondWorker === true || !hasKafka) await begin("second worker");
+  if (!hasKafka) await begin("second server");
 
   const owned = stack.move();
   return {
-    baseUrl: `http://127.0.0.1:${port}`,
+    baseUrl: `http://127.0.0.1:${front}`,
     databaseUrl,
     applicationUrl,
     nodeUrls,

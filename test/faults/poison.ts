@@ -2,14 +2,15 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { type OutgoingRecord, type RecordHeader } from "#event-log/log.ts";
+import { topicsOf } from "#event-log/topics.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
-import { kafkaClient } from "../support/kafka-client.ts";
+import { type LogAddress, openLogOf, readLog } from "../support/event-log.ts";
 import { silentLogger } from "../support/logger.ts";
-import { readTopic } from "../support/topic.ts";
 
 /** The outcome of the poison records. Each list has at most 20 entries. */
 export interface PoisonVerdict {
-  /** The poison records that Kafka acknowledged. */
+  /** The poison records that the log acknowledged. */
   readonly acknowledged: number;
   /** Rows in the dead-letter index. There are more than acknowledged records if a retry wrote a record twice. */
   readonly rows: number;
@@ -23,7 +24,7 @@ export interface PoisonVerdict {
   readonly invented: readonly string[];
 }
 
-/** Writes poison records directly to Kafka, bypassing ingest, as another producer could. */
+/** Writes poison records directly to the log, bypassing ingest, as another producer could. */
 export interface Poison {
   /** Writes the records in order, each once `isDue` allows it, and retries until it is acknowledged. */
   send(isDue: (index: number) => boolean, giveUp: number): Promise<void>;
@@ -33,27 +34,20 @@ export interface Poison {
 
 const GROUP = "weir.persist.v1";
 const PARTITIONS = 12;
-const DEAD_LETTERS = "weir.events.v1.dlq";
 const MAX_LISTED = 20;
 
-/** Prepares this many poison records for the topic. */
-export function createPoison(records: number, brokers: string, topic: string): Poison {
-  const connection = {
-    brokers: [brokers],
-    clientId: "weir-faults-poison",
-    tls: undefined,
-    sasl: undefined,
-    connectTimeoutMs: 5_000,
-    requestTimeoutMs: 10_000,
-  };
+/** Prepares this many poison records for the events topic. */
+export function createPoison(records: number, address: LogAddress): Poison {
+  const [{ name: topic }, { name: letterTopic }] = topicsOf(
+    loadConfig(["kafka", "topics"], { WEIR_KAFKA_BROKERS: address.brokers }),
+  );
   /** The position of each record, formatted as its dead letter's id. */
   const positions = new Map<number, string>();
   return {
     async send(isDue, giveUp) {
-      await using producer = kafkaClient.createProducer({
-        connection,
+      await using eventLog = await openLogOf(address);
+      await using producer = eventLog.createProducer({
         topics: [{ name: topic, maxMessageBytes: 2_097_152 }],
-        log: silentLogger,
         telemetry: createTelemetry(silentLogger),
       });
       for (let index = 0; index < records; index++) {
@@ -74,7 +68,7 @@ export function createPoison(records: number, brokers: string, topic: string): P
     },
     async compare(databaseUrl) {
       const rows = await deadLetterRows(databaseUrl);
-      const letters = new Set((await readTopic(brokers, DEAD_LETTERS)).map(({ key }) => String(key)));
+      const letters = new Set((await readLog(address, letterTopic)).map(({ key }) => String(key)));
       const invented = [...rows].filter(([, preview]) => !preview.startsWith(MARK)).map(([name]) => name);
       invented.push(...[...letters].filter((name) => !rows.has(name)));
       return {

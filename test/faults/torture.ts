@@ -4,18 +4,15 @@ import pg from "pg";
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { type CloudEvent, cloudEvent, createWeirClient, type WeirClient } from "../../sdk/index.ts";
 import { createRandom } from "../server/fuzz/random.ts";
-import { kafkaClient } from "../support/kafka-client.ts";
-import { silentLogger } from "../support/logger.ts";
+import { openLogOf } from "../support/event-log.ts";
 import { createKiller, type KillOptions, runTogether } from "./kills.ts";
 import { createLedger, type Ledger, nameOf, rowsOf, type Verdict } from "./ledger.ts";
-import { startPlatform, type Part, type Platform } from "./platform.ts";
+import { startPlatform, type Part, type Platform, type PlatformOptions } from "./platform.ts";
 import { createPoison, type PoisonVerdict } from "./poison.ts";
 import { openTails, openWriter, type TailsVerdict } from "./tails.ts";
 
-const EVENTS_TOPIC = "weir.events.v1";
-
 /** The options of a fault-injection run. */
-export interface TortureOptions extends KillOptions<Part> {
+export interface TortureOptions extends KillOptions<Part>, Pick<PlatformOptions, "eventLog"> {
   /** How many events are sent. */
   readonly events: number;
   /** How many poison records are written among them. */
@@ -60,7 +57,7 @@ export type Audit = Readonly<Record<(typeof AUDIT_COUNTS)[number], number>>;
  * workers have stored everything, and compares.
  */
 export async function torture(options: TortureOptions): Promise<TortureResult> {
-  await using platform = await startPlatform();
+  await using platform = await startPlatform({ eventLog: options.eventLog });
   const ledger = createLedger(options.events);
   const weir = createWeirClient({ baseUrl: platform.baseUrl, token: platform.token, timeoutMs: 15_000 });
   const giveUp = Date.now() + 60_000 + options.kills * 30_000 + options.events * 5;
@@ -71,7 +68,7 @@ export async function torture(options: TortureOptions): Promise<TortureResult> {
   await using _writer = options.openWriter ? await openWriter(platform.databaseUrl) : undefined;
 
   const started = Date.now();
-  const poison = createPoison(options.poison, platform.brokers, EVENTS_TOPIC);
+  const poison = createPoison(options.poison, platform);
   const isDue = (index: number): boolean =>
     ledger.acknowledgedCount >= Math.floor((index / options.poison) * options.events);
   const sending = options.senders === "publisher" ? publishAll(run) : callAll(run, options.senders);
@@ -175,26 +172,17 @@ async function publishAll(run: Run): Promise<undefined> {
 
 /** Waits until every partition's checkpoint has reached its log end offset. */
 export async function untilStored({ databaseUrl, brokers }: Platform, giveUp: number): Promise<void> {
-  await using admin = kafkaClient.createAdmin({
-    connection: {
-      brokers: [brokers],
-      clientId: "weir-faults",
-      tls: undefined,
-      sasl: undefined,
-      connectTimeoutMs: 5_000,
-      requestTimeoutMs: 10_000,
-    },
-    log: silentLogger,
-  });
+  await using eventLog = await openLogOf({ databaseUrl, brokers });
+  const [{ name: topic }] = eventLog.topics;
   const client = new pg.Client({ connectionString: databaseUrl });
   await client.connect();
   try {
     for (;;) {
       // A broker that was just restarted may not respond yet.
-      const log = await admin.logRanges(EVENTS_TOPIC).catch(() => undefined);
+      const log = await eventLog.admin.logRanges(topic).catch(() => undefined);
       const { rows } = await client.query<{ partition: number; next_offset: string | null }>(
         "select partition, next_offset from consumer.checkpoint where topic = $1",
-        [EVENTS_TOPIC],
+        [topic],
       );
       const next = new Map(rows.map((row) => [row.partition, BigInt(row.next_offset ?? -1)]));
       const behind = [...(log ?? [])].filter(
