@@ -5,7 +5,7 @@ import { openPostgresLog } from "#event-log/postgres/index.ts";
 import { topicTable } from "#event-log/topics.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { loadConfig } from "#runtime/config.ts";
-import { silentLogger } from "#runtime/log.ts";
+import { type Logger, silentLogger } from "#runtime/log.ts";
 import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -17,9 +17,13 @@ export interface PostgresLogHarness extends LogHarness, AsyncDisposable {
 }
 
 /** Opens the log in the database at `url`. */
-export function openLogAt(url: string, topics: Partial<TopicsConfig> = {}): EventLog {
+export function openLogAt(
+  url: string,
+  topics: Partial<TopicsConfig> = {},
+  log: Logger = silentLogger,
+): EventLog {
   const config = loadConfig(["database", "topics"], { WEIR_DATABASE_URL: url });
-  return openPostgresLog(config, topicTable({ ...config.topics, ...topics }), silentLogger);
+  return openPostgresLog(config, topicTable({ ...config.topics, ...topics }), log);
 }
 
 /** Opens a harness. Its topics go with the database. */

@@ -45,6 +45,8 @@ export interface Weir extends AsyncDisposable {
   /** The events topic, with three partitions. */
   readonly topic: string;
   readonly deadLetterTopic: string;
+  /** The consumer group that stores events. */
+  readonly group: string;
   readonly server: Child;
   /** Starts another worker process, which is stopped with the rest. `env` overrides the suite's settings, and `root` its checkout. */
   startWorker(env?: Readonly<Record<string, string>>, root?: string): Promise<Child>;
@@ -145,6 +147,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     databaseUrl,
     topic,
     deadLetterTopic,
+    group: env.WEIR_PERSIST_GROUP,
     get server() {
       return server;
     },

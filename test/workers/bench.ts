@@ -3,25 +3,27 @@ import { randomUUID } from "node:crypto";
 import { type AcceptedEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
-import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 import { type OutgoingRecord } from "#event-log/log.ts";
 import { encodeRecord } from "#event-log/record.ts";
-import { topicTable } from "#event-log/topics.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
-import { loadConfig } from "#runtime/config.ts";
+import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createPersistRole } from "../../workers/persist/role.ts";
 import { createPersist, type Persist, type PersistOptions } from "../../workers/persist/persist.ts";
 import { type Role } from "../../workers/role.ts";
-import { type Broker, createRecordingLogger, type RecordingLogger, openBroker } from "../kafka/broker.ts";
+import { uniqueName } from "../event-log/harness.ts";
+import { type Broker, createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
-import { kafkaClient } from "../support/kafka-client.ts";
+import { defaultEventLog } from "../support/event-log.ts";
+import { type BenchLog, MAX_BYTES, openKafkaBenchLog, openPostgresBenchLog } from "./bench-log.ts";
 
 /** The topics, the group and the database of one test. */
 export interface Bench extends AsyncDisposable {
+  readonly log: BenchLog;
+  /** Throws if the log is in PostgreSQL. */
   readonly broker: Broker;
   readonly databaseUrl: string;
   readonly db: Database;
@@ -35,11 +37,11 @@ export interface Bench extends AsyncDisposable {
   work(options?: WorkOptions): Worker;
   /** The next offset in the group's checkpoint. */
   checkpoint(partition: number): Promise<bigint | undefined>;
-  /** Kafka's committed offset of a partition. */
+  /** The committed offset of a partition. */
   committed(partition: number): Promise<bigint | undefined>;
-  /** Sets Kafka's committed offsets, by partition. The group must have no members. */
+  /** Sets the committed offsets, by partition. The group must have no members. */
   commit(offsets: Readonly<Record<number, number>>): Promise<void>;
-  /** Deletes the group and its offsets from Kafka. It must have no members. */
+  /** Deletes the group and its offsets from the log. It must have no members. */
   forgetGroup(): Promise<void>;
   /** The number of stored events. */
   rows(): Promise<number>;
@@ -68,39 +70,30 @@ export interface Worker extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-/** Only used for Weir's message size limits. */
-const [EVENTS, DEAD_LETTERS] = topicTable(loadConfig(["topics"], {}).topics);
-
 /** Sets up one test on the shared services. `postgres` is the superuser URL of another server to use instead. */
-export async function openBench(partitions = 1, postgres?: string): Promise<Bench> {
+export async function openBench(
+  partitions = 1,
+  postgres?: string,
+  kind: EventLogKind = defaultEventLog(),
+): Promise<Bench> {
   await using stack = new AsyncDisposableStack();
-  const broker = stack.use(await openBroker());
   const database = stack.use(await createTestDatabase(postgres));
   const db = stack.use(openDatabase(database.url));
-  const events = await broker.topic(partitions, { "max.message.bytes": String(EVENTS.maxMessageBytes) });
-  const deadLetters = await broker.topic(1, {
-    "cleanup.policy": "compact,delete",
-    // Tests publish records with old timestamps, which the broker must not delete.
-    "retention.ms": "-1",
-    "max.message.bytes": String(DEAD_LETTERS.maxMessageBytes),
-  });
-  const group = broker.name("persist");
-  const kafka = new kafkajs.Kafka({
-    brokers: [...broker.connection.brokers],
-    logLevel: kafkajs.logLevel.NOTHING,
-  });
-  const admin = kafka.admin();
-  await admin.connect();
-  stack.defer(() => admin.disconnect());
-  const { connection, log, telemetry } = broker;
-  const topics = [events, deadLetters].map((name) => ({ name, maxMessageBytes: EVENTS.maxMessageBytes }));
-  const producer = stack.use(
-    kafkaClient.createProducer({ connection, topics, log, telemetry, queueRecords: 100_000 }),
+  const log = stack.use(
+    await (kind === "kafka" ? openKafkaBenchLog(partitions) : openPostgresBenchLog(partitions, database.url)),
   );
+  const { events, deadLetters, eventLog, telemetry } = log;
+  const group = uniqueName("persist");
+  const topics = [events, deadLetters].map((name) => ({ name, maxMessageBytes: MAX_BYTES.events }));
+  const producer = stack.use(eventLog.createProducer({ topics, telemetry, queueRecords: 100_000 }));
 
   const owned = stack.move();
   return {
-    broker,
+    log,
+    get broker() {
+      if (log.broker === undefined) throw new Error("This test needs Kafka.");
+      return log.broker;
+    },
     databaseUrl: database.url,
     db,
     events,
@@ -112,8 +105,7 @@ export async function openBench(partitions = 1, postgres?: string): Promise<Benc
       const failed = results.find(({ outcome }) => outcome !== "acknowledged");
       if (failed !== undefined) throw new Error(`not published: ${JSON.stringify(failed)}`);
     },
-    work: (options) =>
-      startWorker({ broker, databaseUrl: database.url, events, deadLetters, group }, options),
+    work: (options) => startWorker({ log, databaseUrl: database.url, events, deadLetters, group }, options),
     async checkpoint(partition) {
       const { rows } = await db.pool.query<{ next_offset: string | null }>(
         "select next_offset from consumer.checkpoint where group_id = $1 and topic = $2 and partition = $3",
@@ -122,19 +114,15 @@ export async function openBench(partitions = 1, postgres?: string): Promise<Benc
       const next = rows[0]?.next_offset;
       return next == null ? undefined : BigInt(next);
     },
-    committed: async (partition) => (await broker.admin.committedOffsets(group, events)).get(partition),
-    commit: (offsets) =>
-      admin.setOffsets({
-        groupId: group,
-        topic: events,
-        partitions: Object.entries(offsets).map(([partition, offset]) => ({
-          partition: Number(partition),
-          offset: String(offset),
-        })),
-      }),
-    async forgetGroup() {
-      await admin.deleteGroups([group]);
+    committed: async (partition) => (await eventLog.admin.committedOffsets(group, events)).get(partition),
+    async commit(offsets) {
+      const moved = new Map(
+        Object.entries(offsets).map(([partition, offset]) => [Number(partition), BigInt(offset)]),
+      );
+      if (!(await eventLog.admin.moveOffsets(group, events, moved)))
+        throw new Error("The group has members.");
     },
+    forgetGroup: () => log.forgetGroup(group),
     async rows() {
       const { rows } = await db.pool.query<{ count: number }>(
         "select count(*)::int as count from events.event",
@@ -146,16 +134,16 @@ export async function openBench(partitions = 1, postgres?: string): Promise<Benc
 }
 
 function startWorker(
-  bench: Pick<Bench, "broker" | "databaseUrl" | "events" | "deadLetters" | "group">,
+  bench: Pick<Bench, "log" | "databaseUrl" | "events" | "deadLetters" | "group">,
   options: WorkOptions = {},
 ): Worker {
-  const { broker, events, group } = bench;
+  const { events, group } = bench;
   const {
     databaseUrl = bench.databaseUrl,
     deadLetters = bench.deadLetters,
     wrap = (persist) => persist,
   } = options;
-  const { connection, admin } = broker;
+  const { admin } = bench.log.eventLog;
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const db = openDatabase(databaseUrl, {
@@ -163,10 +151,9 @@ function startWorker(
     statementTimeoutMs: options.statementTimeoutMs ?? 30_000,
   });
   const letters = { name: deadLetters, partitions: 1 };
-  const producer = kafkaClient.createProducer({
-    connection,
-    topics: [{ ...letters, maxMessageBytes: DEAD_LETTERS.maxMessageBytes }],
-    log,
+  const clients = bench.log.openClients(databaseUrl, log);
+  const producer = clients.createProducer({
+    topics: [{ ...letters, maxMessageBytes: MAX_BYTES.deadLetters }],
     telemetry,
     publishTimeoutMs: options.publishTimeoutMs ?? 20_000,
   });
@@ -180,12 +167,11 @@ function startWorker(
     log,
   };
   const persist = wrap(createPersist(parts));
-  const topic = { name: events, maxMessageBytes: EVENTS.maxMessageBytes };
+  const topic = { name: events, maxMessageBytes: MAX_BYTES.events };
   const role = createPersistRole({
     db,
     worker: parts.owner,
-    createConsumer: () =>
-      kafkaClient.createConsumer({ connection, group, topic, handler: persist, batchWaitMs: 50, log }),
+    createConsumer: () => clients.createConsumer({ group, topic, handler: persist, batchWaitMs: 50 }),
     persist,
     group,
     topic: events,
@@ -200,7 +186,7 @@ function startWorker(
     stopping.abort();
     await running;
     await producer.close(1_000);
-    await db[Symbol.asyncDispose]();
+    await Promise.all([db[Symbol.asyncDispose](), clients[Symbol.asyncDispose]()]);
   }
   return {
     role,

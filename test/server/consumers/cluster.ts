@@ -31,9 +31,11 @@ export async function openCluster(...on: Parameters<typeof openBench>): Promise<
           databaseUrl: bench.databaseUrl,
           ...options,
           env: {
-            WEIR_TOPIC_EVENTS: bench.events,
+            ...(bench.log.broker && {
+              WEIR_TOPIC_EVENTS: bench.events,
+              WEIR_TOPIC_DEAD_LETTERS: bench.deadLetters,
+            }),
             WEIR_TOPIC_EVENTS_PARTITIONS: String(bench.partitions),
-            WEIR_TOPIC_DEAD_LETTERS: bench.deadLetters,
             WEIR_PERSIST_GROUP: bench.group,
             ...options.env,
           },

@@ -311,8 +311,8 @@ describe("a restart", () => {
   test("waits for a foreign member and names it; a second restart is rejected, and a stop abandons the first", async () => {
     const { name, bench } = cluster;
     const { generation } = await get();
-    await using foreignMember = consume(bench.broker, bench.events, {}, { group: bench.group });
-    await expect.poll(async () => (await get()).strangers, soon).toEqual(["weir-test (127.0.0.1)"]);
+    await using foreignMember = consume(bench.log, bench.events, {}, { group: bench.group });
+    await expect.poll(async () => (await get()).strangers, soon).toEqual([bench.log.memberName]);
     const target: RestartTarget = { case: "earliest", value: {} };
     const calls = await Promise.allSettled(
       [clients, bob].map(({ consumers }) => consumers.restartConsumer({ name, target, dryRun: false })),
@@ -360,7 +360,7 @@ test("checkpoints can be cleared only for a stopped group, which resumes at Kafk
   expect((await get()).partitions[0]!.stored).toBe(19n);
   // Simulate another consumer advancing the group's offset past a record that is not stored.
   await cluster.publish(0, 1);
-  await bench.broker.admin.moveOffsets(bench.group, bench.events, new Map([[0, 20n]]));
+  await bench.log.eventLog.admin.moveOffsets(bench.group, bench.events, new Map([[0, 20n]]));
   for (const dryRun of [true, false])
     expect(await rejectionOf(clear(dryRun))).toMatchObject({
       code: Code.FailedPrecondition,
@@ -368,7 +368,7 @@ test("checkpoints can be cleared only for a stopped group, which resumes at Kafk
       message: expect.stringContaining("is stored up to 19, but the committed offset is 20") as string,
     });
   expect((await get()).partitions[0]!.stored).toBe(19n);
-  await bench.broker.admin.moveOffsets(bench.group, bench.events, new Map([[0, 19n]]));
+  await bench.log.eventLog.admin.moveOffsets(bench.group, bench.events, new Map([[0, 19n]]));
   expect((await clear(false)).cleared).toEqual(plan.cleared);
   const [first] = (await get()).partitions;
   expect([first!.stored, first!.committed]).toEqual([undefined, 19n]);
@@ -385,7 +385,7 @@ test("checkpoints can be cleared only for a stopped group, which resumes at Kafk
 test("a recreated topic can be restarted from its log start, but not from the old checkpoints", async () => {
   const { name, bench } = cluster;
   await clients.consumers.stopConsumer({ name, wait });
-  await bench.broker.recreateTopic(bench.events, 3);
+  await bench.log.recreateTopic(bench.events, 3);
   await cluster.publish(0, 2);
   await clients.consumers.startConsumer({ name });
   await expect.poll(async () => (await get()).observedState, soon).toBe(ConsumerState.FAILED);

@@ -5,25 +5,22 @@ import { afterAll, beforeAll, expect, vi } from "vitest";
 import { type OutgoingRecord } from "#event-log/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { brokerConnection, createRecordingLogger } from "../../kafka/broker.ts";
 import { type OwnBroker, startOwnBroker } from "../../kafka/own-broker.ts";
-import { kafkaClient } from "../../support/kafka-client.ts";
-import { readTopic } from "../../support/topic.ts";
+import { type LogAddress, openLogOf, readLog } from "../../support/event-log.ts";
+import { silentLogger } from "../../support/logger.ts";
 import { startWeir, type Weir, type WeirOptions } from "../../support/weir.ts";
 import { type Clients, createClients } from "../clients.ts";
 
 /** Publishes raw records in order, as another producer might, and returns their offsets. */
 export async function publish(
-  weir: Pick<Weir, "brokers" | "topic">,
+  weir: LogAddress & Pick<Weir, "topic">,
   records: readonly Partial<OutgoingRecord>[],
   topic: string = weir.topic,
 ): Promise<readonly bigint[]> {
-  const log = createRecordingLogger();
-  await using telemetry = createTelemetry(log);
-  await using producer = kafkaClient.createProducer({
-    connection: brokerConnection(weir.brokers),
+  await using telemetry = createTelemetry(silentLogger);
+  await using eventLog = await openLogOf(weir);
+  await using producer = eventLog.createProducer({
     topics: [{ name: topic, maxMessageBytes: 2_097_152 }],
-    log,
     telemetry,
   });
   const whole = records.map((record): OutgoingRecord => ({
@@ -162,7 +159,6 @@ export function usePoisoned(options: () => WeirOptions = () => ({})): Poisoned {
     clients = createClients(weir.baseUrl, await weir.token());
   });
   afterAll(() => weir[Symbol.asyncDispose]());
-  const own = (): string => weir.topic.replace("test.events.", "test.persist.");
   return {
     get weir() {
       return weir;
@@ -171,9 +167,9 @@ export function usePoisoned(options: () => WeirOptions = () => ({})): Poisoned {
       return clients;
     },
     get group() {
-      return own();
+      return weir.group;
     },
-    nameOf(offset, partition = 0, topic = weir.topic, group = own()) {
+    nameOf(offset, partition = 0, topic = weir.topic, group = weir.group) {
       return `deadLetters/${group}:${topic}:${partition}:${offset}`;
     },
     async untilListed(count) {
@@ -186,9 +182,9 @@ export function usePoisoned(options: () => WeirOptions = () => ({})): Poisoned {
       );
     },
     async logEnd() {
-      return (await readTopic(weir.brokers, weir.topic)).length;
+      return (await readLog(weir, weir.topic)).length;
     },
-    async insertLetter({ offset, letterOffset, topic = weir.topic, group = own(), attempt = 0 }) {
+    async insertLetter({ offset, letterOffset, topic = weir.topic, group = weir.group, attempt = 0 }) {
       await sql(
         weir,
         `insert into consumer.dead_letter (time, record_time, "offset", partition, attempt, group_id, topic, letter_topic,

@@ -8,7 +8,7 @@ import { RedriveState, ReplayAction, ReplayOutcome } from "#gen/weir/admin/v1/de
 import { type RecordHeader } from "#event-log/log.ts";
 
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
-import { readTopic } from "../../support/topic.ts";
+import { readLog } from "../../support/event-log.ts";
 import { rejectionOf } from "../clients.ts";
 import { POISON, publish, publishPoison, sql, usePoisoned } from "./poison.ts";
 
@@ -164,7 +164,7 @@ describe("a replay", () => {
     ]);
     expect(await suite.logEnd()).toBe(end);
 
-    const records = await readTopic(suite.weir.brokers, suite.weir.topic);
+    const records = await readLog(suite.weir, suite.weir.topic);
     const last = records.filter(({ headers }) =>
       headers.some(([name, value]) => name === "weir-replay-attempt" && String(value) === "3"),
     );
@@ -217,7 +217,7 @@ describe("a replay", () => {
       )
       .toBe(RedriveState.COMPLETED);
     await suite.untilListed(before + 80);
-    const records = await readTopic(suite.weir.brokers, suite.weir.topic);
+    const records = await readLog(suite.weir, suite.weir.topic);
     const names = new Set(plan.map(({ name }) => name));
     const replays = records.flatMap(({ headers: all }) =>
       all.filter(([name, value]) => name === "weir-replay-of" && names.has(Buffer.from(value!).toString())),

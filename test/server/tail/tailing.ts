@@ -103,8 +103,8 @@ export function createStore(suite: () => { readonly weir: Weir; readonly db: Dat
 }
 
 /** The persist consumer group of a test Weir. */
-export function groupOf({ topic }: Pick<Weir, "topic">): string {
-  return topic.replace("events", "persist");
+export function groupOf({ group }: Pick<Weir, "group">): string {
+  return group;
 }
 
 async function metricOf({ baseUrl }: Pick<Weir, "baseUrl">, name: string): Promise<number> {

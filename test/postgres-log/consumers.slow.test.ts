@@ -1,0 +1,3 @@
+import { describeOnPostgresLog } from "./reuse.ts";
+
+describeOnPostgresLog("server/consumers/consumers.slow.test.ts");

@@ -1,0 +1,103 @@
+import { afterAll, expect, test } from "vitest";
+
+import { type EventLog } from "#event-log/log.ts";
+import { silentLogger } from "#runtime/log.ts";
+import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+
+import { publishAll, textRecord, uniqueName } from "../event-log/harness.ts";
+import { createTestDatabase } from "../support/database.ts";
+import { openHarness, openLogAt } from "./harness.ts";
+
+const DAY_MS = 86_400_000;
+const database = await createTestDatabase();
+const harness = openHarness(database.url);
+const { admin } = harness.eventLog;
+afterAll(async () => {
+  await harness[Symbol.asyncDispose]();
+  await database[Symbol.asyncDispose]();
+});
+
+async function openLog(topics: Partial<TopicsConfig> = {}): Promise<EventLog> {
+  const names = { events: uniqueName("events"), deadLetters: uniqueName("dlq") };
+  const eventLog = openLogAt(database.url, {
+    ...names,
+    eventsPartitions: 1,
+    deadLettersPartitions: 1,
+    ...topics,
+  });
+  await eventLog.ensureTopics(silentLogger);
+  return eventLog;
+}
+
+/** Appends one batch of one record for each age in days, and makes it that old. */
+async function appendAged(topic: string, ages: readonly number[]): Promise<void> {
+  const topics = [{ name: topic, maxMessageBytes: 1_000 }];
+  await using producer = harness.eventLog.createProducer({ topics, telemetry: harness.telemetry });
+  for (const age of ages) await producer.publish(textRecord(topic, 0, `${age}`));
+  await harness.db.pool.query(
+    `update event_log.batch set appended_at = now() - ($2::int[])[end_offset] * interval '1 day'
+    where partition_id = (select id from event_log.partition where topic = $1)`,
+    [topic, ages],
+  );
+}
+
+async function rangeAfterRetention(eventLog: EventLog, topic: string): Promise<readonly bigint[]> {
+  await eventLog.applyRetention!("group", new AbortController().signal);
+  const { start, end } = (await admin.logRanges(topic)).get(0)!;
+  const { rowCount } = await harness.db.pool.query(
+    "select from event_log.batch join event_log.partition on id = partition_id where topic = $1",
+    [topic],
+  );
+  expect(rowCount).toBe(Number(end - start));
+  return [start, end];
+}
+
+test("expired events are deleted once the group has stored them, and only from the start of the log", async () => {
+  await using eventLog = await openLog();
+  const [{ name: topic }] = eventLog.topics;
+  await appendAged(topic, [...Array<number>(250).fill(8), 6, 8]);
+  await admin.moveOffsets("another", topic, new Map([[0, 252n]]));
+  expect(await rangeAfterRetention(eventLog, topic)).toEqual([0n, 252n]);
+
+  await admin.moveOffsets("group", topic, new Map([[0, 3n]]));
+  expect(await rangeAfterRetention(eventLog, topic)).toEqual([3n, 252n]);
+
+  await admin.moveOffsets("group", topic, new Map([[0, 252n]]));
+  expect(await rangeAfterRetention(eventLog, topic)).toEqual([250n, 252n]);
+});
+
+test("dead letters stay for their own retention, and offsets go on after the last is deleted", async () => {
+  await using eventLog = await openLog();
+  const [, { name: topic }] = eventLog.topics;
+  await appendAged(topic, [31, 29]);
+  expect(await rangeAfterRetention(eventLog, topic)).toEqual([1n, 2n]);
+
+  await harness.db.pool.query("update event_log.topic set retention_ms = 1 where name = $1", [topic]);
+  expect(await rangeAfterRetention(eventLog, topic)).toEqual([2n, 2n]);
+  await publishAll(harness, [textRecord(topic, 0, "next")]);
+  expect(String((await admin.readAt({ topic, partition: 0 }, 2n))?.value)).toBe("next");
+});
+
+test("a topic's retention is raised to the default, and shortened only if the operator sets it", async () => {
+  const events = uniqueName("events");
+  async function daysAfterStartWith(days: number | undefined): Promise<number> {
+    await using _ = await openLog({ events, eventsRetentionMs: days && days * DAY_MS });
+    return (await admin.longestRetention({ name: events, retentionMs: 1 })) / DAY_MS;
+  }
+  const found: number[] = [];
+  for (const days of [10, undefined, 2, undefined]) found.push(await daysAfterStartWith(days));
+  expect(found).toEqual([10, 10, 2, 7]);
+});
+
+test("a time is found among batches whose timestamps are out of order, before and after the earliest are deleted", async () => {
+  const topic = await harness.topic(1);
+  const times = [10, 90, 20, 30, 25, 60, 40, 95, 50];
+  for (const timestamp of times) await publishAll(harness, [{ ...textRecord(topic, 0, "a"), timestamp }]);
+  for (const start of [0, 2]) {
+    await harness.deleteRecords(topic, 0, BigInt(start));
+    for (let time = 5; time <= 100; time += 5) {
+      const first = times.findIndex((each, offset) => offset >= start && each >= time);
+      expect(await admin.offsetAt({ topic, partition: 0 }, time)).toBe(first < 0 ? undefined : BigInt(first));
+    }
+  }
+});
