@@ -34,11 +34,7 @@ export async function deleteExpired(
   signal: AbortSignal,
 ): Promise<void> {
   for (let count = CHUNK; count === CHUNK && !signal.aborted;) {
-    const { rows } = await db.pool.query<{ count: number }>({
-      name: "event-log.delete-expired",
-      text: DELETE_EXPIRED,
-      values: [topic, partition, keepFrom],
-    });
+    const { rows } = await db.pool.query<{ count: number }>(DELETE_EXPIRED, [topic, partition, keepFrom]);
     count = rows[0]?.count ?? 0;
   }
 }

@@ -4,6 +4,9 @@ import pg from "pg";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 
 import { type EventLog, type Producer } from "#event-log/log.ts";
+import { openConnections } from "#event-log/postgres/connections.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
 
 import { findPgDump } from "../deploy/programs.ts";
@@ -174,6 +177,26 @@ test("an append does not wait for the log's reads, and leaves no dead rows for a
   await blocker.end();
   await Promise.all(reads);
   expect(await versionOf()).toEqual(before);
+});
+
+test("an append that was planned while the log was empty does not read the earlier batches", async () => {
+  await using own = await createTestDatabase();
+  await using other = openHarness(own.url);
+  const topic = await other.topic(1);
+  await other.db.pool.query("analyze event_log.batch, event_log.partition");
+  await using connections = openConnections(
+    loadConfig(["database"], { WEIR_DATABASE_URL: own.url }),
+    silentLogger,
+  );
+
+  const entriesRead = await transaction(connections.appends, async (tx) => {
+    const append = "event_log.append($1, 1, n, '{0}', '{1}', '{0}', '{x}')";
+    await tx.query({ text: `select from generate_series(1, 200) as n, ${append}`, values: [topic] });
+    const text = "select pg_stat_get_xact_tuples_returned('event_log.batch_pkey'::regclass)::int as count";
+    return (await tx.query<{ count: number }>({ text })).rows[0]!.count;
+  });
+
+  expect(entriesRead).toBeLessThanOrEqual(400);
 });
 
 test.skipIf(pgDump === undefined)("appends and retention go on while pg_dump runs", async () => {
