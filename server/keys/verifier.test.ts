@@ -56,18 +56,21 @@ async function start(first = LOADED) {
   };
 }
 
-test("a key that another server deletes stops within a minute, also in open calls", async () => {
-  const { load, outcome, open } = await start();
-  const calls = [open("events.write"), open("events.read")];
-  await vi.advanceTimersByTimeAsync(16_000);
-  expect(calls.map(({ aborted }) => aborted)).toEqual([false, false]);
+test.each(["events.write", "events.read"] as const)(
+  "a key that another server deletes stops within a minute, also in an open call for %s",
+  async (access) => {
+    const { load, outcome, open } = await start();
+    const call = open(access);
+    await vi.advanceTimersByTimeAsync(16_000);
+    expect(call.aborted).toBe(false);
 
-  load.mockResolvedValue([]);
-  await vi.advanceTimersByTimeAsync(59_000);
+    load.mockResolvedValue([]);
+    await vi.advanceTimersByTimeAsync(59_000);
 
-  expect(calls.map(({ reason }) => reasonOf(reason as never))).toEqual(["TOKEN_INVALID", "TOKEN_INVALID"]);
-  expect(await outcome("events.write")).toBe("TOKEN_INVALID");
-});
+    expect(reasonOf(call.reason as never)).toBe("TOKEN_INVALID");
+    expect(await outcome(access)).toBe("TOKEN_INVALID");
+  },
+);
 
 test.each([
   ["fails", () => Promise.reject(new Error("The database is down"))],
