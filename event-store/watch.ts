@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Config } from "#runtime/config.ts";
 import { OperatorError, type Service } from "#runtime/service.ts";
@@ -18,7 +19,7 @@ const FIRST_CHECK_RETRY_MS = 1_000;
 const CLUSTER_TIMEOUT_MS = 2_000;
 
 const STRANDED =
-  "This process ran before it could tell. No worker reads the events that it published to Kafka, so send them again.";
+  "This process ran before it could tell. Any events that it accepted are in Kafka, and are not stored unless that becomes the log.";
 
 /** Options for {@link createChoiceWatch}. */
 export interface ChoiceWatchOptions {
@@ -63,13 +64,17 @@ export function createChoiceWatch(
     async run(signal) {
       let unchecked = configured;
       while (!signal.aborted) {
+        let isUnavailable = false;
+        const noteFailure = (error: unknown): undefined =>
+          void (isUnavailable = classify(error) === "unavailable");
         const mismatch =
           describeConflict(log, configured) ??
-          (await findLogMismatch().catch(() => undefined)) ??
+          (await findLogMismatch().catch(noteFailure)) ??
           (await findStoreMismatch().catch(() => undefined));
         if (mismatch !== undefined) throw new OperatorError(mismatch);
         if (unchecked !== undefined && (await checkMarks(db, unchecked))) unchecked = undefined;
-        hasStarted = hasReadLog || startsUnchecked;
+        // Waiting would hide any other failure, such as a missing right, which the roles report.
+        hasStarted ||= startsUnchecked || !isUnavailable;
         if (hasStarted) ready.resolve();
         const delayMs = hasReadLog ? CHECK_INTERVAL_MS : FIRST_CHECK_RETRY_MS;
         await sleep(delayMs, undefined, { signal }).catch(() => undefined);

@@ -7,6 +7,7 @@ import { migrate } from "#event-store/setup.ts";
 import { createChoiceWatch } from "#event-store/watch.ts";
 import { loadConfig } from "#runtime/config.ts";
 
+import { openHarness } from "../postgres-log/harness.ts";
 import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
 import { createDatabaseBefore, createTestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
@@ -79,6 +80,35 @@ test("a change that races the first process on Kafka either fails, or is what th
   }
 });
 
+test("PostgreSQL stays from its first record on, and takes none once Kafka is chosen", async () => {
+  await using own = await open();
+  const { db } = own;
+  await using harness = openHarness(own.url);
+  const topic = await harness.topic(1);
+  const append = async (): Promise<unknown> => {
+    const { eventLog, telemetry } = harness;
+    const producer = eventLog.createProducer({
+      topics: [{ name: topic, maxMessageBytes: 1_000 }],
+      telemetry,
+    });
+    await using _ = { [Symbol.asyncDispose]: () => producer.close(0) };
+    const record = { topic, partition: 0, key: null, value: null, headers: [], timestamp: 0 };
+    const result = producer.publish(record);
+    // A refused record is retried until its time limit.
+    const isRefused = () => producer.unhealthyReason?.includes("Set WEIR_KAFKA_BROKERS") === true;
+    let outcome: string | undefined;
+    void result.then((each) => (outcome = each.outcome));
+    await expect.poll(() => outcome !== undefined || isRefused()).toBe(true);
+    return outcome ?? "refused";
+  };
+  await chooseLog(db, "kafka");
+  expect(await append()).toBe("refused");
+  expect((await harness.eventLog.admin.logRanges(topic)).get(0)?.end).toBe(0n);
+  await chooseLog(db, "postgres");
+  expect(await append()).toBe("acknowledged");
+  await expect(chooseLog(db, "kafka")).rejects.toThrow(/Unset it, or run `.*log move` with it/);
+});
+
 test("Kafka stays while Weir 0.3 is connected, and once that has stored an event", async () => {
   await using own = await open();
   const { db, url } = own;
@@ -136,6 +166,6 @@ test.concurrent("a server on Kafka starts without the database, and checks once 
   await using server = watch(db, KAFKA, true);
   await server.ready;
   await proxy.restore();
-  expect(await server.ended).toMatch(/is in PostgreSQL, .* published to Kafka, so send them again\.$/);
+  expect(await server.ended).toMatch(/is in PostgreSQL, .* accepted are in Kafka, and are not stored .*\.$/);
   expect(await Promise.race([worker.ended, worker.ready])).toMatch(/to change to Kafka\.$/);
 });

@@ -93,6 +93,8 @@ test("0.3.0 goes on through the migration", { timeout: SLOW }, async () => {
   await Promise.all([migrating, sendUntilShared(previous!, [previousWorker!])]);
   await sendUntilShared(previous!, [previousWorker!]);
   expect(faults()).toEqual(NONE);
+  const choice = await queryOnce(installation.databaseUrl, "select kind, is_used from admin.event_log");
+  expect(choice).toEqual([{ kind: "kafka", is_used: true }]);
 });
 
 test("both versions share storing and delivering, and send each event once", { timeout: SLOW }, async () => {
