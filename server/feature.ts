@@ -1,5 +1,6 @@
 import { type DescMethod, type DescService } from "@bufbuild/protobuf";
 import { type ConnectRouter, type ServiceImpl } from "@connectrpc/connect";
+import { type Dependency } from "#runtime/dependency.ts";
 import { type Service } from "#runtime/service.ts";
 import { type ServerContext } from "./context.ts";
 import { type DocumentedRoute } from "./openapi/routes.ts";
@@ -23,9 +24,6 @@ export interface FeatureParts {
   /** Streaming methods that finish by themselves on `streamsEnd`. All other streams are aborted then. */
   readonly drains?: readonly DescMethod[];
 }
-
-/** An external system whose availability decides whether a service is ready. OpenSearch counts only if it is used. */
-export type Dependency = "kafka" | "postgresql" | "opensearch";
 
 /** An RPC service with its implementation. */
 export interface RpcService {

@@ -4,6 +4,7 @@ import { describeReadOnly } from "#postgres/db/read-only.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { runProcess } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 import { createWorkerContext, SETTINGS, type WorkerContext, type WorkerProcess } from "./context.ts";
 import { redriveFeature } from "./dead-letters/feature.ts";
@@ -55,6 +56,7 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
       postgresql: async () => (await probe(db)) ?? (await describeReadOnly(db)),
       ...(clusterHealth && { opensearch: async () => (await clusterHealth()).reason }),
     },
+    logKind: eventLogKind(config),
     notes: () => (schema.ahead === undefined ? [] : [schema.ahead]),
     telemetry,
     stopping,

@@ -1,7 +1,5 @@
+import { type Dependency } from "#runtime/dependency.ts";
 import { type Service } from "#runtime/service.ts";
-
-/** An external service that a role needs. OpenSearch counts only if it is used. */
-export type Dependency = "kafka" | "postgresql" | "opensearch";
 
 /** One job of a worker process. It runs until it is stopped, and waits for dependencies that are unavailable. */
 export interface Role extends Service {

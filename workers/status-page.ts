@@ -2,11 +2,13 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo } from "node:net";
 
+import { type Dependency, dependencyName } from "#runtime/dependency.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Probe, type Service } from "#runtime/service.ts";
+import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { type Dependency, type Role } from "./role.ts";
+import { type Role } from "./role.ts";
 
 /** Options for {@link createStatusPage}. */
 export interface StatusPageOptions {
@@ -15,6 +17,8 @@ export interface StatusPageOptions {
   readonly port: number;
   readonly roles: readonly Role[];
   readonly dependencies: Readonly<Partial<Record<Dependency, Probe>>>;
+  /** Default: Kafka. */
+  readonly logKind?: EventLogKind;
   /** Information for operators that is not an error. */
   readonly notes: () => readonly string[];
   readonly telemetry: Telemetry;
@@ -100,16 +104,17 @@ export function createStatusPage(options: StatusPageOptions): Service {
  * The server's /readyz format, plus whether each role needs an operator. The status is 503 unless every role is
  * healthy.
  */
-async function readiness({ roles, dependencies, notes, stopping }: StatusPageOptions): Promise<Reply> {
+async function readiness(options: StatusPageOptions): Promise<Reply> {
+  const { roles, dependencies, logKind = "kafka", notes, stopping } = options;
+  const nameOf = (dependency: string): string => dependencyName(dependency, logKind);
   const errors: Record<string, string | undefined> = {};
-  for (const [name, probe] of Object.entries(dependencies)) errors[name] = await runProbe(probe);
+  for (const [name, probe] of Object.entries(dependencies)) errors[nameOf(name)] = await runProbe(probe);
   const services = roles.map((role) => {
-    const missing = role.dependencies.flatMap((name) =>
-      errors[name] === undefined ? [] : [`${name}: ${errors[name]}`],
-    );
+    const names = role.dependencies.map(nameOf);
+    const missing = names.flatMap((name) => (errors[name] === undefined ? [] : [`${name}: ${errors[name]}`]));
     const found = role.unhealthyReason === undefined ? missing : [...missing, role.unhealthyReason];
     const reasons = stopping.aborted ? ["the process is stopping"] : found;
-    const [failed, needs] = [role.failed, role.dependencies.filter((name) => name in errors)];
+    const [failed, needs] = [role.failed, names.filter((name) => name in errors)];
     return [role.name, { ready: reasons.length === 0, failed, dependencies: needs, reasons }] as const;
   });
   const ready = services.every(([, service]) => service.ready);

@@ -37,9 +37,11 @@ export function checkServer({ status, dependencies, notes = [] }: Readiness): Ch
     check("server", problems.length === 0, problems.join(". ") || "ready"),
     ...Object.entries(dependencies).map(([name, { ready, reason, note, problem }]) =>
       check(
-        name,
+        name === "event_log" ? "event log" : name,
         ready && problem === undefined,
-        [reason ?? problem ?? "available", note ?? []].flat().join(". "),
+        [reason ?? problem ?? (name === "event_log" ? "available, in PostgreSQL" : "available"), note ?? []]
+          .flat()
+          .join(". "),
       ),
     ),
   ];

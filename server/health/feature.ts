@@ -1,9 +1,11 @@
 import { type ConnectRouter } from "@connectrpc/connect";
 import { Health } from "#gen/health/v1/health_pb.ts";
 import { describeReadOnly } from "#postgres/db/read-only.ts";
+import { type Dependency, dependencyName } from "#runtime/dependency.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type TokenKeys } from "../auth/token-keys.ts";
 import { type ServerContext } from "../context.ts";
-import { type Dependency, type RpcService } from "../feature.ts";
+import { type RpcService } from "../feature.ts";
 import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type TopicSetup } from "../topic-setup.ts";
 import { watchCluster } from "./opensearch.ts";
@@ -41,6 +43,8 @@ export function createHealth(
   const { eventLog, producer, eventsTopic, schema } = context;
   const opensearch = context.clusterHealth && watchCluster(context.clusterHealth, context);
   const isUsed = (name: Dependency): boolean => name !== "opensearch" || opensearch !== undefined;
+  const logKind = eventLogKind(context.config);
+  const nameOf = (dependency: Dependency): string => dependencyName(dependency, logKind);
   // A read-only database leaves every service ready, because searches and other reads still work.
   let readOnly: string | undefined;
   // Without these, no token of the operator can be verified. A server that started during an outage has no API keys.
@@ -52,7 +56,7 @@ export function createHealth(
   const readiness = createReadiness({
     dependencies: {
       // Until the first topic check has finished, the other probes give a more useful reason.
-      kafka: async () =>
+      [nameOf("kafka")]: async () =>
         (topics.checked ? topics.unhealthyReason : undefined) ??
         producer.unhealthyReason ??
         (await eventLog.admin.probe([eventsTopic.name])) ??
@@ -67,9 +71,9 @@ export function createHealth(
     },
     everywhere: Object.keys(tokens),
     services: Object.fromEntries(
-      rpcServices.map(({ name, dependencies }) => [name, dependencies.filter(isUsed)]),
+      rpcServices.map(({ name, dependencies }) => [name, dependencies.filter(isUsed).map(nameOf)]),
     ),
-    notes: { kafka: () => topics.note, opensearch: () => opensearch?.note() },
+    notes: { [nameOf("kafka")]: () => topics.note, opensearch: () => opensearch?.note() },
     problems: { postgresql: () => readOnly },
     generalNotes: notes,
     stopping: context.stopping,
