@@ -8,9 +8,10 @@ import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
 import { pasteableCommand } from "./launcher/command.ts";
 import { writeEnvFile } from "./launcher/env-file.ts";
 import { readEnvironment, urlHost } from "./launcher/environment.ts";
+import { chooseLocalLog } from "./launcher/event-log.ts";
 import { createJournal, stopLeftovers } from "./process/journal.ts";
 import { cacheFolder } from "./broker/jars.ts";
-import { chooseKafkaRuntime, thisMachine } from "./broker/choose-runtime.ts";
+import { thisMachine } from "./broker/choose-runtime.ts";
 import { acquireLock, type Lock } from "./launcher/lock.ts";
 import { panel } from "./launcher/panel.ts";
 import { type NamedPort, requireFree } from "./launcher/check-ports.ts";
@@ -35,9 +36,10 @@ await launch().catch(report);
 /** Starts Weir, and stops it when requested or when one of its processes fails. */
 async function launch(): Promise<void> {
   const args = process.argv.slice(2).filter((arg) => arg !== "--relayed");
-  const known = ["--demo", "--opensearch", ...(args.includes("--opensearch") ? ["--move"] : [])];
+  const known = ["--demo", "--no-kafka", "--move-log", "--opensearch"];
+  if (args.includes("--opensearch")) known.push("--move");
   if (args.some((arg) => !known.includes(arg)))
-    throw new Error("Usage: npm start -- [--demo] [--opensearch [--move]]");
+    throw new Error("Usage: npm start -- [--demo] [--no-kafka | --move-log] [--opensearch [--move]]");
   const isDemo = args.includes("--demo");
   const dataFolder = openDataFolder();
   const secret = devSecret(dataFolder);
@@ -66,7 +68,14 @@ async function launch(): Promise<void> {
     const workersPort = config.workers.port || ports.workers;
     const workersUrl = `http://${host}:${workersPort}`;
     const cache = cacheFolder();
-    const kafka = hasBrokers ? undefined : chooseKafkaRuntime(thisMachine(cache), dataFolder);
+    const request = {
+      refusesKafka: args.includes("--no-kafka"),
+      movesLog: args.includes("--move-log"),
+      hasBrokers,
+      usesOpenSearch: args.includes("--opensearch") || overridden.includes("WEIR_OPENSEARCH_URL"),
+    };
+    const eventLog = chooseLocalLog(request, thisMachine(cache), dataFolder);
+    if (eventLog.kind === "postgres") progress.say(eventLog.notice);
     const runsOpenSearch = args.includes("--opensearch") && !overridden.includes("WEIR_OPENSEARCH_URL");
     const openSearch = runsOpenSearch ? findOpenSearchJava() : undefined;
     const journal = createJournal(journalFile);
@@ -76,7 +85,7 @@ async function launch(): Promise<void> {
           startPlatform({
             dataFolder,
             cache,
-            kafka,
+            eventLog,
             openSearch,
             movesEvents: args.includes("--move"),
             external,
@@ -105,7 +114,7 @@ async function launch(): Promise<void> {
           workersUrl,
           token,
           tokenLife: "24 hours",
-          oneCopy: !hasBrokers,
+          oneCopy: eventLog.kind === "kafka" && !hasBrokers,
           problems,
           resetFolder: external.length === 0 ? dataFolder : undefined,
           logs,

@@ -9,23 +9,18 @@ const STOPPING = "SIGTERM or Ctrl-C stops it gracefully, and a second signal sto
 
 /** The commands that run Weir itself. Each starts a script, which reads its settings from the environment. */
 export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
-  scriptCommand(
-    "start",
-    "Run all of Weir on this machine, with Kafka and PostgreSQL",
-    "dev/start.ts",
-    (command) =>
-      command
-        .description(
-          "Start Kafka, PostgreSQL, the server and the workers for development, and print a token and the console's URL. " +
-            `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 17 with Maven, or Docker. ${STOPPING}`,
-        )
-        .option("--demo", "also generate sample events, subscriptions and dead letters")
-        .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 21")
-        .option(
-          "--move",
-          "with --opensearch, first move the events that PostgreSQL has, and delete them there",
-        )
-        .exitCodes({ 0: "stopped on request", 1: "a process failed or could not start" }),
+  scriptCommand("start", "Run all of Weir on this machine", "dev/start.ts", (command) =>
+    command
+      .description(
+        "Start PostgreSQL, Kafka, the server and the workers for development, and print a token and the console's URL. " +
+          `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 17 with Maven, or Docker; without either, the event log is in PostgreSQL. ${STOPPING}`,
+      )
+      .option("--demo", "also generate sample events, subscriptions and dead letters")
+      .option("--no-kafka", "keep the event log in PostgreSQL, even if Kafka could run")
+      .option("--move-log", "first move the event log from PostgreSQL to Kafka")
+      .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 21")
+      .option("--move", "with --opensearch, first move the events that PostgreSQL has, and delete them there")
+      .exitCodes({ 0: "stopped on request", 1: "a process failed or could not start" }),
   ),
   scriptCommand("server", "Run the server: ingest, search and the console", "server/main.ts", (command) =>
     command
@@ -41,7 +36,9 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   ),
   scriptCommand("migrate", "Migrate the database and create the topics", "workers/setup.ts", (command) =>
     command
-      .description(`Apply missing migrations and create missing topics. It is safe to run again. ${SETTINGS}`)
+      .description(
+        `Apply missing migrations and create missing topics. On a new database, it records the event log: Kafka if $WEIR_KAFKA_BROKERS is set, and otherwise PostgreSQL. It is safe to run again. ${SETTINGS}`,
+      )
       .option(
         "--take-over",
         "with OpenSearch, use the prefix's indices even if they are marked as another installation's",
@@ -167,9 +164,10 @@ function scriptCommand(
 
 function argumentsOf(command: WeirCommand): string[] {
   const options = command.options.flatMap((option) => {
-    const value = command.getOptionValue(option.attributeName()) as string | true | undefined;
-    if (value === undefined) return [];
-    return value === true ? `--${option.name()}` : `--${option.name()}=${value}`;
+    const value = command.getOptionValue(option.attributeName()) as string | boolean | undefined;
+    // A flag such as --no-kafka is true unless it is given.
+    if (value === undefined || (option.negate && value === true)) return [];
+    return typeof value === "boolean" ? `--${option.name()}` : `--${option.name()}=${value}`;
   });
   return [...options, ...command.args];
 }

@@ -56,12 +56,22 @@ export function chooseKafkaRuntime(machine: Machine, dataFolder: string): KafkaR
   );
 }
 
+/** Whether a broker has run from this folder. */
+export function hasKafkaData(dataFolder: string): boolean {
+  return runtimesWithData(dataFolder).length > 0;
+}
+
 /** The runtime that created the existing data. Undefined if there is no data, or data from both. */
 function runtimeOfExistingData(dataFolder: string): KafkaRuntime | undefined {
-  const onJava = existsSync(join(dataFolder, "kafka", "log", "meta.properties"));
-  const onDocker = existsSync(join(dataFolder, "kafka-docker", "meta.properties"));
-  if (onJava === onDocker) return undefined;
-  return onJava ? "java" : "docker";
+  const runtimes = runtimesWithData(dataFolder);
+  return runtimes.length === 1 ? runtimes[0] : undefined;
+}
+
+function runtimesWithData(dataFolder: string): readonly KafkaRuntime[] {
+  const folders = { java: join("kafka", "log"), docker: "kafka-docker" };
+  return (["java", "docker"] as const).filter((runtime) =>
+    existsSync(join(dataFolder, folders[runtime], "meta.properties")),
+  );
 }
 
 /** Says briefly why Kafka's jars cannot run on this machine, or returns undefined if they can. */

@@ -56,7 +56,7 @@ export function readEnvironment(env: NodeJS.ProcessEnv, keys: LaunchKeys): Launc
     ...(!isExternal("WEIR_SECRET_KEYS") && { WEIR_SECRET_KEYS: keys.secretKey }),
     ...(!isExternal("WEIR_OPENSEARCH_URL") && { WEIR_OPENSEARCH_URL: undefined }),
     ...(!isExternal("WEIR_OUTBOXES") && { WEIR_OUTBOXES: "" }),
-    ...(!hasBrokers && { WEIR_KAFKA_TLS: "false", WEIR_KAFKA_SASL_MECHANISM: "" }),
+    ...(!hasBrokers && { WEIR_KAFKA_BROKERS: "", WEIR_KAFKA_TLS: "false", WEIR_KAFKA_SASL_MECHANISM: "" }),
   };
   const config = loadConfig(Object.keys(SETTINGS) as (keyof Config)[], {
     ...variables,

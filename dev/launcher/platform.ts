@@ -4,6 +4,7 @@ import { IS_CLONE } from "#runtime/installation.ts";
 import { describeExit, startChild, untilReady, type Child } from "../process/child.ts";
 import { buildConsole } from "./console.ts";
 import { root, workingFolder } from "./data-folder.ts";
+import { keepLog, type LocalLog } from "./event-log.ts";
 import { nodeFlags } from "./node-flags.ts";
 import { isServing } from "./http-probe.ts";
 import { type Journal } from "../process/journal.ts";
@@ -37,8 +38,7 @@ export interface PlatformOptions {
   readonly dataFolder: string;
   /** The cache for downloads. */
   readonly cache: string;
-  /** How to run Kafka. Undefined if the operator provides the brokers. */
-  readonly kafka: KafkaRuntime | undefined;
+  readonly eventLog: LocalLog;
   /** Set if a local OpenSearch node keeps the events. */
   readonly openSearch: OpenSearchJava | undefined;
   /** Whether to move the events from PostgreSQL to OpenSearch first. */
@@ -87,11 +87,11 @@ export interface Platform {
 }
 
 /**
- * Starts Kafka and PostgreSQL, runs the migrations, creates the topics, installs an outbox, and starts the server and workers. Resolves
+ * Starts the services, runs the migrations, creates the topics, installs an outbox, and starts the server and workers. Resolves
  * once the server is ready and each worker role has started or reported why it cannot.
  */
 export async function startPlatform(options: PlatformOptions): Promise<Platform> {
-  const { supervisor, progress, ports, external } = options;
+  const { supervisor, progress, ports, external, eventLog } = options;
   const env = { ...options.env };
   for (const service of external)
     await untilReached(service, { say: progress.say, signal: supervisor.signal });
@@ -117,11 +117,12 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
       ),
     );
   }
-  if (options.kafka !== undefined) {
+  if (eventLog.kind === "kafka" && eventLog.runtime !== undefined) {
+    const { runtime } = eventLog;
     env["WEIR_KAFKA_BROKERS"] = `127.0.0.1:${ports.kafka}`;
     services.push((signal) =>
       progress.step(
-        () => startBroker(options, ports.kafka, ports.kafkaController, signal),
+        () => startBroker(options, runtime, signal),
         () => `Kafka 4.4 at 127.0.0.1:${ports.kafka}`,
       ),
     );
@@ -145,6 +146,11 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
       () => "console ready",
     );
 
+  if (eventLog.kind === "kafka" && eventLog.isMovedFirst)
+    await progress.step(
+      () => moveLog(options, env),
+      () => "event log moved to Kafka",
+    );
   if (options.movesEvents)
     await progress.step(
       async () => {
@@ -158,6 +164,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
   await progress.step(
     async () => {
       await setUp(options, ["workers/setup.ts"], env);
+      keepLog(options.dataFolder, eventLog.kind);
       if (!env["WEIR_OUTBOXES"]) env["WEIR_OUTBOXES"] = await installOutbox(options, env);
     },
     () => "database migrated, topics ready",
@@ -201,14 +208,13 @@ export async function startDemo(
 }
 
 async function startBroker(
-  options: PlatformOptions,
-  port: number,
-  controllerPort: number,
+  { dataFolder, journal, cache, progress, ports }: PlatformOptions,
+  runtime: KafkaRuntime,
   signal: AbortSignal,
 ): Promise<Child> {
-  const { dataFolder, journal, cache, progress } = options;
-  const broker = { logDir: join(dataFolder, "log"), port, controllerPort, journal, signal };
-  if (options.kafka === "docker")
+  const addresses = { port: ports.kafka, controllerPort: ports.kafkaController };
+  const broker = { ...addresses, logDir: join(dataFolder, "log"), journal, signal };
+  if (runtime === "docker")
     return startKafkaInDocker({ ...broker, dataDir: join(dataFolder, "kafka-docker") });
   const jars = await fetchKafkaJars(cache, { say: progress.say, journal, signal });
   return startKafka({ ...broker, jars, dataDir: join(dataFolder, "kafka") });
@@ -233,6 +239,16 @@ async function startNode(
     journal,
     signal,
   });
+}
+
+async function moveLog(options: PlatformOptions, env: NodeJS.ProcessEnv): Promise<void> {
+  const onKafka = { ...env, WEIR_OPENSEARCH_URL: "" };
+  // The move needs the migrations. This applies them, and then fails if an earlier start has moved the log already.
+  await setUp(options, ["workers/setup.ts"], { ...onKafka, WEIR_KAFKA_BROKERS: "" }).catch(() =>
+    options.supervisor.signal.throwIfAborted(),
+  );
+  await setUp(options, ["cli/weir.mjs", "log", "move", "--yes"], onKafka);
+  keepLog(options.dataFolder, "kafka");
 }
 
 /** Installs an outbox in Weir's own database, and returns the WEIR_OUTBOXES that relays it. */

@@ -26,8 +26,12 @@ export interface Launcher {
 }
 
 /** Starts a launcher with this data folder. It does not inherit the test run's WEIR_ variables. */
-export function startLauncher(dataFolder: string, settings: Readonly<Record<string, string>>): Launcher {
-  const child = spawn(process.execPath, [join(root, "dev", "start.ts")], {
+export function startLauncher(
+  dataFolder: string,
+  settings: Readonly<Record<string, string>>,
+  args: readonly string[] = [],
+): Launcher {
+  const child = spawn(process.execPath, [join(root, "dev", "start.ts"), ...args], {
     env: { ...environment(), WEIR_DEV_DATA_DIR: dataFolder, ...settings },
     stdio: ["ignore", "pipe", "pipe"],
   });

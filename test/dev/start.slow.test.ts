@@ -323,10 +323,9 @@ describe("a failed start", () => {
     },
   );
 
-  it("says what is missing if there is neither Java nor Docker", async () => {
-    expect(await failedStart({ WEIR_PORT: "0", PATH: "" })).toMatch(
-      /^Kafka needs Java 17 with Maven, or Docker;[^\n]*$/,
-    );
+  it("says what is missing if OpenSearch needs Kafka, and there is neither Java nor Docker", async () => {
+    const settings = { WEIR_PORT: "0", WEIR_OPENSEARCH_URL: "http://127.0.0.1:1", PATH: "" };
+    expect(await failedStart(settings)).toMatch(/^Kafka needs Java 17 with Maven, or Docker;[^\n]*$/);
   });
 
   it("names the data folder if it is not writable", async () => {
