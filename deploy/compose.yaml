@@ -1,4 +1,4 @@
-# Weir on one machine, with one Kafka broker. The secrets come from .env: see docs/deploy.md.
+# Weir on one machine, with one Kafka broker unless compose.no-kafka.yaml is added. The secrets come from .env: see docs/deploy.md.
 name: weir
 
 x-weir: &weir
@@ -12,10 +12,10 @@ x-weir: &weir
     WEIR_WORKERS_PORT: "9101"
     WEIR_KAFKA_BROKERS: kafka:9092
     WEIR_DATABASE_URL: postgres://weir:${POSTGRES_PASSWORD:?see docs/deploy.md}@postgres/weir
-    WEIR_JWT_ALGORITHM: HS256
-    # The issuer of the tokens that `weir token` signs.
-    WEIR_JWT_ISSUER: weir-dev
-    WEIR_JWT_SECRET: ${WEIR_JWT_SECRET:?see docs/deploy.md}
+    # With a secret, Weir accepts the tokens that `weir token` signs. API keys need none of these.
+    WEIR_JWT_SECRET: ${WEIR_JWT_SECRET:-}
+    WEIR_JWT_ALGORITHM: ${WEIR_JWT_SECRET:+HS256}
+    WEIR_JWT_ISSUER: ${WEIR_JWT_SECRET:+weir-dev}
     WEIR_SECRET_KEYS: ${WEIR_SECRET_KEYS:?see docs/deploy.md}
   read_only: true
   cap_drop: [ALL]

@@ -5,8 +5,9 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { parseAllDocuments, stringify } from "yaml";
 
-import { loadConfig } from "#runtime/config.ts";
+import { groupsInUse, loadConfig } from "#runtime/config.ts";
 import { SETTINGS } from "#runtime/settings.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type AnyGroup } from "#runtime/settings/setting.ts";
 import { SETTINGS as SERVER } from "../../server/context.ts";
 import { SETTINGS as WORKERS } from "../../workers/context.ts";
@@ -17,16 +18,22 @@ const compose = findProgram("version", ["docker", "compose"], ["docker-compose"]
 const helm = findProgram("version", ["helm"]);
 const promtool = findProgram("--version", ["promtool"]);
 
+/** Reads an environment's settings as a server and a worker would, and returns what they choose. */
+function choicesOf(env: Record<string, string>) {
+  const groups = groupsInUse([...SERVER, ...WORKERS], env);
+  return { log: eventLogKind(loadConfig(groups, env)), usesJwt: groups.includes("jwt") };
+}
+
 describe.skipIf(compose === undefined)("the compose file", () => {
   interface Service {
     readonly environment: Record<string, string>;
+    readonly depends_on?: object;
     readonly ports?: readonly { readonly host_ip?: string }[];
   }
 
   const secrets = {
     POSTGRES_PASSWORD: randomBytes(16).toString("hex"),
     GRAFANA_PASSWORD: randomBytes(16).toString("hex"),
-    WEIR_JWT_SECRET: randomBytes(32).toString("hex"),
     WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
   };
 
@@ -40,9 +47,23 @@ describe.skipIf(compose === undefined)("the compose file", () => {
   }
 
   test("gives the server and the workers valid settings", async () => {
-    const { server, workers } = await services(secrets);
+    const WEIR_JWT_SECRET = randomBytes(32).toString("hex");
+    const { server, workers } = await services({ ...secrets, WEIR_JWT_SECRET });
+    expect(choicesOf(server!.environment)).toEqual({ log: "kafka", usesJwt: true });
+    expect(loadConfig(SERVER, server!.environment).jwt).toMatchObject({
+      algorithm: "HS256",
+      issuer: "weir-dev",
+    });
     expect(loadConfig(SERVER, server!.environment).http).toMatchObject({ port: 8080, metricsPort: 9100 });
     expect(loadConfig(WORKERS, workers!.environment).workers.port).toBe(9101);
+  });
+
+  test("runs on PostgreSQL alone, with API keys", async () => {
+    const { migrate, server, workers, kafka } = await services(secrets, "compose.no-kafka.yaml");
+    for (const service of [migrate, server, workers])
+      expect(choicesOf(service!.environment)).toEqual({ log: "postgres", usesJwt: false });
+    expect(Object.keys(migrate!.depends_on!)).toEqual(["postgres"]);
+    expect(kafka).toBeUndefined();
   });
 
   test("gives every process the same OpenSearch, and publishes no port of it", async () => {
@@ -90,7 +111,10 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
   }
 
   async function settingsOf(component: string, values: object = {}): Promise<Record<string, string>> {
-    const { spec } = (await render(values))[`Deployment/weir-${component}`];
+    return environmentOf((await render(values))[`Deployment/weir-${component}`]);
+  }
+
+  function environmentOf({ spec }: Awaited<ReturnType<typeof render>>[string]): Record<string, string> {
     const env: { name: string; value: string }[] = spec.template.spec.containers[0].env;
     return Object.fromEntries(env.map(({ name, value }) => [name, value]));
   }
@@ -158,6 +182,21 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
         livenessProbe: { httpGet: { path: "/healthz", port: "metrics" } },
         readinessProbe: { httpGet: { path: "/readyz", port: "metrics" } },
       });
+    }
+  });
+
+  test("runs on PostgreSQL alone, with API keys, unless the settings say otherwise", async () => {
+    const secret = {
+      WEIR_DATABASE_URL: "postgres://db.example/weir",
+      WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+    };
+    for (const [values, expected] of [
+      [{ settings: {} }, { log: "postgres", usesJwt: false }],
+      [{}, { log: "kafka", usesJwt: true }],
+    ] as const) {
+      const manifests = await render(values);
+      for (const name of ["Job/weir-migrate", "Deployment/weir-server", "Deployment/weir-workers"])
+        expect(choicesOf({ ...environmentOf(manifests[name]), ...secret })).toEqual(expected);
     }
   });
 

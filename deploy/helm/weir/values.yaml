@@ -6,16 +6,18 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Required. The name of a Secret whose keys are settings: WEIR_DATABASE_URL and any other secret ones.
+# Required. The name of a Secret whose keys are settings: WEIR_DATABASE_URL, WEIR_SECRET_KEYS and any other secret ones.
 existingSecret: ""
 
 # The other settings of all pods (docs/settings.md), and OTEL_ variables.
 settings:
   # Time for load balancers to stop sending requests to a terminating server.
   WEIR_STOP_DELAY: 5s
+#  Without brokers, the event log is in PostgreSQL. Set them here, because the migration job records the choice.
 #  WEIR_KAFKA_BROKERS: kafka-1:9092,kafka-2:9092,kafka-3:9092
 #  With WEIR_OPENSEARCH_URL in the Secret, OpenSearch keeps the events (docs/opensearch.md).
 #  WEIR_OPENSEARCH_SHARDS: 3
+#  Without a token issuer, callers use API keys (docs/authentication.md).
 #  WEIR_JWT_ALGORITHM: RS256
 #  WEIR_JWKS_URL: https://issuer.example/.well-known/jwks.json
 # Events are kept forever unless these are set (docs/retention.md). Set them here, because the migration job needs them too.
