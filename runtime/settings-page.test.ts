@@ -27,7 +27,7 @@ describe("the settings page", () => {
   it("starts with twelve common settings, and then has one row for every setting", () => {
     expect(new Set(names).size).toBe(names.length);
     const rows = [...settingsPage().matchAll(/^\| `(WEIR_\w+)`/gm)].map((match) => match[1]);
-    expect(rows[0]).toBe("WEIR_KAFKA_BROKERS");
+    expect(rows.slice(0, 2)).toEqual(["WEIR_DATABASE_URL", "WEIR_SECRET_KEYS"]);
     expect(rows.slice(12)).toEqual(names);
   });
 });

@@ -73,15 +73,15 @@ function commonSettings(): readonly Setting[] {
 }
 
 const COMMON = [
-  "WEIR_KAFKA_BROKERS",
   "WEIR_DATABASE_URL",
+  "WEIR_SECRET_KEYS",
+  "WEIR_KAFKA_BROKERS",
   "WEIR_JWT_ALGORITHM",
   "WEIR_JWT_ISSUER",
   "WEIR_JWT_AUDIENCE",
   "WEIR_HOST",
   "WEIR_PORT",
   "WEIR_WORKERS_PORT",
-  "WEIR_SECRET_KEYS",
   "WEIR_WEBHOOK_ALLOWED_NETWORKS",
   "WEIR_OUTBOXES",
   "WEIR_RETENTION",
@@ -111,9 +111,9 @@ function defaultCell(setting: Setting): string {
 
 const HEAD = `# Settings
 
-Every setting is an environment variable. Most installations set only the twelve in the first table. The other tables list all
-settings by group. \`weir config\` shows the current values. This page is generated from
-\`runtime/settings\` by \`npm run config -- --markdown\`.
+Every setting is an environment variable. The first two below are all that Weir needs, and most installations set only the twelve in
+the first table. The other tables list all settings by group. \`weir config\` shows the current values. This page is
+generated from \`runtime/settings\` by \`npm run config -- --markdown\`.
 
 An empty variable counts as unset. Durations need a unit: \`250ms\`, \`30s\`, \`10m\`, \`24h\`, \`7d\`. So do sizes:
 \`1024B\`, \`512KiB\`, \`64MiB\`, \`1GiB\`. Lists are comma-separated. A process reads only the groups that it needs. If

@@ -260,7 +260,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/running.md": [
     ...notRun("It installs globally. test/dev/package.slow.test.ts installs into a folder.", "npm pack"),
-    ...notRun("It only sets variables.", "WEIR_KAFKA_BROKERS"),
+    ...notRun("It only sets variables.", "WEIR_SECRET_KEYS"),
     { has: "weir server", before: `${SETTINGS}; export WEIR_PORT=0`, isEndless: true, prints: /Listening/ },
     { has: "keys create first", before: SETTINGS, prints: /^weir_ak_\w+$/m },
     { has: "doctor --json", before: SETTINGS, replace: { "…": "$WEIR_TOKEN" }, prints: /"ok": ?true/ },

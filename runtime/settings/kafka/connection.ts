@@ -63,7 +63,7 @@ export const KAFKA: Group<Values, KafkaConfig> = {
       schema: listOf(hostPort).refine((brokers) => brokers.length > 0, "must name at least one broker"),
       unit: "list of host:port",
       description:
-        "The bootstrap brokers, such as kafka-1:9092,kafka-2:9092. If unset, the event log is in PostgreSQL.",
+        "The bootstrap brokers, such as kafka-1:9092,kafka-2:9092. If unset, the event log is in PostgreSQL. The first migration records which, and every process must agree.",
     },
     clientId: {
       name: "WEIR_KAFKA_CLIENT_ID",
