@@ -1,11 +1,19 @@
 import { defineConfig } from "vitest/config";
 
+import { whyNoKafka } from "./test/support/no-kafka.ts";
+
 const folders =
   "{core,runtime,postgres,event-log,event-store,destinations,json-schema,server,workers,sdk,cli,console,dev}";
 const UNIT = "test/**/*.unit.test.ts";
 const SLOW = "**/*.slow.test.ts";
 
+const noKafka = whyNoKafka();
+
 const common = {
+  tags: [
+    { name: "kafka", description: "Needs a Kafka broker.", ...(noKafka !== undefined && { skip: true }) },
+  ],
+  ...(noKafka !== undefined && { env: { WEIR_TEST_EVENT_LOG: "postgres" } }),
   // kafkajs sets timers with negative delays, and Node.js warns about each.
   execArgv: ["--disable-warning=TimeoutNegativeWarning"],
   setupFiles: ["./test/support/each-file.ts"],
@@ -25,7 +33,7 @@ const withServices = { ...common, globalSetup: "./test/support/services.ts" };
 
 export default defineConfig({
   test: {
-    reporters: ["default", "./test/support/totals.ts"],
+    reporters: ["default", ["./test/support/totals.ts", { noKafka }]],
     coverage: { provider: "v8", include: [`${folders}/**/*.ts`], exclude: ["sdk/gen/**", "sdk/dist/**"] },
     projects: [
       {

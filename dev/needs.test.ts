@@ -7,8 +7,6 @@ it("names every missing tool in one line", () => {
     env: { PATH: "" },
     encoding: "utf8",
   });
-  expect(stderr).toMatch(
-    /^The tests need Java 17 with Maven \(Java is not installed\), curl, git, [^\n]*\n$/,
-  );
+  expect(stderr).toBe("The tests need curl and git.\n");
   expect(status).toBe(1);
 });

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { randomUUID } from "node:crypto";
 import { tmpdir } from "node:os";
 import type { Message } from "kafkajs";

@@ -26,7 +26,7 @@ let group: string;
 beforeAll(async () => {
   weir = await startWeir();
   token = await weir.token();
-  group = weir.topic.replace("events", "persist");
+  ({ group } = weir);
   await publish(weir, [{ value: Buffer.from("1") }, { value: Buffer.from("2") }]);
 });
 afterAll(() => weir[Symbol.asyncDispose]());

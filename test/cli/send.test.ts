@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 
 import { type FaultProxy, startFaultProxy } from "../sdk/fault-proxy.ts";
-import { readTopic } from "../support/topic.ts";
+import { readLog } from "../support/event-log.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type Run, type Running, startCommand } from "./command.ts";
 
@@ -54,7 +54,7 @@ function line(source: string, number: number, more: Record<string, unknown> = {}
  */
 async function logged(source: string, headerName?: string): Promise<ReadonlyMap<string, string>> {
   const found = new Map<string, string>();
-  for (const { headers, value } of await readTopic(weir.brokers, weir.topic)) {
+  for (const { headers, value } of await readLog(weir, weir.topic)) {
     const header = (name: string): string => String(headers.find(([each]) => each === name)?.[1]);
     if (header("ce_source") === source && !found.has(header("ce_id")))
       found.set(header("ce_id"), headerName === undefined ? String(value) : header(headerName));
@@ -64,7 +64,7 @@ async function logged(source: string, headerName?: string): Promise<ReadonlyMap<
 
 /** How many events of a type are on the log. */
 async function numberOf(type: string): Promise<number> {
-  const records = await readTopic(weir.brokers, weir.topic);
+  const records = await readLog(weir, weir.topic);
   return records.filter(({ headers }) =>
     headers.some(([name, value]) => name === "ce_type" && String(value) === type),
   ).length;

@@ -2,10 +2,12 @@ import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { encodeRecord } from "#event-log/record.ts";
+import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createWeirAdminClient, type WeirAdminClient } from "../../sdk/admin.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
-import { openBroker } from "../kafka/broker.ts";
+import { silentLogger } from "../support/logger.ts";
+import { openLogOf } from "../support/event-log.ts";
 import { sketchEvent } from "../postgres/fixture.ts";
 import { untilConsuming } from "../sdk/running-consumer.ts";
 import { readStatus } from "./status.ts";
@@ -78,10 +80,11 @@ test("due webhooks are a problem only if they are the operator's, healthy, and h
 
 test("an old event is a problem only while its partition stands still and the group should run", async () => {
   const { topic } = fixture.weir;
-  await using broker = await openBroker();
-  await using producer = broker.eventLog.createProducer({
+  await using eventLog = await openLogOf(fixture.weir);
+  await using telemetry = createTelemetry(silentLogger);
+  await using producer = eventLog.createProducer({
     topics: [{ name: topic, maxMessageBytes: 1_000_000 }],
-    telemetry: broker.telemetry,
+    telemetry,
   });
   await producer.ready;
   await db.query(`update consumer.checkpoint set updated_at = ${LONG_AGO}`);

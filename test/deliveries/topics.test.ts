@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";

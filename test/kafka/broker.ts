@@ -38,6 +38,7 @@ export function createRecordingLogger(): RecordingLogger {
 
 /** Connection options for the test run's broker. */
 export function brokerConnection(brokers: string = inject("kafkaBrokers")): ConnectionOptions {
+  if (!brokers) throw new Error('This run has no Kafka. A test that needs it must have the tag "kafka".');
   return {
     brokers: brokers.split(","),
     clientId: "weir-test",

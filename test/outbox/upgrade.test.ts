@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import { type CloudEvent, cloudEvent } from "../../sdk/index.ts";
-import { readTopic } from "../support/topic.ts";
+import { readLog } from "../support/event-log.ts";
 import { type Weir } from "../support/weir.ts";
 
 /** Makes event ids unique to this test run. */
@@ -14,12 +14,9 @@ export function event(key: string, number: number, data?: string): CloudEvent {
 }
 
 /** Returns the ids on the log by subject, for subjects with this prefix, in order of first appearance. */
-export async function logged(
-  { brokers, topic }: Weir,
-  prefix: string,
-): Promise<Readonly<Record<string, string[]>>> {
+export async function logged(weir: Weir, prefix: string): Promise<Readonly<Record<string, string[]>>> {
   const subjects: Record<string, Set<string>> = {};
-  for (const { headers } of await readTopic(brokers, topic)) {
+  for (const { headers } of await readLog(weir, weir.topic)) {
     const header = (name: string): string => String(headers.find(([each]) => each === name)?.[1]);
     const subject = header("ce_subject");
     if (subject.startsWith(prefix)) (subjects[subject] ??= new Set()).add(header("ce_id"));

@@ -1,13 +1,15 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { encodeRecord } from "#event-log/record.ts";
+import { createTelemetry } from "#runtime/telemetry.ts";
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 
 import { runCli } from "../cli/status.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { EXTREME_TIMES } from "../event-store/times.ts";
-import { openBroker } from "../kafka/broker.ts";
+import { silentLogger } from "../support/logger.ts";
+import { openLogOf } from "../support/event-log.ts";
 import { sketchEvent } from "../postgres/fixture.ts";
 import { type Clients, createClients } from "./clients.ts";
 
@@ -27,10 +29,11 @@ beforeAll(async () => {
   webhook = await fixture.webhook({ url: receiver.url });
   const { baseUrl, topic } = fixture.weir;
   json = createClients(baseUrl, await fixture.weir.token(), "Connect JSON");
-  await using broker = await openBroker();
-  await using producer = broker.eventLog.createProducer({
+  await using eventLog = await openLogOf(fixture.weir);
+  await using telemetry = createTelemetry(silentLogger);
+  await using producer = eventLog.createProducer({
     topics: [{ name: topic, maxMessageBytes: 1_000_000 }],
-    telemetry: broker.telemetry,
+    telemetry,
   });
   await producer.ready;
   for (const [index, time] of EXTREME_TIMES.entries()) {

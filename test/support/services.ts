@@ -13,10 +13,11 @@ import {
   startLocalOpenSearch,
   startLocalPostgres,
 } from "./local-services.ts";
+import { whyNoKafka } from "./no-kafka.ts";
 
 declare module "vitest" {
   interface ProvidedContext {
-    /** The run's Kafka brokers, as comma-separated `host:port`. */
+    /** The run's Kafka brokers, as comma-separated `host:port`. A test that uses them needs the tag "kafka". */
     kafkaBrokers: string;
     /** The superuser URL of the `postgres` database on the run's PostgreSQL 18. */
     databaseUrl: string;
@@ -35,7 +36,7 @@ interface Service {
 }
 
 /**
- * Starts Kafka and PostgreSQL concurrently, once per run, and provides their addresses to the tests.
+ * Starts PostgreSQL and, if it can run, Kafka concurrently, once per run, and provides their addresses to the tests.
  * `WEIR_TEST_KAFKA_BROKERS` and `WEIR_TEST_DATABASE_URL` select existing servers, and `WEIR_TEST_SERVICES=containers`
  * uses containers instead of local processes. Suites are isolated by unique topic and database names.
  *
@@ -43,6 +44,9 @@ interface Service {
  * Meanwhile it bundles the programs that tests start, and sets `WEIR_TEST_BUNDLE` to their folder.
  */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
+  const noKafka = whyNoKafka();
+  if (noKafka !== undefined && project.name === "slow")
+    throw new Error(`The slow tier needs Kafka. ${noKafka}`);
   // vitest does not handle SIGHUP, so the exit handlers would not run.
   const hangUp = (): void => process.exit(128 + constants.signals.SIGHUP);
   process.once("SIGHUP", hangUp);
@@ -55,8 +59,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
 
   const useContainers = process.env["WEIR_TEST_SERVICES"] === "containers";
   const starting = [
-    provided("WEIR_TEST_KAFKA_BROKERS") ??
-      (useContainers ? (await import("./containers.ts")).startKafkaContainer() : startLocalKafka(folder)),
+    noKafka === undefined ? startKafka(folder, useContainers) : Promise.resolve(undefined),
     provided("WEIR_TEST_DATABASE_URL") ??
       (useContainers ? (await import("./containers.ts")).startPostgresContainer() : localPostgres(folder)),
     localOpenSearch(project, folder),
@@ -76,7 +79,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
   };
   try {
     const [kafka, database] = await Promise.all(starting);
-    project.provide("kafkaBrokers", kafka.address);
+    if (kafka !== undefined) project.provide("kafkaBrokers", kafka.address);
     migrated = await createTestDatabase(database.address);
     project.provide("databaseUrl", database.address);
     project.provide("migratedDatabase", new URL(migrated.url).pathname.slice(1));
@@ -90,6 +93,13 @@ export default async function setup(project: TestProject): Promise<() => Promise
 function provided(variable: string): Promise<Service> | undefined {
   const address = process.env[variable];
   return address === undefined ? undefined : Promise.resolve({ address, stop: async () => {} });
+}
+
+async function startKafka(folder: string, useContainers: boolean): Promise<Service> {
+  return (
+    provided("WEIR_TEST_KAFKA_BROKERS") ??
+    (useContainers ? (await import("./containers.ts")).startKafkaContainer() : startLocalKafka(folder))
+  );
 }
 
 async function localPostgres(folder: string): Promise<Service> {

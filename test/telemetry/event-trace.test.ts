@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { randomBytes } from "node:crypto";
 import { fromJson, type JsonValue } from "@bufbuild/protobuf";
 import pg from "pg";

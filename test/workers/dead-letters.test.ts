@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { randomBytes } from "node:crypto";
 
 import type { Message } from "kafkajs";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { createHash, randomBytes } from "node:crypto";
 
 import type { Message } from "kafkajs";

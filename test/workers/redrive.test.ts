@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { controlRedrive, startRedrive } from "#postgres/dead-letters/redrives.ts";

@@ -3,7 +3,7 @@ import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { freePort } from "../../../dev/process/ports.ts";
-import { readTopic } from "../../support/topic.ts";
+import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { httpRejectionOf } from "../clients.ts";
 import {
@@ -36,7 +36,7 @@ function post(
 }
 
 async function idsOnLog(source: string): Promise<string[]> {
-  const records = await readTopic(weir.brokers, weir.topic);
+  const records = await readLog(weir, weir.topic);
   return records
     .filter(({ key }) => String(key) === source)
     .map(({ headers }) => headers.find(([name]) => name === "ce_id")?.[1]?.toString() ?? "");
@@ -119,7 +119,7 @@ describe.each([
   });
 
   test("is rejected as a whole if it is empty, has too many events, or is too large", async () => {
-    const before = await readTopic(weir.brokers, weir.topic);
+    const before = await readLog(weir, weir.topic);
     const empty = await httpRejectionOf(await post(toBatch([])));
     expect(empty).toMatchObject({ status: 400, code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
 
@@ -136,7 +136,7 @@ describe.each([
     const beyond = Buffer.alloc(16 * 1024 * 1024 + 1);
     const unread = await httpRejectionOf(await post({ ...large, body: beyond }));
     expect(unread).toMatchObject({ status: 413, code: Code.ResourceExhausted, reason: "MESSAGE_TOO_LARGE" });
-    expect(await readTopic(weir.brokers, weir.topic)).toEqual(before);
+    expect(await readLog(weir, weir.topic)).toEqual(before);
   });
 });
 

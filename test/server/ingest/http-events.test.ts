@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type ReceivedRecord } from "#event-log/log.ts";
 
-import { readTopic } from "../../support/topic.ts";
+import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { httpRejectionOf } from "../clients.ts";
 import { sketch, toBinaryMode, toStructured, toStructuredProtobuf } from "../events.ts";
@@ -32,7 +32,7 @@ function post({ headers, body }: Post, path = "/v1/events"): Promise<Response> {
 }
 
 async function recordOf(id: string): Promise<ReceivedRecord | undefined> {
-  const records = await readTopic(weir.brokers, weir.topic);
+  const records = await readLog(weir, weir.topic);
   return records.find(({ headers }) =>
     headers.some(([name, value]) => name === "ce_id" && value?.toString() === id),
   );

@@ -16,7 +16,7 @@ import {
   statusRejectionOf,
 } from "../clients.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { readTopic } from "../../support/topic.ts";
+import { readLog } from "../../support/event-log.ts";
 import {
   sketch,
   type Sketch,
@@ -308,7 +308,7 @@ describe.each([
 test("no rejected event is in the topic", async () => {
   const { ingest } = createClients(weir.baseUrl, token);
   const { receipt } = await ingest.createEvent({ event: toMessage(sketch({ id: "the-only-one" })) });
-  const records = await readTopic(weir.brokers, weir.topic);
+  const records = await readLog(weir, weir.topic);
   expect(records.map(({ partition, offset }) => [partition, offset])).toEqual([
     [receipt?.position?.partition, receipt?.position?.offset],
   ]);

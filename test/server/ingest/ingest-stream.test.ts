@@ -17,7 +17,7 @@ import {
 } from "#gen/weir/v1/ingest_pb.ts";
 
 import { startFaultProxy } from "../../sdk/fault-proxy.ts";
-import { readTopic } from "../../support/topic.ts";
+import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir, type WeirOptions } from "../../support/weir.ts";
 import { createClients, rejectionOf, statusRejectionOf } from "../clients.ts";
 import { openStream, type EventStream } from "./event-stream.ts";
@@ -59,7 +59,7 @@ async function start(options?: WeirOptions): Promise<Weir> {
 
 /** The ids in the topic of events whose key has this prefix, in partition order. */
 async function idsOnLog(weir: Weir, key = ""): Promise<string[]> {
-  const records = await readTopic(weir.brokers, weir.topic);
+  const records = await readLog(weir, weir.topic);
   return records
     .filter((record) => String(record.key).startsWith(key))
     .map(({ headers }) => headers.find(([name]) => name === "ce_id")?.[1]?.toString() ?? "");

@@ -8,7 +8,7 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type ReceivedRecord } from "#event-log/log.ts";
 import { decodeRecord } from "#event-log/record.ts";
 
-import { readTopic } from "../../support/topic.ts";
+import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { createClients, PROTOCOLS } from "../clients.ts";
 import { sketch, toBinaryMode, toMessage, toStructured } from "../events.ts";
@@ -25,7 +25,7 @@ const TRACE_PARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
 /** The records of one event in the topic, in order. */
 async function recordsOf(id: string): Promise<ReceivedRecord[]> {
-  const records = await readTopic(weir.brokers, weir.topic);
+  const records = await readLog(weir, weir.topic);
   return records.filter(({ headers }) =>
     headers.some(([name, value]) => name === "ce_id" && value?.toString() === id),
   );

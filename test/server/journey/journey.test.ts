@@ -372,7 +372,7 @@ describe("an event in flight", () => {
     });
   });
 
-  test("is no longer in flight once Kafka has deleted its record", async () => {
+  test("is no longer in flight once Kafka has deleted its record", { tags: "kafka" }, async () => {
     const name = "events/%2Fd:late";
     const position = await send({ source: "/d", id: "late", type: "com.example.unlucky" });
     await untilLines(name, 2);
