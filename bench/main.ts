@@ -7,6 +7,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   endpoints: () => import("./deliveries/endpoints.ts"),
   indices: () => import("./search/indices.ts"),
   ingest: () => import("./ingest/run.ts"),
+  latency: () => import("./pipeline/latency.ts"),
   ordinary: () => import("./pipeline/ordinary.ts"),
   outbox: () => import("./outbox/run.ts"),
   persist: () => import("./persist/run.ts"),

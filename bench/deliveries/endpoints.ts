@@ -11,9 +11,10 @@ import { describeDrain, type Drain, drainBacklog, rateOf } from "./backlog.ts";
 import { type Receiver, startReceiver } from "./receiver.ts";
 
 // `npm run bench -- endpoints`: a backlog in Kafka is stored and delivered to many webhooks, each with a filter of its own.
-// The part "scale" compares 4,000 webhooks with 100, and "release" compares this checkout with a released commit.
+// The parts "one" and "scale" compare other numbers of webhooks with 100, and "release" compares this checkout with a released commit.
 
-const [FEW, MANY] = [100, 4_000];
+const USUAL = 100;
+const COMPARED = { one: { count: 1, atLeast: 0.9 }, scale: { count: 4_000, atLeast: 0.7 } };
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -21,32 +22,34 @@ export async function run(args: readonly string[]): Promise<void> {
     args: [...args],
     options: { ...VERSION_OPTIONS, only: { type: "string" }, events: { type: "string", default: "20000" } },
   });
-  const parts = choose(values.only, ["scale", "release"]);
+  const parts = choose(values.only, ["one", "scale", "release"]);
   const events = positive(values, "events");
   process.stdout.write(`${events} events of 600 B; load ${describeLoad()}; Node.js ${process.version}\n\n`);
   await using broker = await openBroker();
   await using receiver = await startReceiver();
   const settings = { WEIR_SECRET_KEYS: SECRET_KEY };
 
-  if (parts.includes("scale")) {
+  for (const part of parts) {
+    if (part === "release") continue;
+    const { count, atLeast } = COMPARED[part];
     await using weir = await install(await currentVersion(), broker, settings);
-    const [few, many] = [await prepare(weir, receiver, FEW), await prepare(weir, receiver, MANY)];
+    const [usual, other] = [await prepare(weir, receiver, USUAL), await prepare(weir, receiver, count)];
     const results = await alternate(positive(values, "rounds"), {
-      few: () => few(events),
-      many: () => many(events),
+      usual: () => usual(events),
+      other: () => other(events),
     });
-    const rates = { few: results.few.map(rateOf), many: results.many.map(rateOf) };
-    const ratio = ratiosOf(rates.many, rates.few);
+    const rates = { usual: results.usual.map(rateOf), other: results.other.map(rateOf) };
+    const ratio = ratiosOf(rates.other, rates.usual);
     printRow({
-      what: `delivering to ${MANY.toLocaleString("en")} webhooks compared with ${FEW}`,
-      measured: describeRates(rates.many, "deliveries"),
-      baseline: describeRates(rates.few, "deliveries"),
+      what: `delivering to ${count.toLocaleString("en")} compared with ${USUAL} webhooks`,
+      measured: describeRates(rates.other, "deliveries"),
+      baseline: describeRates(rates.usual, "deliveries"),
       ratio: describeRatio(ratio),
-      target: "≥ 70 %, without repeats",
-      isMet: ratio.median >= 0.7 && results.many.every(({ repeats }) => repeats === 0),
+      target: `≥ ${atLeast * 100} %, without repeats`,
+      isMet: ratio.median >= atLeast && results.other.every(({ repeats }) => repeats === 0),
       notes: [
-        ...results.many.map((drain) => `${MANY}: ${describeDrain(drain)}`),
-        ...results.few.map((drain) => `${FEW}: ${describeDrain(drain)}`),
+        ...results.other.map((drain) => `${count}: ${describeDrain(drain)}`),
+        ...results.usual.map((drain) => `${USUAL}: ${describeDrain(drain)}`),
       ],
     });
   }
@@ -57,12 +60,12 @@ export async function run(args: readonly string[]): Promise<void> {
       (drain: Drain) => [describeDrain(drain)],
       async (version) => {
         await using weir = await install(version, broker, settings);
-        const drain = await prepare(weir, receiver, FEW);
+        const drain = await prepare(weir, receiver, USUAL);
         await drain(Math.ceil(events / 4));
         return await drain(events);
       },
     );
-    results.print(`delivering to ${FEW} webhooks`, "deliveries/s", { atLeast: 0.95 }, rateOf);
+    results.print(`delivering to ${USUAL} webhooks`, "deliveries/s", { atLeast: 0.95 }, rateOf);
   }
 }
 

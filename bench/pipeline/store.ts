@@ -6,11 +6,12 @@ import { type SearchEventsRequest, Summary } from "#gen/weir/v1/search_pb.ts";
 
 import { install, type Installation } from "../support/installation.ts";
 import { positive } from "../support/options.ts";
+import { listRounded } from "../support/report.ts";
 import { percentile } from "../support/statistics.ts";
 import { compareVersions, type Version, VERSION_OPTIONS } from "../support/versions.ts";
 import { openBroker } from "../support/weir.ts";
 import { BATCH_EVENTS, createLoad } from "./load.ts";
-import { measureStoring } from "./measure.ts";
+import { measureStoring, type Stored } from "./measure.ts";
 
 // `npm run bench -- store`: stores events and then searches them over RPC, for this checkout and another commit.
 // Both keep running, and take many short turns, because the speed of a shared machine changes within a minute.
@@ -60,22 +61,24 @@ export async function run(args: readonly string[]): Promise<void> {
 
   const results = await compareVersions(
     values,
-    ({ rate, latencies }: { readonly rate: number; readonly latencies: ReadonlyMap<string, number> }) => [
-      `${Math.round(rate).toLocaleString("en")} events/s stored`,
+    ({ searchable, cpu, latencies }: Stored & { readonly latencies: ReadonlyMap<string, number> }) => [
+      `${Math.round(searchable).toLocaleString("en")} events/s stored; CPU µs per event: ${listRounded(cpu)}`,
       `p50 in ms: ${Array.from(latencies, ([what, ms]) => `${what} ${ms.toFixed(2)}`).join(", ")}`,
     ],
     async (version) => {
       if (!running.has(version.root)) running.set(version.root, await start(version));
       const { weir, remaining } = running.get(version.root)!;
-      const { searchable: rate } = await measureStoring(weir, {
+      const stored = await measureStoring(weir, {
         ...load,
         warmUp: [],
         batches: remaining.splice(0, batches),
       });
-      return { rate, latencies: await measureSearches(weir, positive(values, "times")) };
+      return { ...stored, latencies: await measureSearches(weir, positive(values, "times")) };
     },
   );
-  results.print("sent to searchable", "events/s", { atLeast: 0.95 }, ({ rate }) => rate);
+  results.print("sent to searchable", "events/s", { atLeast: 0.95 }, ({ searchable }) => searchable);
+  for (const name of ["server", "workers", "postgres"])
+    results.print(`CPU time per event, ${name}`, "µs", { atMost: 1.05 }, ({ cpu }) => cpu[name]!);
   for (const what of Object.keys(SEARCHES))
     results.print(`${what}, p50`, "ms", { atMost: 1.05 }, ({ latencies }) => latencies.get(what)!);
 }

@@ -21,6 +21,15 @@ export function treeCpuSeconds(pid: number): number {
   return seconds([statOf(pid), ...children], [USER, SYSTEM, EXITED_CHILDREN_USER, EXITED_CHILDREN_SYSTEM]);
 }
 
+/** The CPU time that all processes of the machine have used, with what the hypervisor has taken from it. */
+export function machineCpuSeconds(): number {
+  const [user, nice, system, , , , , steal] = readFileSync("/proc/stat", "utf8")
+    .split(/ +/, 9)
+    .slice(1)
+    .map(Number);
+  return (user! + nice! + system! + steal!) / TICKS_PER_SECOND;
+}
+
 /** The most resident memory that a process has had, in MiB. */
 export function peakMebibytes(pid: number): number {
   return Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]) / 1024;

@@ -1,0 +1,91 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Pool } from "undici";
+
+import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
+
+import { type Receiver } from "../deliveries/receiver.ts";
+import { createEvents } from "../persist/events.ts";
+import { cpuSince, type Installation } from "../support/installation.ts";
+import { machineCpuSeconds } from "../support/process-usage.ts";
+import { percentile } from "../support/statistics.ts";
+
+const CONNECTIONS = 32;
+/** Lets the work that one call leaves behind finish before the next is measured. */
+const QUIET_MS = 2_000;
+
+/** CPU milliseconds per second, by process. */
+export type Cpu = Readonly<Record<string, number>>;
+
+/** What sending at one rate took. The percentiles are from sent to received, in milliseconds. */
+export interface AtRate {
+  readonly p50: number;
+  readonly p99: number;
+  readonly cpu: Cpu;
+  /** CPU milliseconds per second of the load, the receiver and whatever else the machine runs. */
+  readonly otherCpu: number;
+}
+
+/** Posts single events to an installation that delivers each to a webhook. */
+export interface SteadyLoad extends AsyncDisposable {
+  /** Sends on schedule without waiting for responses, so that a slow response cannot hide the delay of later events. */
+  send(rate: number, count: number): Promise<AtRate>;
+}
+
+/** Subscribes the receiver to all events. */
+export async function startSteadyLoad(weir: Installation, receiver: Receiver): Promise<SteadyLoad> {
+  await weir.clients.subscriptions.createSubscription({
+    subscriptionId: "bench",
+    subscription: { destination: { case: "webhook", value: { url: receiver.url("timed") } } },
+  });
+  const pool = new Pool(`http://127.0.0.1:${weir.port}`, { connections: CONNECTIONS });
+  const headers = { authorization: `Bearer ${weir.token}`, "content-type": STRUCTURED_JSON };
+  let sent = 0;
+
+  async function post(body: Uint8Array): Promise<void> {
+    const response = await pool.request({ method: "POST", path: "/v1/events", headers, body });
+    const text = await response.body.text();
+    if (response.statusCode >= 300) throw new Error(`The server returned ${response.statusCode}: ${text}`);
+  }
+
+  return {
+    async send(rate, count) {
+      const events = createEvents(sent, count);
+      sent += count;
+      const readCpu = startCpuClock(weir);
+      const [machineBefore, began] = [machineCpuSeconds(), performance.now()];
+      const responses: Promise<void>[] = [];
+      for (const [at, { event }] of events.entries()) {
+        const early = began + (at * 1_000) / rate - performance.now();
+        if (early > 0) await sleep(early);
+        responses.push(
+          post(encodeStructuredJson({ ...event, time: parseTimestamp(new Date().toISOString()) })),
+        );
+      }
+      await Promise.all(responses);
+      const { ages } = await receiver.arrivals(count);
+      const cpu = readCpu();
+      const otherCpu =
+        ((machineCpuSeconds() - machineBefore) * 1e6) / (performance.now() - began) - totalOf(cpu);
+      await sleep(QUIET_MS);
+      return { p50: percentile(ages, 0.5), p99: percentile(ages, 0.99), cpu, otherCpu };
+    },
+    [Symbol.asyncDispose]: () => pool.close(),
+  };
+}
+
+/** Returns a function that tells the CPU use since this call. */
+export function startCpuClock(weir: Installation): () => Cpu {
+  const [before, began] = [weir.cpuSeconds(), performance.now()];
+  return () => {
+    const elapsedMs = performance.now() - began;
+    const used = Object.entries(cpuSince(weir, before));
+    return Object.fromEntries(used.map(([name, seconds]) => [name, (seconds * 1e6) / elapsedMs]));
+  };
+}
+
+/** The CPU use of all processes together. */
+export function totalOf(cpu: Cpu): number {
+  return Object.values(cpu).reduce((total, each) => total + each, 0);
+}
