@@ -1,6 +1,8 @@
 import { type Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessage } from "node:http";
 import { type SecureContext } from "node:tls";
 
+import { createInFlight } from "#runtime/in-flight.ts";
+
 import { hostOf } from "./address-policy.ts";
 import { type ConnectionTracker, createConnectionTracker } from "./connection-tracker.ts";
 import { type ConnectOptions, type ConnectorOptions, createConnector, moduleFor } from "./connector.ts";
@@ -71,7 +73,7 @@ export function createHttpClient(options: HttpClientOptions): HttpClient {
   // Such an agent needs no disposal: its connections close once they are idle.
   const ownAgents = new WeakMap<SecureContext, Agent>();
   const targets = new Map<string, URL | string>();
-  const running = new Set<Exchange>();
+  const running = createInFlight<Exchange>();
   const connecting = createConnectionTracker();
 
   /** The parsed URL, or why it is not allowed. The policy may have changed since the URL was stored. */
@@ -98,12 +100,11 @@ export function createHttpClient(options: HttpClientOptions): HttpClient {
       const started = exchange(url, request, connecting, pooledAgent(url.protocol, secureContext), () =>
         createAgent(url.protocol, { keepAlive: false, secureContext }),
       );
-      running.add(started);
-      void started.result.then(() => running.delete(started));
+      void started.result.then(running.add(started));
       return started;
     },
     [Symbol.asyncDispose]() {
-      for (const { abort } of running) abort("Weir is shutting down.");
+      for (const { abort } of running.list()) abort("Weir is shutting down.");
       for (const agent of [plain!, secure!]) agent.destroy();
       return Promise.resolve();
     },

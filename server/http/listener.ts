@@ -2,6 +2,7 @@ import * as http from "node:http";
 import * as http2 from "node:http2";
 import * as net from "node:net";
 import * as tls from "node:tls";
+import { createInFlight } from "#runtime/in-flight.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 import { createStallWatch, type StallTimeouts } from "./stalled-responses.ts";
@@ -219,7 +220,7 @@ interface ProtocolServer<S> {
 }
 
 function createHttp1(options: ListenerOptions, handler: RequestHandler): ProtocolServer<http.Server> {
-  const open = new Set<http.ServerResponse>();
+  const open = createInFlight<http.ServerResponse>();
   let draining = false;
   const server = http.createServer({
     headersTimeout: options.headerTimeoutMs,
@@ -235,8 +236,7 @@ function createHttp1(options: ListenerOptions, handler: RequestHandler): Protoco
   handleClientErrors(server, options.maxHeaderBytes);
   const closeIdle = (): void => {
     // Node.js treats a connection as idle once its response has ended, even if the client has not read it yet.
-    for (const response of open) if (response.writableEnded) return;
-    server.closeIdleConnections();
+    if (!open.list().some((response) => response.writableEnded)) server.closeIdleConnections();
   };
   const watch = createStallWatch<http.ServerResponse>({
     ...stallTimeoutsOf(options),
@@ -244,9 +244,9 @@ function createHttp1(options: ListenerOptions, handler: RequestHandler): Protoco
   });
   onRequest<http.IncomingMessage, http.ServerResponse>(server, watch, (request, response) => {
     if (draining) response.shouldKeepAlive = false;
-    open.add(response);
+    const remove = open.add(response);
     response.once("close", () => {
-      open.delete(response);
+      remove();
       if (draining) setImmediate(closeIdle);
     });
     if (request.headers.host === undefined && request.httpVersion === "1.1")
@@ -260,7 +260,7 @@ function createHttp1(options: ListenerOptions, handler: RequestHandler): Protoco
     server,
     drain() {
       draining = true;
-      for (const response of open) response.shouldKeepAlive = false;
+      for (const response of open.list()) response.shouldKeepAlive = false;
       closeIdle();
     },
   };

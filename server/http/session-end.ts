@@ -1,5 +1,8 @@
 import * as http2 from "node:http2";
 import { type Socket } from "node:net";
+
+import { createInFlight } from "#runtime/in-flight.ts";
+
 import { type StallTimeouts, STALL_FACTOR } from "./stalled-responses.ts";
 
 /**
@@ -10,16 +13,13 @@ import { type StallTimeouts, STALL_FACTOR } from "./stalled-responses.ts";
  * is destroyed.
  */
 export function endOnClientClose(session: http2.ServerHttp2Session): void {
-  const open = new Set<http2.ServerHttp2Stream>();
-  session.on("stream", (stream) => {
-    open.add(stream);
-    stream.once("close", () => open.delete(stream));
-  });
+  const open = createInFlight<http2.ServerHttp2Stream>();
+  session.on("stream", (stream) => stream.once("close", open.add(stream)));
   let sentGoaway = false;
   session.once("goaway", () => (sentGoaway = true));
   session.socket.once("end", () => {
     if (sentGoaway) return session.destroy();
-    for (const stream of open) {
+    for (const stream of open.list()) {
       if (stream.state.remoteClose === 0) stream.close(http2.constants.NGHTTP2_CANCEL);
     }
     session.close();

@@ -1,5 +1,8 @@
 import { constants } from "node:http2";
 import { type Socket } from "node:net";
+
+import { createInFlight } from "#runtime/in-flight.ts";
+
 import { type ServerResponse } from "./exchange.ts";
 
 /** How long to wait for an inactive client, in milliseconds. */
@@ -47,7 +50,7 @@ export function createStallWatch<R extends ServerResponse>(
   options: StallWatchOptions<R>,
 ): (response: R) => void {
   const { idleMs, endingMs, connectionOf } = options;
-  const open = new Map<R, WriteProgress>();
+  const open = createInFlight<readonly [R, WriteProgress]>();
   let timer: NodeJS.Timeout | undefined;
 
   const checkOne = (response: R, seen: WriteProgress): void => {
@@ -70,15 +73,14 @@ export function createStallWatch<R extends ServerResponse>(
     }
   };
   const check = (): void => {
-    for (const [response, seen] of open) checkOne(response, seen);
+    for (const [response, seen] of open.list()) checkOne(response, seen);
     if (open.size > 0) return;
     clearInterval(timer);
     timer = undefined;
   };
 
   return (response) => {
-    open.set(response, { written: 0, since: performance.now() });
-    response.once("close", () => open.delete(response));
+    response.once("close", open.add([response, { written: 0, since: performance.now() }]));
     timer ??= setInterval(check, Math.min(CHECK_INTERVAL_MS, endingMs)).unref();
   };
 }

@@ -1,3 +1,5 @@
+import { createInFlight } from "#runtime/in-flight.ts";
+
 import { causeOf, deadlineExceeded, abortErrorOf, GRACE_MS } from "../http/deadlines.ts";
 import { type ServerResponse } from "../http/exchange.ts";
 
@@ -18,9 +20,9 @@ export type WithDeadline = <T>(
  * one listener on it, because adding or removing an AbortSignal listener takes linear time.
  */
 export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
-  const open = new Set<(reason: unknown) => void>();
+  const open = createInFlight<(reason: unknown) => void>();
   shutdown.addEventListener("abort", () => {
-    for (const end of open) end(shutdown.reason);
+    for (const end of open.list()) end(shutdown.reason);
   });
   return (timeoutMs, response, work) =>
     new Promise((resolve, reject) => {
@@ -39,12 +41,12 @@ export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
       const onClose = (): void => end();
       const deadline = setTimeout(() => end(deadlineExceeded()), timeoutMs);
       response.once("close", onClose);
-      open.add(end);
+      const remove = open.add(end);
       const cleanUp = (): void => {
         clearTimeout(deadline);
         clearTimeout(grace);
         response.off("close", onClose);
-        open.delete(end);
+        remove();
       };
       if (shutdown.aborted) end(shutdown.reason);
       work(signal).then(

@@ -12,6 +12,7 @@ import { type HealthReport, type SentUpdate } from "#postgres/deliveries/dispatc
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
 import { type DispatchState } from "#postgres/deliveries/leases.ts";
 import { type ProbeRequest } from "#postgres/deliveries/probe.ts";
+import { createInFlight } from "#runtime/in-flight.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { type ClockCheck } from "./clock-check.ts";
@@ -74,7 +75,7 @@ export interface SenderEvents {
 /** @throws SecretKeyError if the subscription's secrets cannot be decrypted. */
 export function createSender(options: SenderOptions, initial: DispatchState, events: SenderEvents): Sender {
   const { destinations, lanes, origins, settings, telemetry } = options;
-  const inFlight = new Set<Exchange<Sent>>();
+  const inFlight = createInFlight<Exchange<Sent>>();
   const holder = initial.subscription.tenant ?? initial.subscription.key;
   const pacer = createPacer();
   let current = prepare(initial);
@@ -107,10 +108,10 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       webhookId(subscription.uid, delivery.source, delivery.eventId, occurredAt(stored)),
       stored,
     );
-    inFlight.add(sending);
+    const remove = inFlight.add(sending);
 
     const sent = await sending.result;
-    if (inFlight.delete(sending)) {
+    if (remove()) {
       const attempt = { ...sent.attempt, probe };
       // The receiver may have rejected only the signature's time.
       if (isClockWrong && attempt.outcome === "REJECTED" && attempt.httpStatus !== undefined)
@@ -166,7 +167,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       if (inFlight.size === 0) current.tracker.idle();
     },
     abort() {
-      for (const sending of inFlight) sending.abort("The worker stopped sending.");
+      for (const sending of inFlight.list()) sending.abort("The worker stopped sending.");
       inFlight.clear();
     },
     get inFlight() {
