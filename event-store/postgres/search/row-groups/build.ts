@@ -112,7 +112,7 @@ export async function groupQuery(
       severities: Uint8Array.from(rows, (row) => Number(row[SEVERITY] ?? 0)),
       attributes: [TYPE, SOURCE, SUBJECT, TAGS].map(column),
       extensions: new Map(extensions.map((name, index) => [name, column(EXTENSIONS + index)])),
-      terms: collectTerms(column(TERMS)),
+      terms: await collectTerms(column(TERMS)),
     });
   }
   return all.length;

@@ -1,3 +1,5 @@
+import { setImmediate } from "node:timers/promises";
+
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 
 /**
@@ -11,6 +13,9 @@ const SMALL_GROUP_ROWS = 1_024;
 const MAX_TERMS = 1_024;
 const MAX_ALL_TERMS = 2_000_000;
 
+/** A whole group takes tens of milliseconds, in which the process would neither store nor deliver. */
+const ROWS_PER_TURN = 1_024;
+
 /** SQL: an event's terms for {@link collectTerms}. */
 export const TERMS_TEXT: string = `case when cardinality(terms) <= ${MAX_TERMS} then terms::text end`;
 
@@ -23,8 +28,8 @@ export interface Terms {
 }
 
 /** Inverts the {@link TERMS_TEXT} of a group's events. Returns undefined if one has incomplete terms or there are too many. */
-export function collectTerms(texts: readonly (string | null)[]): Terms | undefined {
-  const all = parseTerms(texts);
+export async function collectTerms(texts: readonly (string | null)[]): Promise<Terms | undefined> {
+  const all = await parseTerms(texts);
   if (all === undefined || all.terms.includes(INCOMPLETE_TERM)) return undefined;
   const minEvents = texts.length <= SMALL_GROUP_ROWS ? 1 : Math.ceil(texts.length / RARE_TERM_RATIO);
   // Most distinct terms are ids that occur once. Counting by their low bits first keeps them out of the map.
@@ -33,6 +38,7 @@ export function collectTerms(texts: readonly (string | null)[]): Terms | undefin
   const rowsByTerm = new Map<number, number[]>();
   let at = 0;
   for (const [rowIndex, end] of all.ends.entries()) {
+    if (rowIndex % ROWS_PER_TURN === 0) await setImmediate();
     for (; at < end; at += 1) {
       const term = all.terms[at]!;
       if (upperCounts[term & (BUCKETS - 1)]! < minEvents) continue;
@@ -53,14 +59,15 @@ const BUCKETS = 2 ** 16;
 const [MINUS, DIGIT_ZERO, DIGIT_NINE] = [0x2d, 0x30, 0x39];
 
 /** Parses PostgreSQL array literals such as `{1,-2}` into one list, several times faster than `split`. */
-function parseTerms(
+async function parseTerms(
   texts: readonly (string | null)[],
-): { readonly terms: Int32Array; readonly ends: readonly number[] } | undefined {
+): Promise<{ readonly terms: Int32Array; readonly ends: readonly number[] } | undefined> {
   let terms = new Int32Array(texts.length * TYPICAL_TERMS);
   const ends: number[] = [];
   let count = 0;
   for (const text of texts) {
     if (text === null || count > MAX_ALL_TERMS) return undefined;
+    if (ends.length % ROWS_PER_TURN === 0) await setImmediate();
     if (count + MAX_TERMS > terms.length) {
       const larger = new Int32Array(2 * (count + MAX_TERMS));
       larger.set(terms);
