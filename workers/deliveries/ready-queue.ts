@@ -12,7 +12,7 @@ export interface ReadyQueue {
   take(): DueDelivery | undefined;
   drop(): void;
   readonly isEmpty: boolean;
-  /** How many to read next. It grows when a batch is used up, and shrinks to what was used of a stale one. */
+  /** How many to read next. It grows when a batch is used up quickly, and shrinks to what was used of a stale one. */
   readonly batchSize: number;
   /** It is time to read. A fast endpoint gets its next batch while the last one is sent. */
   readonly isLow: boolean;
@@ -23,11 +23,14 @@ interface Batch {
   readonly deliveries: DueDelivery[];
   /** How many it had at first. */
   readonly size: number;
+  readonly pushedAt: number;
   readonly expiry: NodeJS.Timeout;
 }
 
 const FIRST_BATCH = 8;
 const MAX_BATCH = 500;
+/** Batches grow until they last this long. Each also waits for the one before it, and both must end before it is stale. */
+const BATCH_MS = 0.4 * MAX_STALE_MS;
 
 export function createReadyQueue(
   budget: MemoryBudget,
@@ -56,7 +59,12 @@ export function createReadyQueue(
       if (deliveries.length === 0) return;
       for (const delivery of deliveries) budget.add(weigh(delivery));
       const expiry = setTimeout(expire, MAX_STALE_MS).unref();
-      batches.push({ deliveries: deliveries.toReversed(), size: deliveries.length, expiry });
+      batches.push({
+        deliveries: deliveries.toReversed(),
+        size: deliveries.length,
+        pushedAt: performance.now(),
+        expiry,
+      });
     },
     take() {
       const [batch] = batches;
@@ -66,7 +74,8 @@ export function createReadyQueue(
       if (batch.deliveries.length === 0) {
         clearTimeout(batch.expiry);
         batches.shift();
-        batchSize = Math.min(Math.max(batchSize, 2 * batch.size), MAX_BATCH);
+        const growth = Math.min(2, BATCH_MS / (performance.now() - batch.pushedAt));
+        batchSize = Math.min(Math.max(batchSize, Math.floor(growth * batch.size)), MAX_BATCH);
       }
       return delivery;
     },
