@@ -7,7 +7,8 @@ export interface CancellationRegistry<T> {
 
 /** Uses one listener per signal, because `addEventListener` scans all existing listeners and would be quadratic. */
 export function createCancellationRegistry<T>(cancel: (item: T) => void): CancellationRegistry<T> {
-  const groups = new Map<AbortSignal, { readonly items: Set<T>; readonly onAbort: () => void }>();
+  // A Map would keep every signal until a full garbage collection (see runtime/in-flight.ts).
+  const groups = new WeakMap<AbortSignal, { readonly items: Set<T>; readonly onAbort: () => void }>();
   return {
     add(signal, item) {
       let group = groups.get(signal);

@@ -66,10 +66,7 @@ export function nextBatch(waiting: Iterable<PendingRecord>, maxBatchBytes: numbe
   return batch;
 }
 
-/**
- * Copies a set whose members change all the time. V8 links each of a set's hash tables to the next, with its old
- * members. Once one table reaches the old generation, that chain promotes every later record, however short its life.
- */
+/** Copies a set whose members change all the time, which ends the chain of its hash tables (see runtime/in-flight.ts). */
 export function renewed(records: ReadonlySet<PendingRecord>): Set<PendingRecord> {
   return new Set(records.values());
 }
