@@ -2,7 +2,8 @@
  * The requests that are under way, or other items that come and go many times a second.
  *
  * A Set or Map is costly for these. V8 links each of its hash tables to the next, with the members that it had. Once one
- * table is in the old generation, that chain keeps every later member, and all that it refers to, until a full collection.
+ * table is in the old generation, that chain keeps every later member, and all that it refers to, until a full
+ * garbage collection.
  */
 export interface InFlight<T> {
   readonly size: number;
