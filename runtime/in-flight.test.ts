@@ -14,6 +14,7 @@ test("behaves like a set, whatever is added, removed again or cleared", () => {
       const [inFlight, model] = [createInFlight<number>(), new Set<number>()];
       const removers: (() => boolean)[] = [];
       for (const each of steps) {
+        let [wasThere, wasInModel] = [false, false];
         if (each === "add") {
           model.add(removers.length);
           removers.push(inFlight.add(removers.length));
@@ -22,9 +23,9 @@ test("behaves like a set, whatever is added, removed again or cleared", () => {
           inFlight.clear();
         } else if (removers.length > 0) {
           const item = each % removers.length;
-          expect(removers[item]!()).toBe(model.delete(item));
+          [wasThere, wasInModel] = [removers[item]!(), model.delete(item)];
         }
-        expect([inFlight.size, inFlight.list()]).toEqual([model.size, [...model]]);
+        expect([wasThere, inFlight.size, inFlight.list()]).toEqual([wasInModel, model.size, [...model]]);
       }
     }),
   );
