@@ -62,6 +62,7 @@ describe("publisher retries", () => {
       status(Code.Unavailable, "PRODUCER_UNAVAILABLE"),
       "refused PRODUCER_UNAVAILABLE",
     ],
+    ["a URL with a wrong path", status(Code.NotFound, "NOT_FOUND"), "refused NOT_FOUND"],
     ["an internal server error", status(Code.Internal, "INTERNAL"), "unknown INTERNAL"],
   ])("does not retry an event rejected for %s, and continues with its key", async (_, result, expected) => {
     const { publisher, calls, log } = createTestPublisher((ids) =>

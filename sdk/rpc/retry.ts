@@ -26,11 +26,13 @@ const NOT_PUBLISHED_CODES: readonly Code[] = [
   Code.ResourceExhausted,
 ];
 
-/** UNAVAILABLE reasons for which Weir guarantees that nothing was published. */
+/** Reasons with other codes for which Weir guarantees that nothing was published. */
 const NOT_PUBLISHED_REASONS: readonly string[] = [
   "PRODUCER_UNAVAILABLE",
   "KEYS_UNAVAILABLE",
+  "TOKEN_CAPACITY",
   "BODY_CAPACITY",
+  "NOT_FOUND",
 ];
 
 /** Decodes the status of one event in a batch response like the error of a failed call. */

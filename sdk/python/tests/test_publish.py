@@ -55,6 +55,13 @@ def test_a_rejected_event_is_not_retried(proxy: Proxy, source: str) -> None:
     assert len(proxy.requests[BATCH]) == 1
 
 
+def test_a_url_with_a_wrong_path_publishes_nothing() -> None:
+    client = weir.Client(f"{os.environ['WEIR_URL']}/v1/events", os.environ["WEIR_TOKEN"], timeout=LIMIT)
+    with pytest.raises(weir.PublishError, match="was not published: No route") as raised:
+        client.publish({"source": "/a", "type": "t"})
+    assert raised.value.outcome == "refused"
+
+
 def test_it_gives_up_on_a_server_that_it_never_reached() -> None:
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
