@@ -62,6 +62,12 @@ def test_a_value_that_would_be_misread_is_an_error(client: weir.Client, change: 
     assert message in str(raised.value)
 
 
+def test_a_missing_source_is_named(client: weir.Client) -> None:
+    event: Any = {"type": "t"}
+    with pytest.raises(TypeError, match="has no source"):
+        client.publish(event)
+
+
 def test_values_come_back_as_they_were_sent(client: weir.Client, source: str) -> None:
     time = datetime.now(timezone(timedelta(hours=-5))).replace(microsecond=999_999)
     moment = datetime(2026, 1, 1, 1, tzinfo=timezone(timedelta(hours=1)))

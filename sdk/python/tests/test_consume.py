@@ -108,6 +108,11 @@ def test_tells_a_handler_that_has_reached_max_lease(client: weir.Client, source:
     assert lost == [True]
 
 
+def test_a_handler_with_the_wrong_parameters_is_refused_before_pulling(client: weir.Client) -> None:
+    with pytest.raises(TypeError, match="two arguments"):
+        client.consume("unknown", lambda _event: None)  # type: ignore[arg-type, misc]
+
+
 def test_never_acks_work_that_was_not_done(client: weir.Client, source: str) -> None:
     async def handle(event: weir.Event, delivery: weir.Delivery) -> None:
         pass

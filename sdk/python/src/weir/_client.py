@@ -133,6 +133,7 @@ class Client:
         """
         if not callable(handler) or inspect.iscoroutinefunction(handler):
             raise TypeError("handler must be an ordinary function, not async.")
+        check_parameters(handler)
         if not isinstance(concurrency, int) or concurrency < 1:
             raise ValueError(f"concurrency must be an integer of at least 1, not {concurrency!r}.")
         if not max_lease > 0:
@@ -174,3 +175,16 @@ class Interceptor:
 
     async def on_end(self, token: None, ctx: RequestContext[Any, Any], error: Exception | None) -> None:
         pass
+
+
+def check_parameters(handler: Callable[..., object]) -> None:
+    """A handler that cannot be called would use up an attempt of every waiting delivery."""
+    try:
+        # A decorator may supply some arguments of the function that it wraps.
+        signature = inspect.signature(handler, follow_wrapped=False)
+    except ValueError:
+        return  # Some built-in functions have no signature.
+    try:
+        signature.bind(None, None)
+    except TypeError:
+        raise TypeError("handler must take two arguments: the event and the delivery.") from None

@@ -56,6 +56,9 @@ def to_message(event: NewEvent) -> CloudEvent:
     for key in event:
         if key not in KEYS:
             raise TypeError(f"Unknown key {key!r}. An event has {', '.join(KEYS)}.")
+    for key in ("source", "type"):
+        if key not in event:
+            raise TypeError(f"The event has no {key}, which is required.")
     message = CloudEvent(
         spec_version="1.0",
         id=text("id", event.get("id")),
