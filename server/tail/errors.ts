@@ -7,8 +7,7 @@ const WHY_EXPIRED = {
   RETENTION: "Retention has removed events after this position.",
   ANOTHER_LOG:
     "The topic was recreated or restored after this cursor was issued, so events may have been missed.",
-  MOVED:
-    "The event log moved to Kafka after this cursor was issued. To get events from before the move, start from a time.",
+  MOVED: "The event log moved to Kafka after this cursor was issued.",
 };
 
 /** The error for a position that retention has removed, or that belongs to a topic that was since recreated or moved. */

@@ -44,11 +44,13 @@ export function createOpenTail(shared: CatchUpOptions): OpenTail {
     const mayBeEarlier = start.at === "time" || start.at === "moved" || lacking > 0;
     if (options.topic === topic || !mayBeEarlier) return opening;
     const { passed: end } = await shared.store.logProgress({ group: shared.group, topic });
+    const cursorOf = (position: TailPosition): string => viewer.encrypt(plainCursorOf(position));
 
     if (start.at === "moved" && start.expiredCursor !== undefined) {
-      if (!query.skips) throw cursorExpired(opening.cursor, "MOVED");
+      const fromCursor = cursorOf({ offsets: start.position.offsets, since: 0 });
+      if (!query.skips) throw cursorExpired(fromCursor, "MOVED");
       const missed = viewer.visibility.tenant === undefined ? distance(start.position.offsets, end) : 0n;
-      const value = { missed, reason: "EXPIRED", fromCursor: start.expiredCursor, cursor: opening.cursor };
+      const value = { missed, reason: "EXPIRED", fromCursor, cursor: opening.cursor };
       options.telemetry.count("weir.tail.gaps", { reason: "EXPIRED" });
       return { cursor: start.expiredCursor, earlier: [{ message: { case: "gap", value } }], from };
     }
@@ -61,7 +63,7 @@ export function createOpenTail(shared: CatchUpOptions): OpenTail {
       topic,
       catchUp,
       reader: { ring, logs: { began: new Map<number, number>(), since: 0 } },
-      cursorOf: (position: TailPosition) => viewer.encrypt(plainCursorOf(position)),
+      cursorOf,
     };
     const before: TailQuery["start"] =
       start.at === "moved"
@@ -73,6 +75,6 @@ export function createOpenTail(shared: CatchUpOptions): OpenTail {
     if (hasReached(first.offsets, end)) return opening;
     const until = { offsets: end, nextCursor: opening.cursor };
     const earlier = tailMessages(ended, { ...query, start: before, from: first, until }, signal);
-    return { cursor: ended.cursorOf(first), earlier, from };
+    return { cursor: cursorOf(first), earlier, from };
   };
 }

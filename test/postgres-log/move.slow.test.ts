@@ -1,13 +1,14 @@
 import { randomBytes } from "node:crypto";
 import { tmpdir } from "node:os";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import { Code } from "@connectrpc/connect";
+import { Code, ConnectError } from "@connectrpc/connect";
 import { expect, inject, test } from "vitest";
 
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type EventLog, type OutgoingRecord } from "#event-log/log.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { readLogChoice } from "#event-store/log-choice.ts";
+import { ErrorInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 import { deleteAccountingRows } from "#postgres/accounting/retention.ts";
@@ -232,12 +233,20 @@ test("an installation moves from PostgreSQL to Kafka, and stays whole", { timeou
   expect(await cli(after, "deliveries", ...recover)).toMatchObject({ code: 0 });
   await expect.poll(() => backfill.deliveries()).toHaveLength(all.length);
 
-  // An older cursor expires. A new tail reaches back before the move, and can be resumed there.
+  // An older cursor expires, and its replacement misses nothing. A new tail reaches back before the move, and can be resumed there.
   const fromOld = { filter, start: { case: "cursor", value: oldCursor } } as const;
-  await expect(openTail(clients, fromOld)).rejects.toMatchObject({
+  const expired = await openTail(clients, fromOld).catch((error: unknown) => error);
+  expect(expired).toMatchObject({
     code: Code.OutOfRange,
     rawMessage: expect.stringContaining("moved to Kafka"),
   });
+  const [info] = ConnectError.from(expired).findDetails(ErrorInfoSchema);
+  expect(info?.reason).toBe("CURSOR_EXPIRED");
+  await using oldest = await openTail(clients, {
+    filter,
+    start: { case: "cursor", value: info!.metadata["oldest_cursor"]! },
+  });
+  expect(idsOf(await oldest.events(all.length)).toSorted()).toEqual(all);
   await using skipping = await openTail(clients, { ...fromOld, onLag: OnLag.SKIP });
   expect(await skipping.next()).toMatchObject({ case: "gap", value: { reason: "EXPIRED", missed: 11n } });
   expect(idsOf(await skipping.events(2))).toEqual(["g", "h"]);
