@@ -30,7 +30,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "25% of events cannot be published to Kafka."
+              summary: "25% of events cannot be published to the event log."
               runbook_url: docs/operations.md#events-are-not-accepted
 
   - name: one slow partition is lag, and a short spike is not
@@ -62,7 +62,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, group: g }
             exp_annotations:
-              summary: "Failed Kafka partitions: 3. Their events are not being stored."
+              summary: "Failed partitions of the event log: 3. Their events are not being stored."
               runbook_url: docs/operations.md#a-partition-has-failed
 
   - name: a gap alerts for an hour

@@ -17,7 +17,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of events cannot be published to Kafka."
+          summary: "{{ $value | humanizePercentage }} of events cannot be published to the event log."
           runbook_url: docs/operations.md#events-are-not-accepted
 
   - name: weir-storage
@@ -35,7 +35,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Failed Kafka partitions: {{ $value }}. Their events are not being stored."
+          summary: "Failed partitions of the event log: {{ $value }}. Their events are not being stored."
           runbook_url: docs/operations.md#a-partition-has-failed
 
       # A worker usually finds a gap before its first scrape, and increase() cannot see a counter's first value.
