@@ -25,10 +25,10 @@ def sent_ids(proxy: Proxy) -> list[list[str]]:
 
 def test_a_lost_response_gives_one_stored_event(client: weir.Client, proxy: Proxy, source: str) -> None:
     proxy.faults[BATCH] = [lose_response, respond(502), lose_response]
-    event: weir.NewEvent = {"source": source, "type": "t"}
+    event: weir.NewEvent = {"specversion": "1.0", "source": source, "type": "t"}
     receipt = proxy.client.publish(event)
     assert len(proxy.requests[BATCH]) == 4
-    assert event == {"source": source, "type": "t"}
+    assert event == {"specversion": "1.0", "source": source, "type": "t"}
     # It has the same partition, so it is stored after every copy.
     last = client.publish({**event, "id": "last"})
     until(lambda: list(client.search(f'source = "{source}" id = "last"')))

@@ -5,7 +5,7 @@ import math
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Any, Required, TypedDict
+from typing import Any, Literal, Required, TypedDict
 from uuid import uuid4
 
 from protobuf import Oneof
@@ -35,6 +35,7 @@ class NewEvent(TypedDict, total=False):
     dataschema: str | None
     extensions: Mapping[str, str | int | bool | datetime | bytes | None]
     """Extension attributes, such as {"tenant": "acme"}. An integer has 32 bits. None leaves the attribute out."""
+    specversion: Literal["1.0"]
 
 
 KEYS = list(NewEvent.__annotations__)
@@ -60,7 +61,7 @@ def to_message(event: NewEvent) -> CloudEvent:
         if key not in event:
             raise TypeError(f"The event has no {key}, which is required.")
     message = CloudEvent(
-        spec_version="1.0",
+        spec_version=text("specversion", event.get("specversion", "1.0")),
         id=text("id", event.get("id")),
         source=text("source", event.get("source")),
         type=text("type", event.get("type")),
@@ -76,7 +77,7 @@ def to_message(event: NewEvent) -> CloudEvent:
     if not isinstance(extensions, Mapping):
         raise TypeError(f"extensions must be a dictionary, not {type(extensions).__name__}.")
     for name, value in extensions.items():
-        if name in KEYS or name == "specversion":
+        if name in KEYS:
             raise ValueError(f"{name} cannot be the name of an extension.")
         if value is not None:
             message.attributes[text("The name of an extension", name)] = extension(f"extensions[{name!r}]", value)
