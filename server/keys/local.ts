@@ -7,7 +7,7 @@ import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
-import { loadConfig } from "#runtime/config.ts";
+import { ConfigError, loadConfig } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { hideCredentials, silentLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
@@ -70,6 +70,8 @@ async function run({ method: name, request }: LocalCall): Promise<unknown> {
 /** A failed connection to a name with several addresses has no message of its own. */
 function messageOf(error: unknown): string {
   if (error instanceof AggregateError) return messageOf(error.errors[0]);
+  // It quotes no secret, and its example of a URL should stay whole.
+  if (error instanceof ConfigError) return error.message;
   return hideCredentials(error instanceof Error ? error.message : String(error));
 }
 
