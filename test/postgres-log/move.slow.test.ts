@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { randomBytes } from "node:crypto";
 import { tmpdir } from "node:os";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
