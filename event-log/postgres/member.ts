@@ -83,6 +83,7 @@ export function openMember(
     commit: (offsets) => inTurn(`Committing the offsets of group ${group}`, () => membership.commit(offsets)),
     async [Symbol.asyncDispose]() {
       closed.abort();
+      fetcher.reset();
       listening.close();
       options.onLost();
       const left = heartbeats.catch(() => {}).then(() => membership.leave());
