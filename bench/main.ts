@@ -8,6 +8,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   indices: () => import("./search/indices.ts"),
   ingest: () => import("./ingest/run.ts"),
   latency: () => import("./pipeline/latency.ts"),
+  log: () => import("./pipeline/log.ts"),
   ordinary: () => import("./pipeline/ordinary.ts"),
   outbox: () => import("./outbox/run.ts"),
   persist: () => import("./persist/run.ts"),

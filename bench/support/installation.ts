@@ -11,7 +11,7 @@ import { freePort } from "../../dev/process/ports.ts";
 import { type Clients, createClients } from "../../test/server/clients.ts";
 import { createServiceFolder, startLocalPostgres } from "../../test/support/local-services.ts";
 import { deleteTopics } from "../../test/support/topic.ts";
-import { treeCpuSeconds } from "./process-usage.ts";
+import { treeCpuSeconds, treeMebibytes } from "./process-usage.ts";
 import { type Version } from "./versions.ts";
 import { type BenchBroker, benchToken, profiling, untilReady } from "./weir.ts";
 
@@ -25,6 +25,8 @@ export interface Installation extends AsyncDisposable {
   readonly databaseUrl: string;
   /** The CPU seconds that the server, the workers, PostgreSQL and Kafka have used. Kafka is left out if it is not ours. */
   cpuSeconds(): Readonly<Record<string, number>>;
+  /** The memory that the same processes use now, in MiB. */
+  mebibytes(): Readonly<Record<string, number>>;
   /** Runs a query that returns one number. */
   count(sql: string): Promise<number>;
 }
@@ -39,10 +41,13 @@ export function cpuSince(
   );
 }
 
-/** Starts a version and waits until all of it is ready. It may post to loopback. Disposing of it removes its data. */
+/**
+ * Starts a version and waits until all of it is ready. Without a broker, its event log is in PostgreSQL. It may post to
+ * loopback. Disposing of it removes its data.
+ */
 export async function install(
   version: Version,
-  broker: BenchBroker,
+  broker: BenchBroker | undefined,
   settings: Readonly<Record<string, string>> = {},
 ): Promise<Installation> {
   await using stack = new AsyncDisposableStack();
@@ -58,16 +63,16 @@ export async function install(
     WEIR_TOPIC_DELIVERY_DEAD_LETTERS: `bench.failed.${id}`,
     WEIR_TOPIC_DELIVERY_STATE: `bench.state.${id}`,
   };
-  stack.defer(() => deleteTopics(broker.address, Object.values(topics)));
+  if (broker !== undefined) stack.defer(() => deleteTopics(broker.address, Object.values(topics)));
   const [port, workersPort] = [await freePort(), await freePort()];
   const secret = randomBytes(32).toString("hex");
   const env = {
     ...process.env,
-    ...topics,
+    ...(broker && topics),
     WEIR_PORT: String(port),
     WEIR_WORKERS_PORT: String(workersPort),
     WEIR_LOG_FORMAT: "json",
-    WEIR_KAFKA_BROKERS: broker.address,
+    WEIR_KAFKA_BROKERS: broker?.address,
     WEIR_DATABASE_URL: postgres.urlOf("weir"),
     WEIR_PERSIST_GROUP: `bench.persist.${id}`,
     WEIR_JWT_ALGORITHM: "HS256",
@@ -101,7 +106,7 @@ export async function install(
     server: server.pid,
     workers: workers.pid,
     postgres: Number.parseInt(readFileSync(join(folder, "postgres", "postmaster.pid"), "utf8")),
-    ...(broker.pid !== undefined && { kafka: broker.pid }),
+    ...(broker?.pid !== undefined && { kafka: broker.pid }),
   };
   const owned = stack.move();
   return {
@@ -113,6 +118,8 @@ export async function install(
     databaseUrl: env.WEIR_DATABASE_URL,
     cpuSeconds: () =>
       Object.fromEntries(Object.entries(pids).map(([name, pid]) => [name, treeCpuSeconds(pid)])),
+    mebibytes: () =>
+      Object.fromEntries(Object.entries(pids).map(([name, pid]) => [name, treeMebibytes(pid)])),
     count: async (text) => Number((await client.query<[string]>({ text, rowMode: "array" })).rows[0]![0]),
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };

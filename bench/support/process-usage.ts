@@ -35,6 +35,24 @@ export function peakMebibytes(pid: number): number {
   return Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]) / 1024;
 }
 
+/** The resident memory of a process and of its children, in MiB. A page that they share counts once. */
+export function treeMebibytes(pid: number): number {
+  const children = readdirSync("/proc")
+    .map(Number)
+    .filter((each) => statOf(each)?.[PARENT] === pid);
+  return [pid, ...children].reduce((sum, each) => sum + proportionalKibibytes(each), 0) / 1024;
+}
+
+function proportionalKibibytes(pid: number): number {
+  try {
+    return Number(/^Pss:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1] ?? 0);
+  } catch (error) {
+    // It may have exited since it was listed.
+    if (statOf(pid) === undefined) return 0;
+    throw error;
+  }
+}
+
 type Stat = readonly number[] | undefined;
 
 function statOf(pid: number): Stat {
