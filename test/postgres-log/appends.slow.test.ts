@@ -44,12 +44,14 @@ async function openProxied() {
   return { proxy, eventLog };
 }
 
-/** Locks a topic's partitions as an append does. Returns the function that unlocks them. */
-async function lockPartitions(topic: string): Promise<() => Promise<void>> {
+/** Locks a topic's partition 0 as an append does. Returns the function that unlocks it. */
+async function lockFirstPartition(topic: string): Promise<() => Promise<void>> {
   const client = new pg.Client(database.url);
   await client.connect();
   await client.query("begin");
-  await client.query("select from event_log.partition where topic = $1 for no key update", [topic]);
+  await client.query("select from event_log.partition where topic = $1 and partition = 0 for no key update", [
+    topic,
+  ]);
   return () => client.end();
 }
 
@@ -64,7 +66,7 @@ test("a record whose commit response was lost is acknowledged at its offset, and
   const { proxy, eventLog } = await openProxied();
   await using producer = producerOf(eventLog, topic);
   await producer.ready;
-  const unlock = await lockPartitions(topic);
+  const unlock = await lockFirstPartition(topic);
   const lost = producer.publish(textRecord(topic, 0, "lost"));
   await untilAppendsWait(1);
   const later = producer.publish(textRecord(topic, 0, "later"));
@@ -82,23 +84,25 @@ test("a record whose commit response was lost is acknowledged at its offset, and
 });
 
 test("an attempt that outlives its connection and its caller is unknown, and is not overtaken by a later record", async () => {
-  const topic = await harness.topic(1);
+  const topic = await harness.topic(2);
   const { proxy, eventLog } = await openProxied();
   await using producer = producerOf(eventLog, topic);
   await producer.ready;
-  const unlock = await lockPartitions(topic);
+  const unlock = await lockFirstPartition(topic);
   const caller = new AbortController();
   const first = producer.publish(textRecord(topic, 0, "first"), caller.signal);
   await untilAppendsWait(1);
   caller.abort();
   expect(await first).toMatchObject({ outcome: "unknown" });
-  const second = producer.publish(textRecord(topic, 0, "second"));
+  // No lock holds this one back, so only the producer can.
+  const second = producer.publish(textRecord(topic, 1, "second"));
   // PostgreSQL does not notice that the client of a waiting statement is gone.
   proxy.cut();
   await untilAppendsWait(2);
+  expect(await valuesOf(topic)).toEqual([]);
   await unlock();
 
-  expect(await second).toMatchObject({ outcome: "acknowledged", position: { offset: 1n } });
+  expect(await second).toMatchObject({ outcome: "acknowledged" });
   expect(await valuesOf(topic)).toEqual(["first", "second"]);
 });
 
