@@ -29,13 +29,14 @@ export async function diagnosePostgresLog(settings: Settings): Promise<readonly 
   try {
     for (const topic of topicsOf(settings)) findings.push(await checkTopic(db, topic));
   } catch (error) {
-    const [message, remedy] = isUndefinedObject(error)
-      ? ["The database has no event log yet.", `Run \`${weirCommand("migrate")}\`.`]
-      : [
+    const [status, message, remedy] = isUndefinedObject(error)
+      ? (["note", "The database has no event log yet.", `Run \`${weirCommand("migrate")}\`.`] as const)
+      : ([
+          "problem",
           `Cannot read the event log, so no event can be accepted: ${errorText(error)}.`,
           "Fix the problems with PostgreSQL first.",
-        ];
-    findings.push({ check: "Event log topics", status: "problem", message, remedy });
+        ] as const);
+    findings.push({ check: "Event log topics", status, message, remedy });
   }
   return findings;
 }

@@ -31,6 +31,7 @@ test(
       return stdout.trim();
     };
 
+    await run(settings, "doctor");
     await run(settings, "migrate");
     // The default port may be taken on this machine.
     const port = String(await freePort());
