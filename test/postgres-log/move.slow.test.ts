@@ -159,6 +159,13 @@ test("an installation moves from PostgreSQL to Kafka, and stays whole", { timeou
   );
   await db.pool.query("insert into consumer.dead_letter table public.lost");
 
+  expect(await move([], { WEIR_TOPIC_EVENTS: await broker.topic(1) }).ended).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(
+      "has 1 partition, not 2. Delete it, or set WEIR_TOPIC_EVENTS_PARTITIONS=1.",
+    ),
+  });
+
   const plan = await move([]).ended;
   expect(plan).toMatchObject({ code: 0, stdout: expect.stringMatching(/Copy 3 dead letters.*add --yes/s) });
   expect(await broker.admin.hasTopic(topic)).toBe(false);

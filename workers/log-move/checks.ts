@@ -1,3 +1,4 @@
+import { type Topic } from "#event-log/topics.ts";
 import { openStoreProvider } from "#event-store/index.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { listLossPeriods } from "#postgres/accounting/loss-periods.ts";
@@ -35,7 +36,7 @@ export async function checkStopped({ db }: MoveContext): Promise<string[]> {
   ];
 }
 
-/** Checks that nobody else uses Kafka's topics or the group. Topics that do not exist are fine. */
+/** Checks that nobody else uses Kafka's topics or the group, and that the partition counts fit. Topics that do not exist are fine. */
 export async function checkKafka(context: MoveContext): Promise<string[]> {
   const { admin, topics } = context.to;
   const [events, deadLetters] = topics;
@@ -46,14 +47,28 @@ export async function checkKafka(context: MoveContext): Promise<string[]> {
     obstacles.push(
       `Kafka's topic ${events.name} is not empty, or has had records. Delete it, or set WEIR_TOPIC_EVENTS to a new name.`,
     );
+  else obstacles.push(...(await checkPartitions(context, events, "WEIR_TOPIC_EVENTS")));
   if (!(await hasOnlyOwnCopies(context)))
     obstacles.push(
       `Kafka's topic ${deadLetters.name} has records that are not this installation's dead letters, or that were erased. ` +
         "Delete it, or set WEIR_TOPIC_DEAD_LETTERS to a new name.",
     );
+  else obstacles.push(...(await checkPartitions(context, deadLetters, "WEIR_TOPIC_DEAD_LETTERS")));
   if ((await admin.groupMembers(context.group)).length > 0)
     obstacles.push(`The consumer group ${context.group} has members in Kafka. Stop them.`);
   return obstacles;
+}
+
+async function checkPartitions(
+  { to: { admin } }: MoveContext,
+  { name, partitions }: Topic,
+  setting: string,
+): Promise<string[]> {
+  const actual = (await admin.hasTopic(name)) ? (await admin.logRanges(name)).size : partitions;
+  if (actual === partitions) return [];
+  return [
+    `Kafka's topic ${name} has ${countOf(actual, "partition")}, not ${partitions}. Delete it, or set ${setting}_PARTITIONS=${actual}.`,
+  ];
 }
 
 /** Checks that nothing is lost with the log in PostgreSQL, and that no operation still needs its offsets. */
