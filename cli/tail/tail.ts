@@ -107,7 +107,7 @@ async function tail(options: Options, filter = ""): Promise<number> {
     const code =
       error instanceof TailError ? reportWeirError(error.answer, what) : reportFailure(error, what);
     const oldest = error instanceof TailError ? error.oldestCursor : undefined;
-    if (oldest !== undefined) printCursor(options, oldest, "To start at the oldest available event");
+    if (oldest !== undefined) printCursor(options, oldest, "To continue from the oldest valid cursor");
     else if (code === 3) printResumeHint();
     return code;
   }
