@@ -44,7 +44,7 @@ export function createNoticeTasks(
   const publishChanges = createPublisher(db, "changes", workerId, createDeliveryTopics(context));
   const publishEvents = createPublisher(db, "event", workerId, eventsTopic(context));
   return [
-    createPeriodicTask("Publishing delivery and subscription changes", POLL_MS, log, publishChanges),
+    createPeriodicTask("Publishing delivery changes", POLL_MS, log, publishChanges),
     createPeriodicTask("Publishing subscription events", POLL_MS, log, async (signal) => {
       const hasMoreDue = await announceDue(db);
       return (await publishEvents(signal)) || hasMoreDue;
