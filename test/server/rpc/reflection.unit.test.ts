@@ -123,7 +123,9 @@ describe.each(VERSIONS)("reflection %s", (_, version) => {
       { case: "allExtensionNumbersOfType", value: "weir.v1.Receipt" },
     );
     expect(filesOf(file)[0]).toBe("weir/v1/options.proto");
-    expect(numbers).toMatchObject({ value: { baseTypeName: type, extensionNumber: [50_801, 50_802] } });
+    expect(numbers).toMatchObject({
+      value: { baseTypeName: type, extensionNumber: [50_801, 50_802, 50_810] },
+    });
     expect(none).toMatchObject({ value: { baseTypeName: "weir.v1.Receipt", extensionNumber: [] } });
   });
 
