@@ -1,14 +1,23 @@
 /** @module-tag kafka */
-import { afterAll } from "vitest";
+import { afterAll, expect, inject, test } from "vitest";
 
 import { describeEventLog } from "../event-log/suite.ts";
 import { brokerConnection, harnessOf, openBroker } from "./broker.ts";
 import { describeKafkaProtocol } from "./protocol.ts";
 import { describeKafkaTopics } from "./topics.ts";
 
-const broker = await openBroker(brokerConnection(), "platformatic");
-afterAll(() => broker[Symbol.asyncDispose]());
+const hasBroker = Boolean(inject("kafkaBrokers"));
 
-describeEventLog(harnessOf(broker));
-describeKafkaProtocol(broker);
-describeKafkaTopics(broker);
+// The suites cannot be declared without a broker. This test then stands for them among the skipped ones.
+test("the run has a broker for the suites of this file", () => {
+  expect(hasBroker).toBe(true);
+});
+
+if (hasBroker) {
+  const broker = await openBroker(brokerConnection(), "platformatic");
+  afterAll(() => broker[Symbol.asyncDispose]());
+
+  describeEventLog(harnessOf(broker));
+  describeKafkaProtocol(broker);
+  describeKafkaTopics(broker);
+}
