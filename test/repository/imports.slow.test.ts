@@ -39,7 +39,7 @@ type Folder = (typeof FOLDERS)[number];
 const MAY_IMPORT: Readonly<Record<Folder, readonly Folder[]>> = {
   core: [],
   runtime: ["core"],
-  "event-log": ["core", "runtime"],
+  "event-log": ["core", "runtime", "postgres"],
   postgres: ["core", "runtime"],
   "event-store": ["core", "runtime", "postgres"],
   destinations: ["core", "runtime", "sdk"],
@@ -109,8 +109,8 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
   "@connectrpc/connect/protocol-connect": ["sdk", "server"],
   "@connectrpc/connect-node": ["server"],
   "@connectrpc/connect-web": ["sdk"],
-  "@bufbuild/protobuf": ["sdk", "server", "destinations"],
-  "@bufbuild/protobuf/wkt": ["sdk", "server", "destinations"],
+  "@bufbuild/protobuf": ["sdk", "server", "destinations", "cli", "dev"],
+  "@bufbuild/protobuf/wkt": ["sdk", "server", "destinations", "cli", "dev"],
   jose: ["server", "dev"],
   cors: ["server"],
   ajv: ["json-schema"],
@@ -284,6 +284,8 @@ describe("globals and other restrictions", () => {
     "event-store/opensearch/imports-client.ts": 'export * from "@opensearch-project/opensearch";\n',
     "server/imports-kafka.ts": 'export * from "#event-log/kafka/client.ts";\n',
     "workers/imports-kafka.ts": 'export * from "#event-log/kafka/admin/topics.ts";\n',
+    "server/imports-postgres-log.ts": 'export * from "#event-log/postgres/index.ts";\n',
+    "workers/imports-postgres-log.ts": 'export * from "#event-log/postgres/index.ts";\n',
     "server/prints.ts": 'console.log("x");\nexport {};\n',
   };
   let errors: readonly string[];
@@ -309,6 +311,8 @@ describe("globals and other restrictions", () => {
     ["event-store/postgres/imports-client.ts", "no-restricted-imports"],
     ["server/imports-kafka.ts", "no-restricted-imports"],
     ["workers/imports-kafka.ts", "no-restricted-imports"],
+    ["server/imports-postgres-log.ts", "no-restricted-imports"],
+    ["workers/imports-postgres-log.ts", "no-restricted-imports"],
     ["server/prints.ts", "no-console"],
   ])("%s is rejected with %s", (file, rule) => {
     expect(errors).toContain(`${file} ${rule}`);
