@@ -16,6 +16,10 @@ const FEATURES = [
   "the hold after a restore", // level 4
   "the event log in PostgreSQL", // level 5
   "API keys", // level 6
+  "extra signatures and event headers", // level 7
+  "Amazon SQS", // level 8
+  "sources", // level 9
+  "template modifiers and OAuth audiences", // level 10
 ] as const;
 
 /** A feature that needs every process to know it. */
