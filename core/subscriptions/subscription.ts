@@ -1,3 +1,5 @@
+import { type Scheme } from "../signatures/scheme.ts";
+
 /** What a user chooses about a subscription, with every default filled in. It holds no secret. */
 export interface SubscriptionSpec {
   readonly description: string;
@@ -72,6 +74,16 @@ export interface WebhookDestination extends PushSettings {
   readonly handshake: boolean;
   readonly oauth?: WebhookOAuth | undefined;
   readonly tls?: WebhookTls | undefined;
+  readonly extraSignature?: ExtraSignature | undefined;
+  /** Text with placeholders, by the header's name. Never empty. */
+  readonly eventHeaders?: Readonly<Record<string, string>> | undefined;
+}
+
+/** A second signature, in another sender's format. */
+export interface ExtraSignature {
+  readonly scheme: Scheme;
+  /** Its own secret is among the subscription's encrypted secrets. Otherwise it uses the signing secret. */
+  readonly hasSecret: boolean;
 }
 
 /** The client secret is among the subscription's encrypted secrets. */

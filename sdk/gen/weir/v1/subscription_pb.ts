@@ -9,13 +9,15 @@ import { file_google_protobuf_duration, file_google_protobuf_field_mask, file_go
 import type { Attempt } from "./delivery_pb.ts";
 import { file_weir_v1_delivery } from "./delivery_pb.ts";
 import { file_weir_v1_options } from "./options_pb.ts";
+import type { SignatureScheme } from "./signature_pb.ts";
+import { file_weir_v1_signature } from "./signature_pb.ts";
 import type { Message, UnknownEnum } from "@bufbuild/protobuf";
 
 /**
  * Describes the file weir/v1/subscription.proto.
  */
 export const file_weir_v1_subscription: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSKHBAoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASFQoHb3JkZXJlZBgGIAEoCEIEmOcYAhIjCgVyZXRyeRgHIAEoCzIULndlaXIudjEuUmV0cnlQb2xpY3kSLwoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlQgSY5xgBEh0KD2Rpc2FibGVkX3JlYXNvbhgJIAEoCUIEmOcYARI2CgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEjEKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoQgSY5xgBEjUKC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARI1Cgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESDAoEZXRhZxgOIAEoCUINCgtkZXN0aW5hdGlvbiLyAwoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARI3CgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIHgAEBmOcYAxImCgZmb3JtYXQYAyABKA4yFi53ZWlyLnYxLldlYmhvb2tGb3JtYXQSKwoJc2lnbmF0dXJlGAQgASgOMhIud2Vpci52MS5TaWduYXR1cmVCBJjnGAISGAoKcHVibGljX2tleRgFIAEoCUIEmOcYARIqCgd0aW1lb3V0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW1heF9pbl9mbGlnaHQYByABKAUSFgoObWF4X3Blcl9zZWNvbmQYCCABKAUSEQoJaGFuZHNoYWtlGAkgASgIEhAKCHRlbXBsYXRlGAogASgJEhIKCnNlY3JldF91cmwYCyABKAgSJAoFb2F1dGgYDCABKAsyFS53ZWlyLnYxLldlYmhvb2tPQXV0aBIgCgN0bHMYDSABKAsyEy53ZWlyLnYxLldlYmhvb2tUbHMSIQoTbWlzc2luZ19jcmVkZW50aWFscxgOIAMoCUIEmOcYARouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJoCgxXZWJob29rT0F1dGgSFgoJdG9rZW5fdXJsGAEgASgJQgOAAQESEQoJY2xpZW50X2lkGAIgASgJEh4KDWNsaWVudF9zZWNyZXQYAyABKAlCB4ABAZjnGAMSDQoFc2NvcGUYBCABKAkicQoKV2ViaG9va1RscxIPCgJjYRgBIAEoCUIDgAEBEh8KEmNsaWVudF9jZXJ0aWZpY2F0ZRgCIAEoCUIDgAEBEjEKCmNsaWVudF9rZXkYAyABKAlCHYABAZjnGAOi5xgSY2xpZW50X2NlcnRpZmljYXRlIkgKBFB1bGwSKAoFbGVhc2UYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoIY29hbGVzY2UYAiABKAhCBJjnGAIibAoLUmV0cnlQb2xpY3kSKQoGZGVsYXlzGAEgAygLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKDnJldHJ5X3N0YXR1c2VzGAIgAygFEhoKEnJldHJ5X2FsbF9zdGF0dXNlcxgDIAEoCCKLBAoSU3Vic2NyaXB0aW9uSGVhbHRoEiYKB2NpcmN1aXQYASABKA4yFS53ZWlyLnYxLkNpcmN1aXRTdGF0ZRIbCgRsYW5lGAIgASgOMg0ud2Vpci52MS5MYW5lEg8KB2JhY2tsb2cYAyABKAMSNwoTb2xkZXN0X3BlbmRpbmdfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMQoNZmFpbGluZ19zaW5jZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNQoRbGFzdF9zdWNjZXNzX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhYKDmJhY2tsb2dfY2FwcGVkGAcgASgIEi0KCWhvbGRfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGd29ya2VyGAkgASgJEg4KBmZhaWxlZBgKIAEoAxIVCg1mYWlsZWRfY2FwcGVkGAsgASgIEjUKEWxhc3RfZmFpbHVyZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpsYXN0X2Vycm9yGA0gASgJEjMKD2xhc3RfZXJyb3JfdGltZRgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAinQEKGUNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJEisKDHN1YnNjcmlwdGlvbhgCIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhUKDXZhbGlkYXRlX29ubHkYAyABKAgSEwoGc2VjcmV0GAQgASgJQgOAAQESDgoGcGFyZW50GAUgASgJIlkKGkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEg4KBnNlY3JldBgCIAEoCSImChZHZXRTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiRgoXR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24inAEKGExpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCRINCgVxdWVyeRgDIAEoCRIpCgVzdGF0ZRgEIAEoDjIaLndlaXIudjEuU3Vic2NyaXB0aW9uU3RhdGUSDwoHZmFpbGluZxgFIAEoCBIOCgZwYXJlbnQYBiABKAkidgoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIsCg1zdWJzY3JpcHRpb25zGAEgAygLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhIKCnRvdGFsX3NpemUYAyABKAUigQEKG0dldFN1YnNjcmlwdGlvblN0YXRzUmVxdWVzdBIMCgRuYW1lGAEgASgJEikKBXNpbmNlGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAicgocR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXNwb25zZRIlCgdidWNrZXRzGAEgAygLMhQud2Vpci52MS5TdGF0c0J1Y2tldBIrCghpbnRlcnZhbBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiLBAQoLU3RhdHNCdWNrZXQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJc3VjY2VlZGVkGAIgASgDEg4KBmZhaWxlZBgDIAEoAxIzChB0eXBpY2FsX2R1cmF0aW9uGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjAKDXNsb3dfZHVyYXRpb24YBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ieQoZVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siSQoaVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24igQEKIVZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siUQoiVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiJOChlEZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkSFQoNdmFsaWRhdGVfb25seRgCIAEoCBIMCgRldGFnGAMgASgJIkkKGkRlbGV0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIigKGFBhdXNlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkgKGVBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKQoZUmVzdW1lU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkkKGlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uImQKE1JvdGF0ZVNlY3JldFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIqCgdvdmVybGFwGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKBnNlY3JldBgDIAEoCUIDgAEBIowBChRSb3RhdGVTZWNyZXRSZXNwb25zZRIOCgZzZWNyZXQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SNwoTb2xkX2tleV9leHBpcmVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiSgoXVGVzdFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRINCgVldmVudBgCIAEoCRISCgpldmVudF90eXBlGAMgASgJIj0KGFRlc3RTdWJzY3JpcHRpb25SZXNwb25zZRIhCgdhdHRlbXB0GAEgASgLMhAud2Vpci52MS5BdHRlbXB0Im0KFVByZXZpZXdXZWJob29rUmVxdWVzdBIhCgd3ZWJob29rGAEgASgLMhAud2Vpci52MS5XZWJob29rEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkSDgoGcGFyZW50GAQgASgJIpUBChZQcmV2aWV3V2ViaG9va1Jlc3BvbnNlEj0KB2hlYWRlcnMYASADKAsyLC53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVzcG9uc2UuSGVhZGVyc0VudHJ5EgwKBGJvZHkYAiABKAkaLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEqlgEKEVN1YnNjcmlwdGlvblN0YXRlEiIKHlNVQlNDUklQVElPTl9TVEFURV9VTlNQRUNJRklFRBAAEh0KGVNVQlNDUklQVElPTl9TVEFURV9BQ1RJVkUQARIdChlTVUJTQ1JJUFRJT05fU1RBVEVfUEFVU0VEEAISHwobU1VCU0NSSVBUSU9OX1NUQVRFX0RJU0FCTEVEEAMqfAoMQ2lyY3VpdFN0YXRlEh0KGUNJUkNVSVRfU1RBVEVfVU5TUEVDSUZJRUQQABIYChRDSVJDVUlUX1NUQVRFX0NMT1NFRBABEhYKEkNJUkNVSVRfU1RBVEVfT1BFThACEhsKF0NJUkNVSVRfU1RBVEVfSEFMRl9PUEVOEAMqOgoETGFuZRIUChBMQU5FX1VOU1BFQ0lGSUVEEAASDQoJTEFORV9GQVNUEAESDQoJTEFORV9TTE9XEAIquAEKDVdlYmhvb2tGb3JtYXQSHgoaV0VCSE9PS19GT1JNQVRfVU5TUEVDSUZJRUQQABIdChlXRUJIT09LX0ZPUk1BVF9TVFJVQ1RVUkVEEAESGQoVV0VCSE9PS19GT1JNQVRfQklOQVJZEAISFwoTV0VCSE9PS19GT1JNQVRfVEhJThADEhcKE1dFQkhPT0tfRk9STUFUX0pTT04QBBIbChdXRUJIT09LX0ZPUk1BVF9URU1QTEFURRAFKlEKCVNpZ25hdHVyZRIZChVTSUdOQVRVUkVfVU5TUEVDSUZJRUQQABISCg5TSUdOQVRVUkVfSE1BQxABEhUKEVNJR05BVFVSRV9FRDI1NTE5EAIy3QsKE1N1YnNjcmlwdGlvblNlcnZpY2USegoSQ3JlYXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5DcmVhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5DcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnMKD0dldFN1YnNjcmlwdGlvbhIfLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uUmVxdWVzdBogLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEnkKEUxpc3RTdWJzY3JpcHRpb25zEiEud2Vpci52MS5MaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QaIi53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEoIBChRHZXRTdWJzY3JpcHRpb25TdGF0cxIkLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXF1ZXN0GiUud2Vpci52MS5HZXRTdWJzY3JpcHRpb25TdGF0c1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJ6ChJVcGRhdGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLlVwZGF0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISlQEKGlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlEioud2Vpci52MS5WYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlcXVlc3QaKy53ZWlyLnYxLlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVzcG9uc2UiHpACAYrnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ6ChJEZWxldGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLkRlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLkRlbGV0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISdwoRUGF1c2VTdWJzY3JpcHRpb24SIS53ZWlyLnYxLlBhdXNlU3Vic2NyaXB0aW9uUmVxdWVzdBoiLndlaXIudjEuUGF1c2VTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnoKElJlc3VtZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuUmVzdW1lU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJoCgxSb3RhdGVTZWNyZXQSHC53ZWlyLnYxLlJvdGF0ZVNlY3JldFJlcXVlc3QaHS53ZWlyLnYxLlJvdGF0ZVNlY3JldFJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISdAoQVGVzdFN1YnNjcmlwdGlvbhIgLndlaXIudjEuVGVzdFN1YnNjcmlwdGlvblJlcXVlc3QaIS53ZWlyLnYxLlRlc3RTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnAKDlByZXZpZXdXZWJob29rEh4ud2Vpci52MS5QcmV2aWV3V2ViaG9va1JlcXVlc3QaHy53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSKHBAoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASFQoHb3JkZXJlZBgGIAEoCEIEmOcYAhIjCgVyZXRyeRgHIAEoCzIULndlaXIudjEuUmV0cnlQb2xpY3kSLwoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlQgSY5xgBEh0KD2Rpc2FibGVkX3JlYXNvbhgJIAEoCUIEmOcYARI2CgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEjEKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoQgSY5xgBEjUKC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARI1Cgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESDAoEZXRhZxgOIAEoCUINCgtkZXN0aW5hdGlvbiKUBQoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARI3CgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIHgAEBmOcYAxImCgZmb3JtYXQYAyABKA4yFi53ZWlyLnYxLldlYmhvb2tGb3JtYXQSKwoJc2lnbmF0dXJlGAQgASgOMhIud2Vpci52MS5TaWduYXR1cmVCBJjnGAISGAoKcHVibGljX2tleRgFIAEoCUIEmOcYARIqCgd0aW1lb3V0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW1heF9pbl9mbGlnaHQYByABKAUSFgoObWF4X3Blcl9zZWNvbmQYCCABKAUSEQoJaGFuZHNoYWtlGAkgASgIEhAKCHRlbXBsYXRlGAogASgJEhIKCnNlY3JldF91cmwYCyABKAgSJAoFb2F1dGgYDCABKAsyFS53ZWlyLnYxLldlYmhvb2tPQXV0aBIgCgN0bHMYDSABKAsyEy53ZWlyLnYxLldlYmhvb2tUbHMSIQoTbWlzc2luZ19jcmVkZW50aWFscxgOIAMoCUIEmOcYARIwCg9leHRyYV9zaWduYXR1cmUYDyABKAsyFy53ZWlyLnYxLkV4dHJhU2lnbmF0dXJlEjkKDWV2ZW50X2hlYWRlcnMYECADKAsyIi53ZWlyLnYxLldlYmhvb2suRXZlbnRIZWFkZXJzRW50cnkaLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaMwoRRXZlbnRIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJ7Cg5FeHRyYVNpZ25hdHVyZRIoCgZzY2hlbWUYASABKAsyGC53ZWlyLnYxLlNpZ25hdHVyZVNjaGVtZRIlCgZzZWNyZXQYAiABKAlCFYABAZjnGAOi5xgKaGFzX3NlY3JldBIYCgpoYXNfc2VjcmV0GAMgASgIQgSY5xgBImgKDFdlYmhvb2tPQXV0aBIWCgl0b2tlbl91cmwYASABKAlCA4ABARIRCgljbGllbnRfaWQYAiABKAkSHgoNY2xpZW50X3NlY3JldBgDIAEoCUIHgAEBmOcYAxINCgVzY29wZRgEIAEoCSJxCgpXZWJob29rVGxzEg8KAmNhGAEgASgJQgOAAQESHwoSY2xpZW50X2NlcnRpZmljYXRlGAIgASgJQgOAAQESMQoKY2xpZW50X2tleRgDIAEoCUIdgAEBmOcYA6LnGBJjbGllbnRfY2VydGlmaWNhdGUiSAoEUHVsbBIoCgVsZWFzZRgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIWCghjb2FsZXNjZRgCIAEoCEIEmOcYAiJsCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIIosEChJTdWJzY3JpcHRpb25IZWFsdGgSJgoHY2lyY3VpdBgBIAEoDjIVLndlaXIudjEuQ2lyY3VpdFN0YXRlEhsKBGxhbmUYAiABKA4yDS53ZWlyLnYxLkxhbmUSDwoHYmFja2xvZxgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIxCg1mYWlsaW5nX3NpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI1ChFsYXN0X3N1Y2Nlc3NfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOYmFja2xvZ19jYXBwZWQYByABKAgSLQoJaG9sZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ3b3JrZXIYCSABKAkSDgoGZmFpbGVkGAogASgDEhUKDWZhaWxlZF9jYXBwZWQYCyABKAgSNQoRbGFzdF9mYWlsdXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhc3RfZXJyb3IYDSABKAkSMwoPbGFzdF9lcnJvcl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKdAQoZQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIXCg9zdWJzY3JpcHRpb25faWQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFQoNdmFsaWRhdGVfb25seRgDIAEoCBITCgZzZWNyZXQYBCABKAlCA4ABARIOCgZwYXJlbnQYBSABKAkiWQoaQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SDgoGc2VjcmV0GAIgASgJIiYKFkdldFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJGChdHZXRTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiKcAQoYTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg0KBXF1ZXJ5GAMgASgJEikKBXN0YXRlGAQgASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZRIPCgdmYWlsaW5nGAUgASgIEg4KBnBhcmVudBgGIAEoCSJ2ChlMaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlEiwKDXN1YnNjcmlwdGlvbnMYASADKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEgoKdG90YWxfc2l6ZRgDIAEoBSKBAQobR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXF1ZXN0EgwKBG5hbWUYASABKAkSKQoFc2luY2UYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJyChxHZXRTdWJzY3JpcHRpb25TdGF0c1Jlc3BvbnNlEiUKB2J1Y2tldHMYASADKAsyFC53ZWlyLnYxLlN0YXRzQnVja2V0EisKCGludGVydmFsGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIsEBCgtTdGF0c0J1Y2tldBIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglzdWNjZWVkZWQYAiABKAMSDgoGZmFpbGVkGAMgASgDEjMKEHR5cGljYWxfZHVyYXRpb24YBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMAoNc2xvd19kdXJhdGlvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJ5ChlVcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayJJChpVcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiKBAQohVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXF1ZXN0EisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayJRCiJWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIk4KGURlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIVCg12YWxpZGF0ZV9vbmx5GAIgASgIEgwKBGV0YWcYAyABKAkiSQoaRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKAoYUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSAoZUGF1c2VTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIpChlSZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSQoaUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24ifwoTUm90YXRlU2VjcmV0UmVxdWVzdBIMCgRuYW1lGAEgASgJEioKB292ZXJsYXAYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoGc2VjcmV0GAMgASgJQgOAAQESGQoMZXh0cmFfc2VjcmV0GAQgASgJQgOAAQEijAEKFFJvdGF0ZVNlY3JldFJlc3BvbnNlEg4KBnNlY3JldBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhI3ChNvbGRfa2V5X2V4cGlyZV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJKChdUZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkiPQoYVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlEiEKB2F0dGVtcHQYASABKAsyEC53ZWlyLnYxLkF0dGVtcHQibQoVUHJldmlld1dlYmhvb2tSZXF1ZXN0EiEKB3dlYmhvb2sYASABKAsyEC53ZWlyLnYxLldlYmhvb2sSDQoFZXZlbnQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCRIOCgZwYXJlbnQYBCABKAkilQEKFlByZXZpZXdXZWJob29rUmVzcG9uc2USPQoHaGVhZGVycxgBIAMoCzIsLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZS5IZWFkZXJzRW50cnkSDAoEYm9keRgCIAEoCRouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASqWAQoRU3Vic2NyaXB0aW9uU3RhdGUSIgoeU1VCU0NSSVBUSU9OX1NUQVRFX1VOU1BFQ0lGSUVEEAASHQoZU1VCU0NSSVBUSU9OX1NUQVRFX0FDVElWRRABEh0KGVNVQlNDUklQVElPTl9TVEFURV9QQVVTRUQQAhIfChtTVUJTQ1JJUFRJT05fU1RBVEVfRElTQUJMRUQQAyp8CgxDaXJjdWl0U3RhdGUSHQoZQ0lSQ1VJVF9TVEFURV9VTlNQRUNJRklFRBAAEhgKFENJUkNVSVRfU1RBVEVfQ0xPU0VEEAESFgoSQ0lSQ1VJVF9TVEFURV9PUEVOEAISGwoXQ0lSQ1VJVF9TVEFURV9IQUxGX09QRU4QAyo6CgRMYW5lEhQKEExBTkVfVU5TUEVDSUZJRUQQABINCglMQU5FX0ZBU1QQARINCglMQU5FX1NMT1cQAiq4AQoNV2ViaG9va0Zvcm1hdBIeChpXRUJIT09LX0ZPUk1BVF9VTlNQRUNJRklFRBAAEh0KGVdFQkhPT0tfRk9STUFUX1NUUlVDVFVSRUQQARIZChVXRUJIT09LX0ZPUk1BVF9CSU5BUlkQAhIXChNXRUJIT09LX0ZPUk1BVF9USElOEAMSFwoTV0VCSE9PS19GT1JNQVRfSlNPThAEEhsKF1dFQkhPT0tfRk9STUFUX1RFTVBMQVRFEAUqUQoJU2lnbmF0dXJlEhkKFVNJR05BVFVSRV9VTlNQRUNJRklFRBAAEhIKDlNJR05BVFVSRV9ITUFDEAESFQoRU0lHTkFUVVJFX0VEMjU1MTkQAjLdCwoTU3Vic2NyaXB0aW9uU2VydmljZRJ6ChJDcmVhdGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScwoPR2V0U3Vic2NyaXB0aW9uEh8ud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXF1ZXN0GiAud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESeQoRTGlzdFN1YnNjcmlwdGlvbnMSIS53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBoiLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESggEKFEdldFN1YnNjcmlwdGlvblN0YXRzEiQud2Vpci52MS5HZXRTdWJzY3JpcHRpb25TdGF0c1JlcXVlc3QaJS53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblN0YXRzUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEnoKElVwZGF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhKVAQoaVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGUSKi53ZWlyLnYxLlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVxdWVzdBorLndlaXIudjEuVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXNwb25zZSIekAIBiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnoKEkRlbGV0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ3ChFQYXVzZVN1YnNjcmlwdGlvbhIhLndlaXIudjEuUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0GiIud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISegoSUmVzdW1lU3Vic2NyaXB0aW9uEiIud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmgKDFJvdGF0ZVNlY3JldBIcLndlaXIudjEuUm90YXRlU2VjcmV0UmVxdWVzdBodLndlaXIudjEuUm90YXRlU2VjcmV0UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ0ChBUZXN0U3Vic2NyaXB0aW9uEiAud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBohLndlaXIudjEuVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScAoOUHJldmlld1dlYmhvb2sSHi53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVxdWVzdBofLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
 
 /**
  * A standing request for the events that match a filter.
@@ -250,6 +252,24 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
    * @generated from field: repeated string missing_credentials = 14;
    */
   missingCredentials: string[];
+
+  /**
+   * A second signature beside the standard one, for a receiver that was written for another sender.
+   *
+   * @generated from field: weir.v1.ExtraSignature extra_signature = 15;
+   */
+  extraSignature?: ExtraSignature | undefined;
+
+  /**
+   * Request headers that are filled from the event, at most 20, such as {"X-Event-Type": "${type}"}. The names follow the
+   * rules of `headers`, and cannot be those of a credential or a signature. A value is printable ASCII of at most 1 KiB
+   * with placeholders, as in `template`, and is not secret. In the result, "%" and whatever is not printable ASCII are
+   * percent-encoded as UTF-8. It is cut to 1 KiB, and an empty one is not sent. With PROVIDER_SVIX, "svix-id" chooses the
+   * id that is signed.
+   *
+   * @generated from field: map<string, string> event_headers = 16;
+   */
+  eventHeaders: { [key: string]: string };
 };
 
 /**
@@ -258,6 +278,43 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
  */
 export const WebhookSchema: GenMessage<Webhook> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 1);
+
+/**
+ * A signature in another sender's format. Its headers follow the rules of a webhook's `headers`.
+ *
+ * @generated from message weir.v1.ExtraSignature
+ */
+export type ExtraSignature = Message<"weir.v1.ExtraSignature"> & {
+  /**
+   * Required. Any provider but PROVIDER_STANDARD, which is always sent, and PROVIDER_TOKEN.
+   *
+   * @generated from field: weir.v1.SignatureScheme scheme = 1;
+   */
+  scheme?: SignatureScheme | undefined;
+
+  /**
+   * Input only. The secret that the receiver has: any text of at most 1 KiB, or for PROVIDER_SVIX "whsec_" and base64.
+   * Default: the signing secret, whose rotations it then follows. Required with SIGNATURE_ED25519. In an update, an empty
+   * value keeps the stored one, and another value replaces it at once. RotateSecret replaces it with an overlap.
+   *
+   * @generated from field: string secret = 2;
+   */
+  secret: string;
+
+  /**
+   * Output only. It has a secret of its own, and does not use the signing secret.
+   *
+   * @generated from field: bool has_secret = 3;
+   */
+  hasSecret: boolean;
+};
+
+/**
+ * Describes the message weir.v1.ExtraSignature.
+ * Use `create(ExtraSignatureSchema)` to create a new message.
+ */
+export const ExtraSignatureSchema: GenMessage<ExtraSignature> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 2);
 
 /**
  * The OAuth 2.0 client credentials grant. A token is used until shortly before it expires. If the endpoint answers 401,
@@ -300,7 +357,7 @@ export type WebhookOAuth = Message<"weir.v1.WebhookOAuth"> & {
  * Use `create(WebhookOAuthSchema)` to create a new message.
  */
 export const WebhookOAuthSchema: GenMessage<WebhookOAuth> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 2);
+  messageDesc(file_weir_v1_subscription, 3);
 
 /**
  * The certificates of one endpoint. Each field is PEM of at most 64 KiB.
@@ -336,7 +393,7 @@ export type WebhookTls = Message<"weir.v1.WebhookTls"> & {
  * Use `create(WebhookTlsSchema)` to create a new message.
  */
 export const WebhookTlsSchema: GenMessage<WebhookTls> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 3);
+  messageDesc(file_weir_v1_subscription, 4);
 
 /**
  * A queue that clients read with PullDeliveries.
@@ -365,7 +422,7 @@ export type Pull = Message<"weir.v1.Pull"> & {
  * Use `create(PullSchema)` to create a new message.
  */
 export const PullSchema: GenMessage<Pull> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 4);
+  messageDesc(file_weir_v1_subscription, 5);
 
 /**
  * The retry schedule of a subscription.
@@ -401,7 +458,7 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
  * Use `create(RetryPolicySchema)` to create a new message.
  */
 export const RetryPolicySchema: GenMessage<RetryPolicy> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 5);
+  messageDesc(file_weir_v1_subscription, 6);
 
 /**
  * How well a subscription keeps up.
@@ -520,7 +577,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
  * Use `create(SubscriptionHealthSchema)` to create a new message.
  */
 export const SubscriptionHealthSchema: GenMessage<SubscriptionHealth> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 6);
+  messageDesc(file_weir_v1_subscription, 7);
 
 /**
  * The request of CreateSubscription.
@@ -570,7 +627,7 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
  * Use `create(CreateSubscriptionRequestSchema)` to create a new message.
  */
 export const CreateSubscriptionRequestSchema: GenMessage<CreateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 7);
+  messageDesc(file_weir_v1_subscription, 8);
 
 /**
  * The response of CreateSubscription.
@@ -598,7 +655,7 @@ export type CreateSubscriptionResponse = Message<"weir.v1.CreateSubscriptionResp
  * Use `create(CreateSubscriptionResponseSchema)` to create a new message.
  */
 export const CreateSubscriptionResponseSchema: GenMessage<CreateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 8);
+  messageDesc(file_weir_v1_subscription, 9);
 
 /**
  * The request of GetSubscription.
@@ -619,7 +676,7 @@ export type GetSubscriptionRequest = Message<"weir.v1.GetSubscriptionRequest"> &
  * Use `create(GetSubscriptionRequestSchema)` to create a new message.
  */
 export const GetSubscriptionRequestSchema: GenMessage<GetSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 9);
+  messageDesc(file_weir_v1_subscription, 10);
 
 /**
  * The response of GetSubscription.
@@ -640,7 +697,7 @@ export type GetSubscriptionResponse = Message<"weir.v1.GetSubscriptionResponse">
  * Use `create(GetSubscriptionResponseSchema)` to create a new message.
  */
 export const GetSubscriptionResponseSchema: GenMessage<GetSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 10);
+  messageDesc(file_weir_v1_subscription, 11);
 
 /**
  * The request of ListSubscriptions.
@@ -697,7 +754,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
  * Use `create(ListSubscriptionsRequestSchema)` to create a new message.
  */
 export const ListSubscriptionsRequestSchema: GenMessage<ListSubscriptionsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 11);
+  messageDesc(file_weir_v1_subscription, 12);
 
 /**
  * The response of ListSubscriptions.
@@ -732,7 +789,7 @@ export type ListSubscriptionsResponse = Message<"weir.v1.ListSubscriptionsRespon
  * Use `create(ListSubscriptionsResponseSchema)` to create a new message.
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 12);
+  messageDesc(file_weir_v1_subscription, 13);
 
 /**
  * The request of GetSubscriptionStats.
@@ -767,7 +824,7 @@ export type GetSubscriptionStatsRequest = Message<"weir.v1.GetSubscriptionStatsR
  * Use `create(GetSubscriptionStatsRequestSchema)` to create a new message.
  */
 export const GetSubscriptionStatsRequestSchema: GenMessage<GetSubscriptionStatsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 13);
+  messageDesc(file_weir_v1_subscription, 14);
 
 /**
  * The response of GetSubscriptionStats.
@@ -795,7 +852,7 @@ export type GetSubscriptionStatsResponse = Message<"weir.v1.GetSubscriptionStats
  * Use `create(GetSubscriptionStatsResponseSchema)` to create a new message.
  */
 export const GetSubscriptionStatsResponseSchema: GenMessage<GetSubscriptionStatsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 14);
+  messageDesc(file_weir_v1_subscription, 15);
 
 /**
  * The attempts that began in one interval.
@@ -844,7 +901,7 @@ export type StatsBucket = Message<"weir.v1.StatsBucket"> & {
  * Use `create(StatsBucketSchema)` to create a new message.
  */
 export const StatsBucketSchema: GenMessage<StatsBucket> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 15);
+  messageDesc(file_weir_v1_subscription, 16);
 
 /**
  * The request of UpdateSubscription.
@@ -872,7 +929,7 @@ export type UpdateSubscriptionRequest = Message<"weir.v1.UpdateSubscriptionReque
  * Use `create(UpdateSubscriptionRequestSchema)` to create a new message.
  */
 export const UpdateSubscriptionRequestSchema: GenMessage<UpdateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 16);
+  messageDesc(file_weir_v1_subscription, 17);
 
 /**
  * The response of UpdateSubscription.
@@ -893,7 +950,7 @@ export type UpdateSubscriptionResponse = Message<"weir.v1.UpdateSubscriptionResp
  * Use `create(UpdateSubscriptionResponseSchema)` to create a new message.
  */
 export const UpdateSubscriptionResponseSchema: GenMessage<UpdateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 17);
+  messageDesc(file_weir_v1_subscription, 18);
 
 /**
  * The request of ValidateSubscriptionUpdate.
@@ -921,7 +978,7 @@ export type ValidateSubscriptionUpdateRequest = Message<"weir.v1.ValidateSubscri
  * Use `create(ValidateSubscriptionUpdateRequestSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateRequestSchema: GenMessage<ValidateSubscriptionUpdateRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 18);
+  messageDesc(file_weir_v1_subscription, 19);
 
 /**
  * The response of ValidateSubscriptionUpdate.
@@ -942,7 +999,7 @@ export type ValidateSubscriptionUpdateResponse = Message<"weir.v1.ValidateSubscr
  * Use `create(ValidateSubscriptionUpdateResponseSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateResponseSchema: GenMessage<ValidateSubscriptionUpdateResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 19);
+  messageDesc(file_weir_v1_subscription, 20);
 
 /**
  * The request of DeleteSubscription.
@@ -977,7 +1034,7 @@ export type DeleteSubscriptionRequest = Message<"weir.v1.DeleteSubscriptionReque
  * Use `create(DeleteSubscriptionRequestSchema)` to create a new message.
  */
 export const DeleteSubscriptionRequestSchema: GenMessage<DeleteSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 20);
+  messageDesc(file_weir_v1_subscription, 21);
 
 /**
  * The response of DeleteSubscription.
@@ -998,7 +1055,7 @@ export type DeleteSubscriptionResponse = Message<"weir.v1.DeleteSubscriptionResp
  * Use `create(DeleteSubscriptionResponseSchema)` to create a new message.
  */
 export const DeleteSubscriptionResponseSchema: GenMessage<DeleteSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 21);
+  messageDesc(file_weir_v1_subscription, 22);
 
 /**
  * The request of PauseSubscription.
@@ -1019,7 +1076,7 @@ export type PauseSubscriptionRequest = Message<"weir.v1.PauseSubscriptionRequest
  * Use `create(PauseSubscriptionRequestSchema)` to create a new message.
  */
 export const PauseSubscriptionRequestSchema: GenMessage<PauseSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 22);
+  messageDesc(file_weir_v1_subscription, 23);
 
 /**
  * The response of PauseSubscription.
@@ -1040,7 +1097,7 @@ export type PauseSubscriptionResponse = Message<"weir.v1.PauseSubscriptionRespon
  * Use `create(PauseSubscriptionResponseSchema)` to create a new message.
  */
 export const PauseSubscriptionResponseSchema: GenMessage<PauseSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 23);
+  messageDesc(file_weir_v1_subscription, 24);
 
 /**
  * The request of ResumeSubscription.
@@ -1061,7 +1118,7 @@ export type ResumeSubscriptionRequest = Message<"weir.v1.ResumeSubscriptionReque
  * Use `create(ResumeSubscriptionRequestSchema)` to create a new message.
  */
 export const ResumeSubscriptionRequestSchema: GenMessage<ResumeSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 24);
+  messageDesc(file_weir_v1_subscription, 25);
 
 /**
  * The response of ResumeSubscription.
@@ -1082,7 +1139,7 @@ export type ResumeSubscriptionResponse = Message<"weir.v1.ResumeSubscriptionResp
  * Use `create(ResumeSubscriptionResponseSchema)` to create a new message.
  */
 export const ResumeSubscriptionResponseSchema: GenMessage<ResumeSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 25);
+  messageDesc(file_weir_v1_subscription, 26);
 
 /**
  * The request of RotateSecret.
@@ -1110,6 +1167,14 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
    * @generated from field: string secret = 3;
    */
   secret: string;
+
+  /**
+   * The new secret of the webhook's extra signature. With it, the signing key changes only if `secret` is set too. A
+   * scheme that has room for only one signature uses the old secret until the overlap ends.
+   *
+   * @generated from field: string extra_secret = 4;
+   */
+  extraSecret: string;
 };
 
 /**
@@ -1117,7 +1182,7 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
  * Use `create(RotateSecretRequestSchema)` to create a new message.
  */
 export const RotateSecretRequestSchema: GenMessage<RotateSecretRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 26);
+  messageDesc(file_weir_v1_subscription, 27);
 
 /**
  * The response of RotateSecret.
@@ -1126,7 +1191,7 @@ export const RotateSecretRequestSchema: GenMessage<RotateSecretRequest> = /*@__P
  */
 export type RotateSecretResponse = Message<"weir.v1.RotateSecretResponse"> & {
   /**
-   * The new HMAC secret ("whsec_…"), which is never shown again. Empty for Ed25519.
+   * The new HMAC secret ("whsec_…"), which is never shown again. Empty for Ed25519, and if only the extra secret changed.
    *
    * @generated from field: string secret = 1;
    */
@@ -1152,7 +1217,7 @@ export type RotateSecretResponse = Message<"weir.v1.RotateSecretResponse"> & {
  * Use `create(RotateSecretResponseSchema)` to create a new message.
  */
 export const RotateSecretResponseSchema: GenMessage<RotateSecretResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 27);
+  messageDesc(file_weir_v1_subscription, 28);
 
 /**
  * The request of TestSubscription.
@@ -1187,7 +1252,7 @@ export type TestSubscriptionRequest = Message<"weir.v1.TestSubscriptionRequest">
  * Use `create(TestSubscriptionRequestSchema)` to create a new message.
  */
 export const TestSubscriptionRequestSchema: GenMessage<TestSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 28);
+  messageDesc(file_weir_v1_subscription, 29);
 
 /**
  * The response of TestSubscription.
@@ -1208,7 +1273,7 @@ export type TestSubscriptionResponse = Message<"weir.v1.TestSubscriptionResponse
  * Use `create(TestSubscriptionResponseSchema)` to create a new message.
  */
 export const TestSubscriptionResponseSchema: GenMessage<TestSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 29);
+  messageDesc(file_weir_v1_subscription, 30);
 
 /**
  * The request of PreviewWebhook.
@@ -1217,7 +1282,8 @@ export const TestSubscriptionResponseSchema: GenMessage<TestSubscriptionResponse
  */
 export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
   /**
-   * The webhook, which need not exist. Only its format, template and the names of its headers matter.
+   * The webhook, which need not exist. Only its format, template, event headers, extra signature's scheme and the names
+   * of its headers matter.
    *
    * @generated from field: weir.v1.Webhook webhook = 1;
    */
@@ -1250,7 +1316,7 @@ export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
  * Use `create(PreviewWebhookRequestSchema)` to create a new message.
  */
 export const PreviewWebhookRequestSchema: GenMessage<PreviewWebhookRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 30);
+  messageDesc(file_weir_v1_subscription, 31);
 
 /**
  * The response of PreviewWebhook.
@@ -1279,7 +1345,7 @@ export type PreviewWebhookResponse = Message<"weir.v1.PreviewWebhookResponse"> &
  * Use `create(PreviewWebhookResponseSchema)` to create a new message.
  */
 export const PreviewWebhookResponseSchema: GenMessage<PreviewWebhookResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 31);
+  messageDesc(file_weir_v1_subscription, 32);
 
 /**
  * Whether a subscription sends its deliveries. It collects them in every state.
