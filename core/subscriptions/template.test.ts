@@ -113,6 +113,49 @@ describe("a placeholder inside text", () => {
   });
 });
 
+describe("a modifier", () => {
+  const fill = (placeholder: string, a: unknown): unknown =>
+    JSON.parse(render(JSON.stringify(placeholder), JSON.stringify({ a }))!);
+
+  it("keeps Slack from reading mentions and links, however the producer escaped them", () => {
+    const data = String.raw`{"a": "<!channel> \u003chttps://evil.example|bank> & \"co\""}`;
+    expect(JSON.parse(render('"<b> ${data.a:slack}"', data)!)).toBe(
+      '<b> &lt;!channel&gt; &lt;https://evil.example|bank&gt; &amp; "co"',
+    );
+  });
+
+  it.each(["${data.a:cut=3:slack}", "${ data.a : slack : cut=3 }"])(
+    "%s cuts before it escapes",
+    (placeholder) => {
+      expect(fill(placeholder, "a<>b")).toBe("a&lt;&gt;");
+    },
+  );
+
+  it.each([
+    ["abc", "abc"],
+    ["abcd", "abc"],
+    ["ab😀", "ab"],
+    ["abe\u0301", "ab"],
+    ["a🇩🇪", "a"],
+    ["a👩‍👩‍👧", "a"],
+  ])("cuts %s to three, and never inside a character", (text, expected) => {
+    expect(fill("${data.a:cut=3}", text)).toBe(expected);
+  });
+
+  it("makes text of any value", () => {
+    expect([12345, null, { b: "<" }].map((a) => fill("${data.a:slack}", a))).toEqual([
+      "12345",
+      "",
+      '{"b":"&lt;"}',
+    ]);
+    expect(fill("${data:cut=4}", 1)).toBe('{"a"');
+  });
+
+  it("is not read from a quoted name", () => {
+    expect(render(`"\${data.'a:slack'}"`, '{"a:slack": 1}')).toBe("1");
+  });
+});
+
 it("keeps the rest of a template as it is written", () => {
   const template = String.raw`{ "big": 98765432109876543210, "literal": "\u0024{id} $5 {x}" }`;
   expect(render(template)).toBe(template);
@@ -130,7 +173,10 @@ it.each([
   ['"${subjet}"', "Did you mean subject?"],
   ['"${subject"', "no closing brace"],
   ['"${}"', "Unknown field"],
-  ['"${data.a || 1}"', "one field and nothing else"],
+  ['"${data.a || 1}"', "holds one field"],
+  ['"${subject:slak}"', 'Unknown modifier "slak"'],
+  ['"${subject:}"', "Unknown modifier"],
+  ['"${subject:cut=0}"', "from 1 to 40000"],
   ['"${data.items[*]}"', "Give an index"],
   ['{"${id}" : 1}', "Only values"],
   [JSON.stringify("é".repeat(40_000)), "longer than 65536 bytes"],

@@ -1,12 +1,9 @@
 import { readJsonString } from "../encoding/json.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
-import { allowedFieldsOf, takeField } from "../filter/field.ts";
-import { createScanner } from "../filter/scanner.ts";
-import { type Field } from "../filter/tree.ts";
 import { type Result } from "../reason.ts";
-import { ANY_ELEMENT } from "../search/terms.ts";
 import { createViolationCollector, quote, reject } from "../violations.ts";
-import { type OutgoingEvent, readFields } from "./template-fields.ts";
+import { parsePlaceholder, type Placeholder, type Values, valuesOf } from "./placeholders.ts";
+import { type OutgoingEvent } from "./template-fields.ts";
 
 /** Fills in a template. Returns undefined if the result would be longer than {@link MAX_RENDERED_BYTES}. */
 export type Template = (event: OutgoingEvent) => Uint8Array | undefined;
@@ -16,12 +13,10 @@ const MAX_TEMPLATE_BYTES = 65_536;
 const MAX_TENANT_PLACEHOLDERS = 100;
 
 /** JSON text to copy, or a field to insert: as a JSON value, or as part of a string. */
-type Part = string | { readonly field: Field; readonly isInText: boolean };
+type Part = string | (Placeholder & { readonly isInText: boolean });
 
 /** In valid JSON: a string, and the colon after it if it is a member's name. */
 const STRING = /"((?:[^"\\]|\\.)*)"(\s*:)?/g;
-/** What follows "${". A quoted name may contain a brace. */
-const PLACEHOLDER = /^((?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[^}"'])*)\}(.*)$/s;
 
 /**
  * Parses JSON whose strings may hold placeholders such as `${data.amount}`. Everything around them is kept as it is
@@ -76,46 +71,36 @@ function parseString(
   const [first, ...rest] = content.split("${");
   const parts: Part[] = ['"', first!];
   for (const piece of rest) {
-    const decoded = readJsonString(`"${piece}"`, 0, piece.length + 2);
-    const [, name, after] = PLACEHOLDER.exec(decoded) ?? [];
-    const field = name === undefined ? "It has no closing brace." : parseField(name.trim(), tenant);
-    if (typeof field === "string")
-      invalid(`In ${quote(`\${${name === undefined ? decoded : `${name}}`}`)}: ${field}`);
-    else if (first === "" && after === "" && rest.length === 1) return [{ field, isInText: false }];
-    else parts.push({ field, isInText: true }, escape(after!));
+    const parsed = parsePlaceholder(readJsonString(`"${piece}"`, 0, piece.length + 2), tenant);
+    if (typeof parsed === "string") {
+      invalid(parsed);
+      continue;
+    }
+    const { placeholder, after } = parsed;
+    const isAlone = first === "" && after === "" && rest.length === 1;
+    if (isAlone && placeholder.modify === undefined) return [{ ...placeholder, isInText: false }];
+    parts.push({ ...placeholder, isInText: true }, escape(after));
   }
   return [...parts, '"'];
 }
 
-/** Returns the field, or what is wrong with it. */
-function parseField(text: string, tenant: string | undefined): Field | string {
-  if (text === "data") return { kind: "data", path: [] };
-  const scanner = createScanner(text, allowedFieldsOf(tenant));
-  const field = takeField(scanner);
-  const result = scanner.result(() => field!);
-  if (!result.ok) return result.violations[0].description.replace(/^At \d+: /, "");
-  if (scanner.at < text.length) return "A placeholder holds one field and nothing else.";
-  if (result.value.kind === "data" && result.value.path.includes(ANY_ELEMENT))
-    return "[*] does not name one value. Give an index, such as [0].";
-  return result.value;
-}
-
 function render(parts: readonly Part[], event: OutgoingEvent): Uint8Array | undefined {
-  const jsonOf = readFields(event);
+  const values = valuesOf(event);
   let output = "";
   for (const part of parts) {
     if (typeof part === "string") output += part;
-    else output += part.isInText ? toText(jsonOf(part.field)) : jsonOf(part.field);
+    else output += part.isInText ? toText(part, values) : values.json(part.field);
     if (output.length > MAX_RENDERED_BYTES) return undefined;
   }
   const bytes = encodeUtf8(output);
   return bytes.length > MAX_RENDERED_BYTES ? undefined : bytes;
 }
 
-/** A JSON value as the content of a JSON string. */
-function toText(json: string): string {
-  if (json === "null") return "";
-  return json.startsWith('"') ? json.slice(1, -1) : escape(json);
+/** A value as the content of a JSON string. Without a modifier, a string keeps the escapes that its producer wrote. */
+function toText(placeholder: Placeholder, values: Values): string {
+  const json = values.json(placeholder.field);
+  const isCopied = json.startsWith('"') && placeholder.modify === undefined;
+  return isCopied ? json.slice(1, -1) : escape(values.text(placeholder));
 }
 
 function escape(text: string): string {
