@@ -15,6 +15,8 @@ export const SCOPES = [
   "events.erase",
   "keys.read",
   "keys.write",
+  "sources.read",
+  "sources.write",
 ] as const;
 
 /** One of SCOPES. */
@@ -25,6 +27,7 @@ const INCLUDED_IN: Readonly<Partial<Record<Scope, Scope>>> = {
   "subscriptions.read": "subscriptions.write",
   "tenants.read": "tenants.write",
   "keys.read": "keys.write",
+  "sources.read": "sources.write",
 };
 
 const PULL_PREFIX = "deliveries.pull:";

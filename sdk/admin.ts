@@ -9,6 +9,7 @@ import { type ErasedItem, ErasedItemSchema, ErasureService } from "./gen/weir/ad
 import { OutboxAdminService } from "./gen/weir/admin/v1/outbox_pb.ts";
 import { StatusService } from "./gen/weir/admin/v1/status_pb.ts";
 import { OverviewService } from "./gen/weir/v1/overview_pb.ts";
+import { SourceService } from "./gen/weir/v1/source_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
 import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
@@ -48,6 +49,8 @@ export {
   RelayState,
 } from "./gen/weir/admin/v1/outbox_pb.ts";
 export { type Problem, StatusService } from "./gen/weir/admin/v1/status_pb.ts";
+export { Provider } from "./gen/weir/v1/signature_pb.ts";
+export { type Rejection, type Source, SourceService } from "./gen/weir/v1/source_pb.ts";
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
 /** Where RestartConsumer makes a consumer group resume. */
@@ -74,6 +77,11 @@ export interface WeirAdminClient {
   readonly outboxes: Client<typeof OutboxAdminService>;
   /** A summary of recent traffic: getOverview. Requires the scope `events.read`. */
   readonly overview: Client<typeof OverviewService>;
+  /**
+   * Manages the URLs that receive providers' webhooks: createSource, listRejections and others. Requires the scope
+   * `sources.read` or `sources.write`.
+   */
+  readonly sources: Client<typeof SourceService>;
   /** Says whether work has stopped: listProblems. */
   readonly status: Client<typeof StatusService>;
 }
@@ -102,6 +110,7 @@ export function createWeirAdminClient(options: WeirClientOptions): WeirAdminClie
     erasures: createClient(ErasureService, transport),
     outboxes: createClient(OutboxAdminService, transport),
     overview: createClient(OverviewService, transport),
+    sources: createClient(SourceService, transport),
     status: createClient(StatusService, transport),
   };
 }
@@ -120,6 +129,7 @@ export function toApiJson(message: Message): JsonValue {
     ErasureService,
     OutboxAdminService,
     OverviewService,
+    SourceService,
   ];
   return messageToJson(
     message,

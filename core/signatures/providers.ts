@@ -42,6 +42,28 @@ export interface ProviderRow {
   readonly label: string;
   /** For "custom" and "token", the defaults of what a user chooses. */
   readonly format: SignatureFormat;
+  /** For "custom" and "token", `inboundOf` adds the locations that a user chose. */
+  readonly inbound: InboundFormat;
+}
+
+/** A header, or a member of a JSON body or a form, such as "body:data.id". */
+export type Location = `header:${string}` | `body:${string}`;
+
+/** How a source reads a provider's requests. Of several locations, the first with a value counts. */
+export interface InboundFormat {
+  readonly id: readonly Location[];
+  readonly type: readonly Location[];
+  /** Follows the type, after a dot. */
+  readonly action?: Location;
+  readonly subject: readonly Location[];
+  /** Begins each event's type. Default: the source's id. */
+  readonly typePrefix?: string;
+  /** The headers that are kept, each with the extension that holds it. None may change when a request is sent again. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** How long the provider waits for an answer. */
+  readonly waitSeconds: number;
+  /** A request of this type is not an event: it is answered with the text at this location. */
+  readonly handshake?: { readonly type: string; readonly answer: Location };
 }
 
 const PLAIN_HMAC = {
@@ -52,23 +74,35 @@ const PLAIN_HMAC = {
   secret: "text",
 } as const;
 
-function standardWebhooks(prefix: string): SignatureFormat {
+const CHOSEN_BY_USER: InboundFormat = { id: [], type: [], subject: [], headers: {}, waitSeconds: 10 };
+
+function standardWebhooks(label: string, prefix: string): ProviderRow {
   return {
-    header: `${prefix}-signature`,
-    value: "v1,${signature}",
-    separator: " ",
-    signedText: "${id}.${timestamp}.${body}",
-    hash: "sha256",
-    encoding: "base64",
-    secret: "base64",
-    timestampHeader: `${prefix}-timestamp`,
-    idHeader: `${prefix}-id`,
+    label,
+    format: {
+      header: `${prefix}-signature`,
+      value: "v1,${signature}",
+      separator: " ",
+      signedText: "${id}.${timestamp}.${body}",
+      hash: "sha256",
+      encoding: "base64",
+      secret: "base64",
+      timestampHeader: `${prefix}-timestamp`,
+      idHeader: `${prefix}-id`,
+    },
+    inbound: {
+      id: [`header:${prefix}-id`],
+      type: ["body:type"],
+      subject: ["body:data.id"],
+      headers: {},
+      waitSeconds: 15,
+    },
   };
 }
 
 export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
-  standard: { label: "Standard Webhooks", format: standardWebhooks("webhook") },
-  svix: { label: "Svix", format: standardWebhooks("svix") },
+  standard: standardWebhooks("Standard Webhooks", "webhook"),
+  svix: standardWebhooks("Svix", "svix"),
   stripe: {
     label: "Stripe",
     format: {
@@ -78,14 +112,52 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       separator: ",",
       signedText: "${timestamp}.${body}",
     },
+    inbound: {
+      id: ["body:id"],
+      type: ["body:type"],
+      subject: ["body:data.object.id", "body:related_object.id"],
+      typePrefix: "stripe",
+      headers: {},
+      waitSeconds: 10,
+    },
   },
   github: {
     label: "GitHub",
     format: { ...PLAIN_HMAC, header: "X-Hub-Signature-256", value: "sha256=${signature}" },
+    inbound: {
+      id: ["header:X-GitHub-Delivery"],
+      type: ["header:X-GitHub-Event"],
+      action: "body:action",
+      subject: ["body:repository.full_name"],
+      typePrefix: "github",
+      headers: {
+        "X-GitHub-Delivery": "githubdelivery",
+        "X-GitHub-Event": "githubevent",
+        "X-GitHub-Hook-ID": "githubhookid",
+        "X-GitHub-Hook-Installation-Target-Type": "githubtargettype",
+        "X-GitHub-Hook-Installation-Target-ID": "githubtargetid",
+      },
+      waitSeconds: 10,
+    },
   },
   shopify: {
     label: "Shopify",
     format: { ...PLAIN_HMAC, header: "X-Shopify-Hmac-Sha256", encoding: "base64" },
+    inbound: {
+      id: ["header:X-Shopify-Webhook-Id"],
+      type: ["header:X-Shopify-Topic"],
+      subject: ["body:admin_graphql_api_id", "body:id"],
+      typePrefix: "shopify",
+      headers: {
+        "X-Shopify-Webhook-Id": "shopifywebhookid",
+        "X-Shopify-Topic": "shopifytopic",
+        "X-Shopify-Shop-Domain": "shopifyshopdomain",
+        "X-Shopify-API-Version": "shopifyapiversion",
+        "X-Shopify-Event-Id": "shopifyeventid",
+        "X-Shopify-Triggered-At": "shopifytriggeredat",
+      },
+      waitSeconds: 5,
+    },
   },
   slack: {
     label: "Slack",
@@ -95,6 +167,15 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       value: "v0=${signature}",
       signedText: "v0:${timestamp}:${body}",
       timestampHeader: "X-Slack-Request-Timestamp",
+    },
+    inbound: {
+      id: ["body:event_id"],
+      type: ["body:event.type", "body:type"],
+      subject: ["body:event.channel"],
+      typePrefix: "slack",
+      headers: {},
+      waitSeconds: 3,
+      handshake: { type: "url_verification", answer: "body:challenge" },
     },
   },
   paddle: {
@@ -106,7 +187,19 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       separator: ";",
       signedText: "${timestamp}:${body}",
     },
+    inbound: {
+      id: ["body:event_id"],
+      type: ["body:event_type"],
+      subject: ["body:data.id"],
+      typePrefix: "paddle",
+      headers: {},
+      waitSeconds: 5,
+    },
   },
-  custom: { label: "Custom HMAC", format: { ...PLAIN_HMAC, header: "" } },
-  token: { label: "Token in a header", format: { ...PLAIN_HMAC, header: "", secret: "token" } },
+  custom: { label: "Custom HMAC", format: { ...PLAIN_HMAC, header: "" }, inbound: CHOSEN_BY_USER },
+  token: {
+    label: "Token in a header",
+    format: { ...PLAIN_HMAC, header: "", secret: "token" },
+    inbound: CHOSEN_BY_USER,
+  },
 };

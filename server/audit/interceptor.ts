@@ -66,6 +66,7 @@ const AUDITED: readonly string[] = [
   "tenants.write",
   "events.erase",
   "keys.write",
+  "sources.write",
 ] satisfies Scope[];
 const MAX_REQUEST_CHARACTERS = 64 * 1024;
 /** Of a longer request, and of any name or tenant's request: the log may be kept forever, and customers write to it. */

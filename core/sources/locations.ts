@@ -1,0 +1,25 @@
+import { type InboundFormat, type Location, type ProviderName, PROVIDERS } from "../signatures/providers.ts";
+
+/** The attributes whose place in a request the creator of a custom or token source names. */
+export const LOCATED_ATTRIBUTES = ["id", "type", "subject"] as const;
+
+/** The fields of the message AttributeLocations. Each is a {@link Location}, or empty. */
+export type AttributeLocations = Readonly<Partial<Record<(typeof LOCATED_ATTRIBUTES)[number], string>>>;
+
+/** The header that a location names, or undefined if it is in the body. */
+export function headerOf(location: string): string | undefined {
+  return location.startsWith("header:") ? location.slice("header:".length) : undefined;
+}
+
+/** How a source reads requests. A header that `locations` names is kept, as `providerid`, `providertype` or `providersubject`. */
+export function inboundOf(provider: ProviderName, locations: AttributeLocations = {}): InboundFormat {
+  let { inbound } = PROVIDERS[provider];
+  for (const attribute of LOCATED_ATTRIBUTES) {
+    const location = locations[attribute];
+    if (!location) continue;
+    const header = headerOf(location);
+    const headers = { ...(header && { [header]: `provider${attribute}` }), ...inbound.headers };
+    inbound = { ...inbound, [attribute]: [location as Location], headers };
+  }
+  return inbound;
+}
