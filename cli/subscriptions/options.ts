@@ -138,6 +138,11 @@ export const SETTINGS: readonly Setting[] = [
     flag("--oauth-scope <scopes>", "the OAuth scopes to ask for, separated by spaces"),
   ),
   setting(
+    "webhook.oauth.audience",
+    flag("--oauth-audience <api>", "the API that the OAuth token is for, as Auth0 needs it"),
+  ),
+  setting("webhook.oauth.resource", flag("--oauth-resource <uri>", "the same as a resource of RFC 8707")),
+  setting(
     "webhook.tls.ca",
     flag("--ca-file <path>", "trust only the certificate authorities in this PEM file"),
     pemFile,
@@ -240,6 +245,8 @@ function describeWebhook(value: Extract<Subscription["destination"], { case: "we
       "OAuth",
       value.oauth && `${value.oauth.clientId} at ${value.oauth.tokenUrl} ${value.oauth.scope}`.trim(),
     ],
+    ["OAuth audience", value.oauth?.audience],
+    ["OAuth resource", value.oauth?.resource],
     ["CA", value.tls?.ca && describeCertificate(value.tls.ca)],
     ["Client certificate", value.tls?.clientCertificate && describeCertificate(value.tls.clientCertificate)],
     ["Missing credentials", value.missingCredentials.join(", ")],

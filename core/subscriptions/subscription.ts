@@ -91,6 +91,8 @@ export interface WebhookOAuth {
   readonly tokenUrl: string;
   readonly clientId: string;
   readonly scope: string;
+  readonly audience?: string | undefined;
+  readonly resource?: string | undefined;
 }
 
 /** Certificates in PEM. The client's key is among the subscription's encrypted secrets. */

@@ -139,17 +139,25 @@ function readOAuth(
   policy: AddressPolicy,
   check: Check,
 ): WebhookOAuth | undefined {
-  const { tokenUrl = "", clientId = "", clientSecret = "", scope = "" } = oauth ?? {};
-  if (tokenUrl + clientId + clientSecret + scope === "") return undefined;
+  const {
+    tokenUrl = "",
+    clientId = "",
+    clientSecret = "",
+    scope = "",
+    audience = "",
+    resource = "",
+  } = oauth ?? {};
+  if (tokenUrl + clientId + clientSecret + scope + audience + resource === "") return undefined;
   check("oauth.token_url", policy.checkUrl(tokenUrl));
   if (clientId === "") check("oauth.client_id", "Give the client id.");
-  for (const [field, value] of Object.entries({ client_id: clientId, client_secret: clientSecret, scope })) {
+  const texts = { client_id: clientId, client_secret: clientSecret, scope, audience, resource };
+  for (const [field, value] of Object.entries(texts)) {
     if (value.length > MAX_OAUTH_LENGTH || /[^ -~]/.test(value))
       check(`oauth.${field}`, `Must be one line of at most ${MAX_OAUTH_LENGTH} printable ASCII characters.`);
   }
   if (Object.keys(headers).some((name) => name.toLowerCase() === "authorization"))
     check("headers", "OAuth sets the Authorization header. Remove the header, or OAuth.");
-  return { tokenUrl, clientId, scope };
+  return { tokenUrl, clientId, scope, ...(audience && { audience }), ...(resource && { resource }) };
 }
 
 function readTls({ tls }: Webhook, check: Check): WebhookDestination["tls"] {

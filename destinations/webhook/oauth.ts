@@ -91,7 +91,16 @@ export function withOAuth(client: HttpClient, options: OAuthOptions): (request: 
 }
 
 async function requestToken(client: HttpClient, options: OAuthOptions): Promise<Granted> {
-  const { tokenUrl: url, clientId, clientSecret, scope, secureContext, timeoutMs } = options;
+  const {
+    tokenUrl: url,
+    clientId,
+    clientSecret,
+    scope,
+    audience,
+    resource,
+    secureContext,
+    timeoutMs,
+  } = options;
   const post = (
     headers: readonly string[],
     fields: Readonly<Record<string, string>>,
@@ -99,6 +108,8 @@ async function requestToken(client: HttpClient, options: OAuthOptions): Promise<
     const form = new URLSearchParams({
       grant_type: "client_credentials",
       ...(scope && { scope }),
+      ...(audience && { audience }),
+      ...(resource && { resource }),
       ...fields,
     });
     return client.request({
@@ -126,13 +137,18 @@ const FORM_HEADERS = Object.entries({
   accept: "application/json",
 }).flat();
 
+const ERROR_CODE =
+  /^((invalid|unauthorized|unsupported)_[a-z_]{1,20}|access_denied|server_error|temporarily_unavailable)$/;
+const ACCESS_HINT = " Check the OAuth audience or resource, and that the client may use it.";
+
 /** Of the response, an error repeats only the error code, because the rest could echo the client secret. */
 function readToken({ status, preview, error }: HttpResult, askedAt: number): Granted {
   if (error !== undefined) return { error: `The request to the token URL failed: ${error}` };
   const { access_token: value, expires_in: seconds, error: code } = parseObject(preview!);
   if (status! >= 300) {
-    const detail = typeof code === "string" && /^(invalid|unauthorized|unsupported)_[a-z_]{1,20}$/.test(code);
-    return { error: `The token URL returned ${status}${detail ? ` (${code})` : ""}.` };
+    const detail = typeof code === "string" && ERROR_CODE.test(code);
+    const hint = code === "access_denied" || code === "invalid_target" ? ACCESS_HINT : "";
+    return { error: `The token URL returned ${status}${detail ? ` (${code})` : ""}.${hint}` };
   }
   if (typeof value !== "string" || !/^[!-~]+$/.test(value))
     return { error: "The token URL did not return JSON with an access_token." };

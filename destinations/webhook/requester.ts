@@ -4,6 +4,7 @@ import { originOf } from "../address-policy.ts";
 import { type Outbound } from "../driver.ts";
 import { type Exchange, type HttpClient, type HttpRequest, USER_AGENT } from "../http-client.ts";
 import { createRedactor } from "../redaction.ts";
+import { completeDiscordUrl } from "./discord.ts";
 import { withOAuth } from "./oauth.ts";
 import { type PlainWebhook } from "./secrets.ts";
 
@@ -34,11 +35,12 @@ function createRequester(client: HttpClient, { destination, secrets }: PlainWebh
           secureContext: originOf(oauth.tokenUrl) === originOf(url) ? secureContext : alsoTrusting(tls?.ca),
         });
   const redact = createRedactor([...Object.values(custom), ...(secrets.url ? pathAndQuery(url) : [])]);
+  const target = completeDiscordUrl(url);
 
   return ({ method, headers, body }) => {
     const sending = send({
       method,
-      url,
+      url: target,
       headers: [...headers, ...fixedHeaders],
       body,
       timeoutMs,

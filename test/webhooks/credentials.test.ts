@@ -118,6 +118,16 @@ describe("moving in", () => {
     expect(await test(hook)).toMatchObject({ outcome: AttemptOutcome.RETRYABLE, httpStatus: 0 });
   });
 
+  it("asks for the OAuth audience and resource, and keeps them through an update", async () => {
+    await using issuer = await startTokenEndpoint();
+    await using receiver = await startReceiver();
+    const target = { audience: "https://api.example/a b", resource: "urn:orders" };
+    const hook = await fixture.webhook({ url: receiver.url, oauth: { ...oauthAt(issuer), ...target } });
+    expect((await update(hook, { oauth: { scope: "a" } }, "oauth.scope")).oauth).toMatchObject(target);
+    expect((await test(hook)).httpStatus).toBe(200);
+    expect(Object.fromEntries(new URLSearchParams(String(issuer.requests[0]!.body)))).toMatchObject(target);
+  });
+
   it("trusts a CA and presents a certificate for that webhook only", async () => {
     using server = await startMutualTls();
     const { url } = server;

@@ -59,6 +59,11 @@ it("puts the credentials in the form for a server that rejects Basic", async () 
 
 it.each([
   [401, '{"error": "invalid_client", "error_description": "s3 cret+"}', "returned 401 (invalid_client)."],
+  [
+    403,
+    '{"error": "access_denied"}',
+    "returned 403 (access_denied). Check the OAuth audience or resource, and that the client may use it.",
+  ],
   [307, "", "returned 307."],
   [200, "<html>", "did not return JSON with an access_token."],
   [200, '{"access_token": "a\\r\\nb"}', "did not return JSON with an access_token."],

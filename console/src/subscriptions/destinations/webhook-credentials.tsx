@@ -70,7 +70,10 @@ function placeholderOf(
 
 function OAuthFields(props: FieldsProps) {
   const { draft, stored, change, errorAt } = props;
-  const field = (key: "tokenUrl" | "clientId" | "clientSecret" | "scope", path: string) => ({
+  const field = (
+    key: "tokenUrl" | "clientId" | "clientSecret" | "scope" | "audience" | "resource",
+    path: string,
+  ) => ({
     mono: true,
     value: draft.oauth[key],
     onChange: (value: string) => change({ oauth: { ...draft.oauth, [key]: value } }),
@@ -81,6 +84,14 @@ function OAuthFields(props: FieldsProps) {
       <div className="field-row">
         <TextField label="Token URL" {...field("tokenUrl", "token_url")} />
         <TextField label="Scopes" placeholder="Optional" {...field("scope", "scope")} />
+      </div>
+      <div className="field-row">
+        <TextField
+          label="Audience"
+          placeholder="Optional. Auth0 needs it."
+          {...field("audience", "audience")}
+        />
+        <TextField label="Resource" placeholder="Optional" {...field("resource", "resource")} />
       </div>
       <div className="field-row">
         <TextField label="Client ID" {...field("clientId", "client_id")} />

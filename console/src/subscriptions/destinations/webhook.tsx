@@ -39,14 +39,15 @@ const SIGNATURES = [
   { value: String(Signature.ED25519), label: "Ed25519 (public key)" },
 ];
 
-const TEXT = "${type}: ${subject}";
+/** Discord rejects a message of more than 2,000 characters. */
+const TEXT = "${type:cut=200}: ${subject:cut=1700}";
 const CARD = { type: "AdaptiveCard", version: "1.4", body: [{ type: "TextBlock", text: TEXT, wrap: true }] };
 
 const json = (value: object): string => JSON.stringify(value, undefined, 2);
 
 /** A template to start from for each chat tool. */
 export const STARTERS = {
-  Slack: json({ text: TEXT }),
+  Slack: json({ text: "${type:slack}: ${subject:slack}" }),
   Discord: json({ content: TEXT, allowed_mentions: { parse: [] } }),
   Teams: json({
     type: "message",
@@ -62,7 +63,14 @@ export function webhookDraft(webhook: Webhook | undefined) {
     /** An existing signing secret, for a new webhook. */
     secret: "",
     hasOAuth: webhook?.oauth !== undefined,
-    oauth: webhook?.oauth ?? { tokenUrl: "", clientId: "", clientSecret: "", scope: "" },
+    oauth: webhook?.oauth ?? {
+      tokenUrl: "",
+      clientId: "",
+      clientSecret: "",
+      scope: "",
+      audience: "",
+      resource: "",
+    },
     hasTls: webhook?.tls !== undefined,
     tls: webhook?.tls ?? { ca: "", clientCertificate: "", clientKey: "" },
     /** An empty value keeps the stored one. */
@@ -126,6 +134,8 @@ function details(webhook: Webhook) {
     ["OAuth client", oauth && <code>{oauth.clientId}</code>],
     ["Token URL", oauth && <code>{oauth.tokenUrl}</code>],
     ["OAuth scopes", oauth?.scope],
+    ["OAuth audience", oauth?.audience],
+    ["OAuth resource", oauth?.resource],
     [
       "Certificates",
       [tls?.ca && "Own authority", tls?.clientCertificate && "Client certificate"].filter(Boolean).join(", "),
