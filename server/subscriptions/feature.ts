@@ -9,6 +9,7 @@ import { createTenantGate } from "../tenants/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
 import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
+import { createDestinationGate } from "./version-gate.ts";
 
 /** Creates, changes and tests subscriptions. */
 export function subscriptionsFeature(context: ServerContext): FeatureParts {
@@ -25,6 +26,7 @@ export function subscriptionsFeature(context: ServerContext): FeatureParts {
     outboundFor: destinations.outboundFor,
     tenantLimits,
     passTenantGate: createTenantGate(context),
+    passDestinationGate: createDestinationGate(context),
     setup: createDestinationSetup(destinations, checkHold),
     findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),
   });

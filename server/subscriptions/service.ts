@@ -48,6 +48,7 @@ import { createReportMethods } from "./reports.ts";
 import { type FindSample } from "./sample-events.ts";
 import { applyUpdateMask } from "./update-mask.ts";
 import { checkSecret, type ReadSubscription, readSubscription } from "./validation.ts";
+import { type DestinationGate } from "./version-gate.ts";
 
 export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits"> {
   readonly database: Database;
@@ -56,6 +57,7 @@ export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantL
   readonly setup: DestinationSetup;
   readonly findSample: FindSample;
   readonly passTenantGate: TenantGate;
+  readonly passDestinationGate: DestinationGate;
 }
 
 const DAY_MS = 86_400_000;
@@ -115,6 +117,7 @@ export function createSubscriptionService(
     context: HandlerContext,
   ): Promise<Prepared> {
     if (plain === undefined) return { destination: spec.destination, secrets: null, secret: "" };
+    await options.passDestinationGate(plain.destination, context);
     auditOrigins(context, plain.destination, request.before?.destination);
     return setup.prepare(plain, request, context.signal);
   }

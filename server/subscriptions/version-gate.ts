@@ -1,0 +1,36 @@
+import { type HandlerContext } from "@connectrpc/connect";
+
+import { type Destination } from "#core/subscriptions/subscription.ts";
+import { hasModifiers } from "#core/subscriptions/template.ts";
+import { type GatedFeature } from "#postgres/db/version-gate.ts";
+
+import { type ServerContext } from "../context.ts";
+import { requireFeature } from "../rpc/version-gate.ts";
+
+/**
+ * Call it before a destination is stored.
+ *
+ * @throws ConnectError OLDER_VERSION_RUNNING if a running process would mishandle it.
+ */
+export type DestinationGate = (destination: Destination, call: HandlerContext) => Promise<void>;
+
+/** Creates the gate. It asks the database only about destinations that use something new. */
+export function createDestinationGate(context: ServerContext): DestinationGate {
+  return async (destination, call) => {
+    const feature = newestFeatureOf(destination);
+    if (feature !== undefined) await requireFeature(context, feature, call);
+  };
+}
+
+function newestFeatureOf(destination: Destination): GatedFeature | undefined {
+  switch (destination.kind) {
+    case "pull":
+      return undefined;
+    case "webhook": {
+      const { template, oauth } = destination;
+      if (oauth?.audience || oauth?.resource || (template && hasModifiers(template)))
+        return "template modifiers and OAuth audiences";
+      return undefined;
+    }
+  }
+}
