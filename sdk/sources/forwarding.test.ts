@@ -1,0 +1,63 @@
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+
+import { parseFilter } from "../../core/filter/parse.ts";
+import { Provider } from "../gen/weir/v1/signature_pb.ts";
+import { type Source, SourceSchema } from "../gen/weir/v1/source_pb.ts";
+import { forwardingOf, restrictToSource, sourceRequiredBy } from "./forwarding.ts";
+
+const NAME = "sources/payments";
+const CONDITION = 'principal = "sources/payments"';
+
+function sourceWith(fields: MessageInitShape<typeof SourceSchema>): Source {
+  return { ...create(SourceSchema, fields), name: NAME };
+}
+
+describe("restrictToSource", () => {
+  it.each([
+    [" ", CONDITION],
+    ["type = a.*", `${CONDITION} AND type = a.*`],
+    ["type = a OR type = b", `${CONDITION} AND (type = a OR type = b)`],
+    [`${CONDITION} OR type = b`, `${CONDITION} AND (${CONDITION} OR type = b)`],
+    [`NOT ${CONDITION}`, `${CONDITION} AND NOT ${CONDITION}`],
+    ['principal = "sources/pay*"', `${CONDITION} AND principal = "sources/pay*"`],
+    ['principal >= "sources/payments"', `${CONDITION} AND principal >= "sources/payments"`],
+    ['subject = "sources/payments"', `${CONDITION} AND subject = "sources/payments"`],
+    ["type = a principal = sources/payments", "type = a principal = sources/payments"],
+  ])("turns %j into %j", (filter, restricted) => {
+    expect(restrictToSource(filter, NAME)).toBe(restricted);
+  });
+
+  it("keeps a valid filter within the source, and an invalid one invalid", () => {
+    const word = fc.constantFrom("OR", "AND", "NOT", "-", "(", ")", '"', "type = a", "id:*", CONDITION);
+    fc.assert(
+      fc.property(fc.array(word, { maxLength: 6 }), (words) => {
+        const filter = words.join(" ");
+        const restricted = restrictToSource(filter, NAME);
+        expect(parseFilter(restricted).ok).toBe(parseFilter(filter).ok);
+        expect(sourceRequiredBy(restricted)).toBe(parseFilter(filter).ok ? NAME : undefined);
+      }),
+      { numRuns: 2_000, seed: 1, examples: [[["type = a", ")", "OR", "(", "id:*"]]] },
+    );
+  });
+});
+
+describe("forwardingOf", () => {
+  it("puts a token in its header as it is, and forwards the headers that the source's creator named", () => {
+    const source = sourceWith({
+      scheme: { provider: Provider.TOKEN, header: "Authorization", value: "Bearer ${signature}" },
+      locations: { id: "body:id", type: "header:X-Kind" },
+    });
+    const { headers, eventHeaders, extraSignature } = forwardingOf(source, "a$&b").webhook;
+    expect(headers).toEqual({ Authorization: "Bearer a$&b" });
+    expect(eventHeaders).toEqual({ "X-Kind": "${ext.providertype}" });
+    expect(extraSignature).toBeUndefined();
+  });
+
+  it("needs a secret and a provider that it knows", () => {
+    expect(() => forwardingOf(sourceWith({ scheme: { provider: Provider.STRIPE } }), "")).toThrow(/secret/);
+    const unknown = sourceWith({ scheme: { provider: 99 as Provider } });
+    expect(() => forwardingOf(unknown, "secret")).toThrow(/Upgrade/);
+  });
+});

@@ -1,0 +1,88 @@
+import { conjunctsOf } from "../../core/filter/conjuncts.ts";
+import { parseStoredFilter } from "../../core/filter/parse.ts";
+import { printFilter } from "../../core/filter/print.ts";
+import { type Filter } from "../../core/filter/tree.ts";
+import { PROVIDER_NAMES, PROVIDERS } from "../../core/signatures/providers.ts";
+import { inboundOf } from "../../core/sources/locations.ts";
+import { SOURCE_PREFIX } from "../../core/sources/name.ts";
+import { type SignatureScheme } from "../gen/weir/v1/signature_pb.ts";
+import { type Source } from "../gen/weir/v1/source_pb.ts";
+import { WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
+
+// For the CLI and the console. It is no export of the package, whose users would otherwise load the filter parser.
+
+/** The parts of a CreateSubscriptionRequest with which a handler gets a source's events as its provider sends them. */
+export interface Forwarding {
+  /** The subscription's signing secret, or "" for a random one. */
+  readonly secret: string;
+  readonly webhook: {
+    readonly format: WebhookFormat;
+    readonly eventHeaders: Record<string, string>;
+    readonly headers: Record<string, string>;
+    readonly extraSignature?: { readonly scheme: SignatureScheme; readonly secret: string };
+  };
+}
+
+/**
+ * Returns the settings that forward the exact body, the provider's headers that the source keeps, and a fresh signature in
+ * the provider's scheme. The handler of a token source gets its token in the same header. The subscription's filter must
+ * come from {@link restrictToSource}.
+ *
+ * Throws a TypeError if the secret is empty, or this version does not know the provider.
+ *
+ * @param handlerSecret the secret or token that the handler checks.
+ */
+export function forwardingOf(source: Source, handlerSecret: string): Forwarding {
+  const scheme = source.scheme!;
+  const provider = PROVIDER_NAMES[scheme.provider - 1];
+  if (provider === undefined)
+    throw new TypeError(`This version does not know the provider of ${source.name}. Upgrade it.`);
+  if (handlerSecret === "") throw new TypeError("Give the secret that the handler checks.");
+
+  const kept = Object.entries(inboundOf(provider, source.locations).headers);
+  const eventHeaders = Object.fromEntries(kept.map(([header, name]) => [header, `\${ext.${name}}`]));
+  const webhook = { format: WebhookFormat.BINARY, eventHeaders, headers: {} };
+  // Every webhook has this signature already.
+  if (provider === "standard") return { secret: handlerSecret, webhook };
+  const { value, idHeader } = PROVIDERS[provider].format;
+  if (provider === "token") {
+    const token = (scheme.value || value).replace("${signature}", () => handlerSecret);
+    return { secret: "", webhook: { ...webhook, headers: { [scheme.header]: token } } };
+  }
+  if (idHeader !== undefined) eventHeaders[idHeader] = "${id}";
+  return { secret: "", webhook: { ...webhook, extraSignature: { scheme, secret: handlerSecret } } };
+}
+
+/**
+ * Returns a filter for those of a source's events that match `filter`. Any publisher can send an event with the same source
+ * and type, but only the source has its principal. The result is invalid if `filter` is.
+ *
+ * @param sourceName "sources/{id}".
+ */
+export function restrictToSource(filter: string, sourceName: string): string {
+  if (sourceRequiredBy(filter) === sourceName) return filter;
+  const condition = `principal = ${printFilter({ kind: "text", text: sourceName })}`;
+  if (filter.trim() === "") return condition;
+  // AND binds least tightly, so no text after it can escape the condition. The parentheses are only for the reader.
+  return `${condition} AND ${treeOf(filter)?.kind === "or" ? `(${filter})` : filter}`;
+}
+
+/** The name of the source whose events are the only ones that a filter can match, if it has such a condition. */
+export function sourceRequiredBy(filter: string): string | undefined {
+  const tree = treeOf(filter);
+  return (tree === undefined ? [] : conjunctsOf(tree))
+    .map(principalRequiredBy)
+    .find((principal) => principal?.startsWith(SOURCE_PREFIX));
+}
+
+function principalRequiredBy(filter: Filter): string | undefined {
+  if (filter.kind !== "compare" || filter.op !== "=") return undefined;
+  const { field, value } = filter;
+  const isPrincipal = field.kind === "string" && field.name === "principal";
+  return isPrincipal && value.kind === "string" ? value.text : undefined;
+}
+
+function treeOf(filter: string): Filter | undefined {
+  const parsed = parseStoredFilter(filter);
+  return parsed.ok ? parsed.value : undefined;
+}
