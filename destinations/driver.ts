@@ -47,13 +47,15 @@ export interface Driver<Kind extends PushKind = PushKind, Secrets extends object
   readonly signing?: {
     /** Whether the user may choose the secret. */
     takesSecret(destination: DestinationOf<Kind>): boolean;
+    /** Returns why a secret cannot be that of the destination's extra signature, or undefined if it can. */
+    checkExtraSecret(destination: DestinationOf<Kind>, secret: string): string | undefined;
     /**
-     * Adds a key: `secret`, or a random one if that is "". The older ones expire by `oldKeysExpireAt`, in milliseconds
-     * since 1970. The result's `secret` is what the receiver must be told, or "".
+     * Adds a key for each secret that is given, or a random signing key if none is. The ones that they replace expire by
+     * `oldKeysExpireAt`, in milliseconds since 1970. The result's `secret` is what the receiver must be told, or "".
      */
     addKey(
       plain: Plain<Kind, Secrets>,
-      secret: string,
+      given: NewSecrets,
       oldKeysExpireAt: number,
     ): Result<Plain<Kind, Secrets> & { readonly secret: string }>;
   };
@@ -71,6 +73,12 @@ export type DestinationMessage = NonNullable<MessageInitShape<typeof Subscriptio
 export interface Plain<Kind extends PushKind = PushKind, Secrets extends object = object> {
   readonly destination: DestinationOf<Kind>;
   readonly secrets: Secrets;
+}
+
+/** The secrets that a request gives. "" stands for none. */
+export interface NewSecrets {
+  readonly secret: string;
+  readonly extraSecret?: string;
 }
 
 /** Reports what is wrong with a field of a message, if anything is. */

@@ -57,3 +57,25 @@ export function signHeaders(
   headers.push([header, items.join(separator)]);
   return headers;
 }
+
+/** One of a request's signatures. */
+export interface Signing {
+  readonly format: SignatureFormat;
+  /** As in {@link signHeaders}. */
+  readonly signers: readonly Signer[];
+}
+
+/** Returns a request's headers with those of its signatures. If it has a format's id header already, that id is signed. */
+export function withSignatures(
+  headers: readonly (readonly [name: string, value: string])[],
+  signings: readonly Signing[],
+  signed: Signed,
+): (readonly [name: string, value: string])[] {
+  const all = [...headers];
+  for (const { format, signers } of signings) {
+    const at = all.findIndex(([name]) => name.toLowerCase() === format.idHeader);
+    const id = at < 0 ? signed.id : all.splice(at, 1)[0]![1];
+    all.push(...signHeaders(format, signers, { ...signed, id }));
+  }
+  return all;
+}

@@ -62,7 +62,8 @@ function checkJson(text: string): string | undefined {
   }
 }
 
-function checkPlaceholderCount(text: string): string | undefined {
+/** Returns a problem if a text has more placeholders than a tenant may use. */
+export function checkPlaceholderCount(text: string): string | undefined {
   const count = text.split("${", MAX_TENANT_PLACEHOLDERS + 2).length - 1;
   return count > MAX_TENANT_PLACEHOLDERS
     ? `At most ${MAX_TENANT_PLACEHOLDERS} placeholders are allowed.`

@@ -2,6 +2,7 @@ import { encodeHttpBinary } from "../cloudevents/http-binary.ts";
 import { encodeStructuredJson, STRUCTURED_JSON } from "../cloudevents/structured-json.ts";
 import { type Result } from "../reason.ts";
 import { reject } from "../violations.ts";
+import { parseEventHeaders } from "./event-headers.ts";
 import { type WebhookDestination } from "./subscription.ts";
 import { MAX_RENDERED_BYTES, parseTemplate } from "./template.ts";
 import { type OutgoingEvent } from "./template-fields.ts";
@@ -17,11 +18,24 @@ export type Encoder = (event: OutgoingEvent) => Result<WebhookContent>;
 
 const JSON_TYPE = "application/json";
 
-/** Returns the encoder of a format, or the violations of its template. */
+/** Returns a webhook's encoder, or the violations of its template or event headers. */
 export function createEncoder({
   format,
   template = "",
-}: Pick<WebhookDestination, "format" | "template">): Result<Encoder> {
+  eventHeaders,
+}: Pick<WebhookDestination, "format" | "template" | "eventHeaders">): Result<Encoder> {
+  const encoder = encoderOf(format, template);
+  if (!encoder.ok || eventHeaders === undefined) return encoder;
+  const added = parseEventHeaders(eventHeaders);
+  if (!added.ok) return added;
+  return ok((event) => {
+    const content = encoder.value(event);
+    if (!content.ok) return content;
+    return ok({ ...content.value, headers: [...content.value.headers, ...added.value(event)] });
+  });
+}
+
+function encoderOf(format: WebhookDestination["format"], template: string): Result<Encoder> {
   if (format === "binary") return ok(({ event }) => ok(encodeHttpBinary(event)));
   if (format !== "template") {
     const headers = [["content-type", format === "json" ? JSON_TYPE : STRUCTURED_JSON]] as const;

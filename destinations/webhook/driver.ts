@@ -1,6 +1,7 @@
 import { originOf } from "../address-policy.ts";
 import { type Driver } from "../driver.ts";
 import { createEndpoint } from "./endpoint.ts";
+import { checkExtraSecret } from "./extra-signature.ts";
 import { requestConsent } from "./handshake.ts";
 import { readWebhook, toWebhookMessage } from "./message.ts";
 import { type WebhookSecrets } from "./secrets.ts";
@@ -12,6 +13,6 @@ export const webhookDriver: Driver<"webhook", WebhookSecrets> = {
   toMessage: toWebhookMessage,
   otherOrigins: ({ oauth }) => ({ tokenOrigin: oauth && originOf(oauth.tokenUrl) }),
   confirm: requestConsent,
-  signing: { takesSecret: ({ signature }) => signature === "hmac", addKey },
+  signing: { takesSecret: ({ signature }) => signature === "hmac", checkExtraSecret, addKey },
   createEndpoint,
 };

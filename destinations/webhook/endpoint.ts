@@ -6,7 +6,7 @@ import { type Endpoint, type Outbound, type Sent } from "../driver.ts";
 import { type Exchange } from "../http-client.ts";
 import { requesterFor } from "./requester.ts";
 import { type PlainWebhook } from "./secrets.ts";
-import { createSigner } from "./signing.ts";
+import { createRequestSigner } from "./signing.ts";
 
 /** Signs each event and posts it. A tenant is not sent the producer's trace context. */
 export function createEndpoint(webhook: PlainWebhook, outbound: Outbound, retry: RetryPolicy): Endpoint {
@@ -15,30 +15,15 @@ export function createEndpoint(webhook: PlainWebhook, outbound: Outbound, retry:
   const retryStatuses = retriedStatuses(retry);
   const encoder = createEncoder(destination);
   const request = requesterFor(webhook, outbound);
-  const keys = secrets.keys.map(({ secret, expiresAt = Infinity }) => ({
-    sign: createSigner(secret),
-    expiresAt,
-  }));
+  const sign = createRequestSigner(secrets, destination.extraSignature?.scheme);
 
   return (id, event) => {
     const now = Date.now();
     const started = performance.now();
-    const timestamp = Math.floor(now / 1_000);
     const content = encoder.ok ? encoder.value(event) : encoder;
     if (!content.ok) return notSent(now, content.violations[0].description);
     const { body } = content.value;
-    const headers = content.value.headers.flat();
-    const signatures = keys
-      .filter(({ expiresAt }) => expiresAt > now)
-      .map(({ sign }) => sign(id, timestamp, body));
-    headers.push(
-      "webhook-id",
-      id,
-      "webhook-timestamp",
-      String(timestamp),
-      "webhook-signature",
-      signatures.join(" "),
-    );
+    const headers = sign(id, content.value, now).flat();
     if (event.traceParent !== undefined && tenant === undefined)
       headers.push("traceparent", event.traceParent);
     if (destination.handshake) headers.push("webhook-request-origin", origin);

@@ -1,6 +1,8 @@
 import { randomUUID } from "node:crypto";
+import { type MessageInitShape } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
+import { toSchemeMessage } from "#core/signatures/scheme.ts";
 import { checkCustomHeader } from "#core/subscriptions/custom-headers.ts";
 import {
   WEBHOOK_FORMATS,
@@ -8,11 +10,13 @@ import {
   type WebhookOAuth,
 } from "#core/subscriptions/subscription.ts";
 import { parseTemplate } from "#core/subscriptions/template.ts";
+import { type SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
 import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { type AddressPolicy, originOf } from "../address-policy.ts";
 import { type Check, type DestinationMessage, type FieldChecks, type Outbound } from "../driver.ts";
 import { checkCertificates, checkClientKey, checkTenantKey } from "./certificates.ts";
+import { readExtraKeys, readExtraScheme } from "./extra-signature.ts";
 import { type PlainWebhook, type WebhookCredentials } from "./secrets.ts";
 
 const TIMEOUT_RANGE = { min: 100, max: 60_000 };
@@ -27,7 +31,7 @@ const SIGNATURES: Readonly<Partial<Record<number, WebhookDestination["signature"
 
 /** Implements `Driver.toMessage`. */
 export function toWebhookMessage(webhook: WebhookDestination): DestinationMessage {
-  const { url, maxInFlight, handshake, oauth, tls } = webhook;
+  const { url, maxInFlight, handshake, oauth, tls, extraSignature } = webhook;
   const value = {
     url,
     headers: Object.fromEntries(webhook.headerNames.map((name) => [name, ""])),
@@ -40,8 +44,13 @@ export function toWebhookMessage(webhook: WebhookDestination): DestinationMessag
     handshake,
     template: webhook.template ?? "",
     secretUrl: webhook.secretUrlId !== undefined,
-    oauth,
+    oauth: oauth && { ...oauth, audience: oauth.audience ?? "", resource: oauth.resource ?? "" },
     tls: tls && { ca: tls.ca ?? "", clientCertificate: tls.clientCertificate ?? "" },
+    extraSignature: extraSignature && {
+      ...extraSignature,
+      scheme: toSchemeMessage(extraSignature.scheme) as MessageInitShape<typeof SignatureSchemeSchema>,
+    },
+    eventHeaders: { ...webhook.eventHeaders },
     missingCredentials: [...(webhook.missingCredentials ?? [])],
   };
   return { case: "webhook", value };
@@ -67,8 +76,10 @@ export function readWebhook(
     const problem = checkClientKey(key, tls!.clientCertificate!);
     check("tls.client_key", problem ?? (isLimited ? checkTenantKey(key) : undefined));
   }
+  const scheme = readExtraScheme(message, tenant, check);
+  const extraKeys = scheme && readExtraKeys(message, scheme, check, before?.secrets.extraKeys);
 
-  const { maxInFlight, maxPerSecond, handshake } = message;
+  const { maxInFlight, maxPerSecond, handshake, eventHeaders } = message;
   const signature = SIGNATURES[message.signature];
   if (signature === undefined) check("signature", "Must be HMAC or Ed25519.");
   if (maxInFlight < 0 || maxInFlight > 1_000) check("max_in_flight", "Must be from 1 to 1,000, or 0 for 50.");
@@ -89,12 +100,15 @@ export function readWebhook(
     handshake,
     oauth,
     tls,
+    extraSignature: scheme && { scheme, hasSecret: extraKeys !== undefined },
+    eventHeaders: Object.keys(eventHeaders).length > 0 ? eventHeaders : undefined,
     missingCredentials: missing.length > 0 ? missing : undefined,
   };
   const secrets = {
     ...credentials,
     url: message.secretUrl ? url : undefined,
     keys: before?.secrets.keys ?? [],
+    extraKeys,
   };
   return { destination, secrets };
 }

@@ -12,10 +12,18 @@ export interface WebhookCredentials {
   readonly clientKey?: string | undefined;
 }
 
+/** A replaced key signs until `expiresAt`, in milliseconds since 1970. */
+export interface SigningKey {
+  readonly secret: string;
+  readonly expiresAt?: number;
+}
+
 /** What is encrypted of a webhook subscription. */
 export interface WebhookSecrets extends WebhookCredentials {
-  /** The current signing key first. A replaced one signs until `expiresAt`, in milliseconds since 1970. */
-  readonly keys: readonly { readonly secret: string; readonly expiresAt?: number }[];
+  /** The current one first. */
+  readonly keys: readonly SigningKey[];
+  /** Likewise for the extra signature, if it has a secret of its own. */
+  readonly extraKeys?: readonly SigningKey[] | undefined;
 }
 
 export type PlainWebhook = Plain<"webhook", WebhookSecrets>;

@@ -1,17 +1,15 @@
-import {
-  createHmac,
-  createPrivateKey,
-  createSecretKey,
-  generateKeyPairSync,
-  randomBytes,
-  sign,
-} from "node:crypto";
+import { createHmac, createPrivateKey, generateKeyPairSync, randomBytes, sign } from "node:crypto";
 
 import { type Result } from "#core/reason.ts";
+import { PROVIDERS, type SignatureFormat } from "#core/signatures/providers.ts";
+import { formatOf, type Scheme } from "#core/signatures/scheme.ts";
+import { createSigner, type Signer, type Signing, withSignatures } from "#core/signatures/signer.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { type WebhookContent } from "#core/subscriptions/webhook-content.ts";
 import { reject } from "#core/violations.ts";
 
-import { type PlainWebhook } from "./secrets.ts";
+import { type NewSecrets } from "../driver.ts";
+import { type PlainWebhook, type SigningKey, type WebhookSecrets } from "./secrets.ts";
 
 // Standard Webhooks 1.0: https://www.standardwebhooks.com
 
@@ -38,39 +36,77 @@ const MAX_SIGNING_KEYS = 5;
 
 /** Implements `Driver.signing.addKey`. */
 export function addKey(
-  { destination, secrets }: PlainWebhook,
-  given: string,
+  webhook: PlainWebhook,
+  { secret: given, extraSecret = "" }: NewSecrets,
   oldKeysExpireAt: number,
 ): Result<PlainWebhook & { readonly secret: string }> {
+  let { destination, secrets } = webhook;
+  let shown = "";
+  if (extraSecret !== "") {
+    const extraKeys = rotated(secrets.extraKeys ?? secrets.keys, extraSecret, oldKeysExpireAt);
+    if (!extraKeys.ok) return extraKeys;
+    destination = { ...destination, extraSignature: { ...destination.extraSignature!, hasSecret: true } };
+    secrets = { ...secrets, extraKeys: extraKeys.value };
+  }
+  if (extraSecret === "" || given !== "") {
+    const { secret, publicKey } =
+      given === "" ? generateSigningKey(destination.signature) : { secret: given };
+    const keys = rotated(secrets.keys, secret, oldKeysExpireAt);
+    if (!keys.ok) return keys;
+    destination = { ...destination, publicKey };
+    secrets = { ...secrets, keys: keys.value };
+    if (publicKey === undefined) shown = secret;
+  }
+  return { ok: true, value: { destination, secrets, secret: shown } };
+}
+
+function rotated(keys: readonly SigningKey[], secret: string, oldKeysExpireAt: number): Result<SigningKey[]> {
   const now = Date.now();
-  const old = secrets.keys
-    .map(({ secret, expiresAt = Infinity }) => ({ secret, expiresAt: Math.min(expiresAt, oldKeysExpireAt) }))
+  const old = keys
+    .map(({ expiresAt = Infinity, ...key }) => ({ ...key, expiresAt: Math.min(expiresAt, oldKeysExpireAt) }))
     .filter(({ expiresAt }) => expiresAt > now);
   if (old.length >= MAX_SIGNING_KEYS) {
     const description = `${MAX_SIGNING_KEYS} keys are already signing. Wait for one to expire, or rotate with an overlap of 0.`;
     return reject("", "TOO_MANY_SECRETS", description);
   }
-  const { secret, publicKey } = given === "" ? generateSigningKey(destination.signature) : { secret: given };
-  const value = {
-    destination: { ...destination, publicKey },
-    secrets: { ...secrets, keys: [{ secret }, ...old.filter((key) => key.secret !== secret)] },
-    secret: publicKey === undefined ? secret : "",
-  };
-  return { ok: true, value };
+  return { ok: true, value: [{ secret }, ...old.filter((key) => key.secret !== secret)] };
 }
 
-/** Returns one entry of the `webhook-signature` header. `timestamp` is in seconds since 1970. */
-export type Signer = (id: string, timestamp: number, body: Uint8Array) => string;
+/** Returns a request's headers with its signatures. `now` is in milliseconds since 1970. */
+export type RequestSigner = (id: string, content: WebhookContent, now: number) => WebhookContent["headers"];
 
-/** @param secret from {@link generateSigningKey}. */
-export function createSigner(secret: string): Signer {
-  const bytes = Buffer.from(secret.slice(secret.indexOf("_") + 1), "base64");
-  if (secret.startsWith("whsec_")) {
-    const key = createSecretKey(bytes);
-    return (id, timestamp, body) =>
-      `v1,${createHmac("sha256", key).update(`${id}.${timestamp}.`).update(body).digest("base64")}`;
-  }
+const ED25519: SignatureFormat = { ...PROVIDERS.standard.format, value: "v1a,${signature}" };
+
+/** Signs as in Standard Webhooks, and in the extra scheme if there is one, with the keys that have not expired. */
+export function createRequestSigner(
+  { keys, extraKeys = keys }: Pick<WebhookSecrets, "keys" | "extraKeys">,
+  extraScheme?: Scheme,
+): RequestSigner {
+  const standard = keys[0]?.secret.startsWith("whsk_") ? ED25519 : PROVIDERS.standard.format;
+  const signings = [signingAt(standard, keys)];
+  if (extraScheme !== undefined) signings.push(signingAt(formatOf(extraScheme), extraKeys));
+  return (id, { headers, body }, now) =>
+    withSignatures(
+      headers,
+      signings.map((at) => at(now)),
+      { id, timestamp: String(Math.floor(now / 1_000)), body },
+    );
+}
+
+function signingAt(format: SignatureFormat, keys: readonly SigningKey[]): (now: number) => Signing {
+  const all = keys.map(({ secret, expiresAt = Infinity }) => ({
+    signer: format === ED25519 ? createEd25519Signer(secret) : createSigner(format, secret, createHmac),
+    expiresAt,
+  }));
+  return (now) => ({
+    format,
+    signers: all.filter(({ expiresAt }) => expiresAt > now).map(({ signer }) => signer),
+  });
+}
+
+function createEd25519Signer(secret: string): Signer {
+  const bytes = Buffer.from(secret.slice("whsk_".length), "base64");
   const key = createPrivateKey({ key: bytes, format: "der", type: "pkcs8" });
-  return (id, timestamp, body) =>
-    `v1a,${sign(null, Buffer.concat([Buffer.from(`${id}.${timestamp}.`), body]), key).toString("base64")}`;
+  return ({ id, timestamp, body }) =>
+    sign(null, Buffer.concat([Buffer.from(`${id}.${timestamp}.`), body]), key).toString("base64");
 }

@@ -6,7 +6,7 @@ import { type Result } from "#core/reason.ts";
 import { ownerOf } from "#core/subscriptions/name.ts";
 import { isPush, type Subscription } from "#core/subscriptions/subscription.ts";
 import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
-import { type Plain } from "#destinations/driver.ts";
+import { type NewSecrets, type Plain } from "#destinations/driver.ts";
 import { type Exchange } from "#destinations/http-client.ts";
 import { type Destinations, driverOf } from "#destinations/index.ts";
 import { SecretKeyError } from "#destinations/keyring.ts";
@@ -40,7 +40,7 @@ export interface DestinationSetup {
   open(subscription: Subscription): Plain | undefined;
   prepare(plain: Plain, request: PrepareRequest, signal: AbortSignal): Promise<Prepared>;
   /** See `Driver.signing.addKey`. */
-  rotate(subscription: Subscription, secret: string, oldKeysExpireAt: number): Prepared;
+  rotate(subscription: Subscription, given: NewSecrets, oldKeysExpireAt: number): Prepared;
   sendTest(subscription: Subscription, event: OutgoingEvent, signal: AbortSignal): Promise<Attempt>;
 }
 
@@ -89,7 +89,7 @@ export function createDestinationSetup(
       const driver = driverOf(plain.destination.kind);
       const keyed =
         before === undefined && driver.signing
-          ? required(driver.signing.addKey(plain, secret, 0))
+          ? required(driver.signing.addKey(plain, { secret }, 0))
           : { ...plain, secret: "" };
       const prepared = { ...keyed, secrets: encrypt(id, keyed) };
       if (validateOnly || driver.confirm === undefined) return prepared;
@@ -102,9 +102,9 @@ export function createDestinationSetup(
       return { ...prepared, destination: required(confirmed) };
     },
 
-    rotate(subscription, secret, oldKeysExpireAt) {
+    rotate(subscription, given, oldKeysExpireAt) {
       const plain = open(subscription);
-      const added = plain && driverOf(plain.destination.kind).signing?.addKey(plain, secret, oldKeysExpireAt);
+      const added = plain && driverOf(plain.destination.kind).signing?.addKey(plain, given, oldKeysExpireAt);
       if (added === undefined) throw wrongDestination(subscription.id, "webhook");
       const keyed = required(added);
       return { ...keyed, secrets: encrypt(subscription.id, keyed) };

@@ -1,10 +1,13 @@
 import { create } from "@bufbuild/protobuf";
 import { type ServiceImpl } from "@connectrpc/connect";
 
+import { PROVIDERS } from "#core/signatures/providers.ts";
+import { formatOf, headersOf } from "#core/signatures/scheme.ts";
 import { qualifiedId } from "#core/subscriptions/name.ts";
 import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { USER_AGENT } from "#destinations/http-client.ts";
+import { readExtraScheme } from "#destinations/webhook/extra-signature.ts";
 import { readFormat } from "#destinations/webhook/message.ts";
 import { type SubscriptionService, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
 
@@ -14,8 +17,6 @@ import { readOwner } from "./names.ts";
 import { type FindSample } from "./sample-events.ts";
 import { fieldChecks } from "./validation.ts";
 
-const SIGNATURE_HEADERS = ["webhook-id", "webhook-timestamp", "webhook-signature"];
-
 /** Implements PreviewWebhook. */
 export function createPreviewWebhook(
   findSample: FindSample,
@@ -24,23 +25,26 @@ export function createPreviewWebhook(
     const { owner } = valueOf(readOwner(context, parent));
     const violations = createViolationCollector();
     workOf(context).charge();
+    const { check } = fieldChecks(violations, "webhook");
+    const scheme = metered(context, () => readExtraScheme(webhook, owner, check));
     const encode = metered(context, () => {
-      const format = readFormat(webhook, owner, fieldChecks(violations, "webhook").check);
-      return valueOf(createEncoder(valueOf(violations.result(() => format))));
+      const settings = { ...readFormat(webhook, owner, check), eventHeaders: webhook.eventHeaders };
+      return valueOf(createEncoder(valueOf(violations.result(() => settings))));
     });
     const sample = await findSample(request, qualifiedId(owner, "example"), context);
     const { headers, body } = valueOf(metered(context, () => encode(sample)));
     const hidden = [
-      ...SIGNATURE_HEADERS,
+      ...headersOf(PROVIDERS.standard.format),
+      ...(scheme === undefined ? [] : headersOf(formatOf(scheme))),
       ...Object.keys(webhook.headers),
       ...(webhook.oauth?.tokenUrl ? ["authorization"] : []),
     ];
     return {
       headers: {
-        ...Object.fromEntries(headers),
         "user-agent": USER_AGENT,
         ...(sample.traceParent !== undefined && owner === undefined && { traceparent: sample.traceParent }),
         ...Object.fromEntries(hidden.map((name) => [name.toLowerCase(), ""])),
+        ...Object.fromEntries(headers.map(([name, value]) => [name.toLowerCase(), value])),
       },
       body: Buffer.from(body).toString(),
     };

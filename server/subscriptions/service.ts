@@ -47,7 +47,7 @@ import { createPreviewWebhook } from "./preview.ts";
 import { createReportMethods } from "./reports.ts";
 import { type FindSample } from "./sample-events.ts";
 import { applyUpdateMask } from "./update-mask.ts";
-import { checkSecret, type ReadSubscription, readSubscription } from "./validation.ts";
+import { checkExtraSecret, checkSecret, type ReadSubscription, readSubscription } from "./validation.ts";
 import { type DestinationGate } from "./version-gate.ts";
 
 export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits"> {
@@ -219,15 +219,20 @@ export function createSubscriptionService(
       return { subscription: (await change(refOf(name, context), context, resumeSubscription)).subscription };
     },
 
-    async rotateSecret({ name, overlap, secret: given }, context) {
+    async rotateSecret({ name, overlap, secret: given, extraSecret }, context) {
       const violations = createViolationCollector();
       const overlapMs = readDuration(overlap, "overlap", { min: 0, max: 7 * DAY_MS }, violations) ?? DAY_MS;
       const ref = refOf(name, context);
       valueOf(violations.result(() => overlapMs));
       const { result, subscription } = await change(ref, context, async (locked) => {
         checkSecret(given, locked.subscription, violations);
+        checkExtraSecret(extraSecret, locked.subscription, violations);
         const expiresAt = valueOf(violations.result(() => Date.now() + overlapMs));
-        const { secret, ...stored } = setup.rotate(locked.subscription, given, expiresAt);
+        const { secret, ...stored } = setup.rotate(
+          locked.subscription,
+          { secret: given, extraSecret },
+          expiresAt,
+        );
         await updateSubscription(locked, stored);
         recordWrite(context, stored);
         return { secret, oldKeyExpireTime: fromMillis(expiresAt) };

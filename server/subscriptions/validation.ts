@@ -83,6 +83,20 @@ export function checkSecret(
   if (problem !== undefined) violations.add("secret", "INVALID_REQUEST", problem);
 }
 
+/** Checks the `extra_secret` field of a request, which may be empty. */
+export function checkExtraSecret(
+  secret: string,
+  { destination }: Pick<SubscriptionSpec, "destination">,
+  violations: ViolationCollector,
+): void {
+  if (secret === "") return;
+  const signing = isPush(destination) && driverOf(destination.kind).signing;
+  const problem = signing
+    ? signing.checkExtraSecret(destination, secret)
+    : "Only a webhook has an extra signature.";
+  if (problem !== undefined) violations.add("extra_secret", "INVALID_REQUEST", problem);
+}
+
 function checkFilter(text: string, tenant: string | undefined, violations: ViolationCollector): void {
   const field = "subscription.filter";
   const parsed = readFilter(text, allowedFieldsOf(tenant));

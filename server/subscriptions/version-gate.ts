@@ -27,10 +27,10 @@ function newestFeatureOf(destination: Destination): GatedFeature | undefined {
     case "pull":
       return undefined;
     case "webhook": {
-      const { template, oauth } = destination;
+      const { template, oauth, extraSignature, eventHeaders } = destination;
       if (oauth?.audience || oauth?.resource || (template && hasModifiers(template)))
         return "template modifiers and OAuth audiences";
-      return undefined;
+      return extraSignature || eventHeaders ? "extra signatures and event headers" : undefined;
     }
   }
 }

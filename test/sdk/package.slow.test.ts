@@ -3,7 +3,7 @@ import { gzipSync } from "node:zlib";
 import { build } from "vite";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { createSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
+import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPackedSdk, readmeSnippets, type ScratchProject } from "./installed.ts";
@@ -210,12 +210,8 @@ describe("the README's snippets, run unchanged against a real Weir", () => {
   test("a signed webhook is accepted, and an altered one gets 401", async () => {
     const { secret } = generateSigningKey("hmac");
     const body = '{"specversion":"1.0","id":"1","source":"/shop","type":"paid","data":{"amount":120}}';
-    const timestamp = Math.floor(Date.now() / 1_000);
-    const headers = {
-      "webhook-id": "msg_1",
-      "webhook-timestamp": String(timestamp),
-      "webhook-signature": createSigner(secret)("msg_1", timestamp, Buffer.from(body)),
-    };
+    const sign = createRequestSigner({ keys: [{ secret }] });
+    const headers = Object.fromEntries(sign("msg_1", { headers: [], body: Buffer.from(body) }, Date.now()));
     const requests = `process.env.WEBHOOK_SECRET = "${secret}";
 for (const body of ${JSON.stringify([body, body.replace("120", "999")])}) {
   const init = { method: "POST", headers: ${JSON.stringify(headers)}, body };

@@ -9,7 +9,7 @@ import { encodeHttpBinary } from "#core/cloudevents/http-binary.ts";
 import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { type CloudEvent } from "#core/event.ts";
-import { createSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
+import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
 import { type IncomingWebhook, type VerifyOptions, verifyWebhook, WebhookError } from "../../sdk/webhook.ts";
 
@@ -55,14 +55,14 @@ function encode(event: CloudEvent, format: "structured" | "json" | "binary"): Co
 }
 
 function sign({ headers, body }: Content, secrets = [secret], ageSeconds = 0): Content {
-  const timestamp = Math.floor(Date.now() / 1_000) - ageSeconds;
-  const signature = secrets.map((each) => createSigner(each)("msg_1", timestamp, body)).join(" ");
-  const own = {
-    "webhook-id": "msg_1",
-    "webhook-timestamp": String(timestamp),
-    "webhook-signature": signature,
-  };
-  return { headers: { ...headers, ...own }, body };
+  const time = Date.now() - ageSeconds * 1_000;
+  const signed = secrets.map((each) =>
+    Object.fromEntries(
+      createRequestSigner({ keys: [{ secret: each }] })("msg_1", { headers: [], body }, time),
+    ),
+  );
+  const signatures = signed.map((each) => each["webhook-signature"]).join(" ");
+  return { headers: { ...headers, ...signed[0], "webhook-signature": signatures }, body };
 }
 
 const ORDER = encode(eventWith("application/json", '{"amount":120}'), "json");
