@@ -1,8 +1,13 @@
-import { createHmac, hash, randomBytes } from "node:crypto";
+import { hash, randomBytes } from "node:crypto";
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 
-import { checkSigningSecret, type WebhookRequest } from "../../sdk/deliveries/webhook-request.ts";
+import {
+  checkSigningSecret,
+  type Signing,
+  type WebhookRequest,
+  withSignatures,
+} from "../../sdk/deliveries/webhook-request.ts";
 import { type ConsumedDelivery } from "../../sdk/index.ts";
 import { networkErrorMessage } from "../command/failure.ts";
 import { UsageError } from "../command/usage-error.ts";
@@ -10,7 +15,7 @@ import { UsageError } from "../command/usage-error.ts";
 /** Where and how `weir listen` posts events. */
 export interface Target {
   readonly url: URL;
-  readonly secret: string;
+  readonly signings: readonly Signing[];
   /** Throws if a template's output is too large. */
   readonly encode: (event: ConsumedDelivery["message"]) => WebhookRequest;
   readonly headers: ReadonlyMap<string, string>;
@@ -54,7 +59,7 @@ export function signingSecret(given: string | undefined): string {
 }
 
 /**
- * Signs an event as in Standard Webhooks 1.0 and posts it once. Redirects are not followed. Never rejects.
+ * Signs an event and posts it once. Redirects are not followed. Never rejects.
  * `isSent` is false if the event could not be encoded.
  */
 export async function forward(
@@ -68,7 +73,7 @@ export async function forward(
   let isSent = false;
   const ended = () => ({ webhookId, durationMs: Math.round(performance.now() - started), isSent });
   try {
-    const request = sign(target.encode(delivery.message), webhookId, target.secret);
+    const request = sign(target.encode(delivery.message), webhookId, target.signings);
     isSent = true;
     const response = await post(target, request, AbortSignal.any([stop, timeout]));
     const preview = await readStart(response);
@@ -84,19 +89,9 @@ export async function forward(
   }
 }
 
-function sign({ headers, body }: WebhookRequest, id: string, secret: string): WebhookRequest {
-  const timestamp = String(Math.floor(Date.now() / 1_000));
-  const key = Buffer.from(secret.slice(SECRET_PREFIX.length), "base64");
-  const hmac = createHmac("sha256", key).update(`${id}.${timestamp}.`).update(body).digest("base64");
-  return {
-    headers: {
-      ...headers,
-      "webhook-id": id,
-      "webhook-timestamp": timestamp,
-      "webhook-signature": `v1,${hmac}`,
-    },
-    body,
-  };
+function sign({ headers, body }: WebhookRequest, id: string, signings: readonly Signing[]): WebhookRequest {
+  const signed = { id, timestamp: String(Math.floor(Date.now() / 1_000)), body };
+  return { headers: Object.fromEntries(withSignatures(Object.entries(headers), signings, signed)), body };
 }
 
 /** Not fetch, which adds headers of its own. A development server restarts often, so no connection is reused. */

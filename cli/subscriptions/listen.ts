@@ -1,3 +1,4 @@
+import { createHmac } from "node:crypto";
 import { styleText } from "node:util";
 
 import { Option } from "commander";
@@ -5,8 +6,14 @@ import { Option } from "commander";
 import { createWeirDeliveryClient } from "../../sdk/deliveries.ts";
 import {
   checkCustomHeader,
+  checkSecret,
   classifyResponse,
+  createSigner,
   createWebhookEncoder,
+  formatOf,
+  PROVIDERS,
+  readAddedHeaders,
+  type Signing,
 } from "../../sdk/deliveries/webhook-request.ts";
 import { type ConsumeHandler, type PlainEvent } from "../../sdk/index.ts";
 import { duration, filterArgument, integer, repeated } from "../command/arguments.ts";
@@ -21,13 +28,28 @@ import { addTenantOption, parentOf, type TenantOption } from "../deliveries/subc
 import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { openOutput, OutputError } from "../output/output.ts";
+import { SCHEME_OPTIONS } from "../signatures/scheme-options.ts";
 import { FORMAT_OPTIONS, type FormatOptions, readFormat } from "./body-format.ts";
+import {
+  EXTRA_SECRET_OPTION,
+  EXTRA_SIGNATURE_OPTION,
+  type ExtraSignatureOptions,
+  readExtraScheme,
+  readExtraSecret,
+} from "./extra-signature.ts";
 import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
 import { forward, type Forwarded, parseTargetUrl, signingSecret, type Target } from "./forward.ts";
-import { type HeaderOptions, readHeaders } from "./headers.ts";
+import { EVENT_HEADER_OPTION, type HeaderOptions, readEventHeaders, readHeaders } from "./headers.ts";
 import { createTemporarySubscription } from "./temporary.ts";
 
-interface Options extends ConnectionOptions, HeaderOptions, FormatOptions, SecretOptions, TenantOption {
+interface Options
+  extends
+    ConnectionOptions,
+    HeaderOptions,
+    FormatOptions,
+    SecretOptions,
+    ExtraSignatureOptions,
+    TenantOption {
   readonly forwardTo: string;
   readonly skipVerify?: true;
   readonly timeout: number;
@@ -39,7 +61,10 @@ const MAX_TIMEOUT_MS = 300_000;
 
 /** Defines `weir listen`. */
 export function define(command: WeirCommand): void {
-  addSecretOptions(addTenantOption(command))
+  addSecretOptions(addTenantOption(command));
+  for (const option of [EXTRA_SIGNATURE_OPTION, EXTRA_SECRET_OPTION, ...Object.values(SCHEME_OPTIONS)])
+    command.addOption(option);
+  command
     .addOption(FORMAT_OPTIONS.format)
     .addOption(FORMAT_OPTIONS.template)
     .addOption(FORMAT_OPTIONS.templateFile)
@@ -59,6 +84,7 @@ export function define(command: WeirCommand): void {
       repeated,
     )
     .option("--header-file <name=path>", "send a header with the content of a file (repeatable)", repeated)
+    .addOption(EVENT_HEADER_OPTION)
     .addOption(
       new Option("--timeout <duration>", "the time limit of each request, up to 5m")
         .argParser(duration)
@@ -76,7 +102,8 @@ export function define(command: WeirCommand): void {
 }
 
 async function listen(options: Options, filter = ""): Promise<number> {
-  const target = await targetOf(options);
+  const secret = signingSecret(readSecret(options));
+  const target = await targetOf(options, secret);
   const { url, client } = connect(options, createWeirDeliveryClient);
   // SIGHUP: the terminal was closed.
   using stop = stopOnSignals(["SIGINT", "SIGTERM", "SIGHUP"]);
@@ -103,7 +130,7 @@ async function listen(options: Options, filter = ""): Promise<number> {
     await warnOfUnknownTypes(options, filter, { subscription: subscription.name });
     process.stderr.write(
       `Forwarding ${filter === "" ? "all" : "matching"} events to ${target.url.href} through ${subscription.name}.\n` +
-        `Signing secret: ${options.secretEnv === undefined ? target.secret : "from --secret-env"}\nReady. Press Ctrl-C to stop.\n`,
+        `Signing secret: ${options.secretEnv === undefined ? secret : "from --secret-env"}\nReady. Press Ctrl-C to stop.\n`,
     );
     await client.consume(subscription.name, handler, {
       concurrency: options.concurrency,
@@ -115,7 +142,7 @@ async function listen(options: Options, filter = ""): Promise<number> {
   return output.end(0);
 }
 
-async function targetOf(options: Options): Promise<Target> {
+async function targetOf(options: Options, secret: string): Promise<Target> {
   const { timeout: timeoutMs } = options;
   if (timeoutMs < 1 || timeoutMs > MAX_TIMEOUT_MS) throw new UsageError("--timeout must be from 1ms to 5m.");
   const headers = await readHeaders(options);
@@ -125,7 +152,7 @@ async function targetOf(options: Options): Promise<Target> {
   }
   return {
     url: parseTargetUrl(options.forwardTo),
-    secret: signingSecret(readSecret(options)),
+    signings: signingsOf(options, secret, [...headers.keys()]),
     encode: await encoderOf(options),
     headers,
     timeoutMs,
@@ -133,10 +160,31 @@ async function targetOf(options: Options): Promise<Target> {
   };
 }
 
-async function encoderOf(options: FormatOptions): Promise<Target["encode"]> {
+/** It also checks that no header is set twice. */
+function signingsOf(options: Options, secret: string, custom: readonly string[]): Signing[] {
+  const check = (field: string, problem: string | undefined): void => {
+    if (problem !== undefined) throw new UsageError(`${field}: ${problem}`);
+  };
+  const added = { custom, hasOAuth: false, scheme: readExtraScheme(options) };
+  const scheme = readAddedHeaders({ ...added, eventHeaders: readEventHeaders(options) }, undefined, check);
+  const extraSecret = readExtraSecret(options);
+  const signing = (format: Signing["format"], key: string): Signing => ({
+    format,
+    signers: [createSigner(format, key, createHmac)],
+  });
+  const standard = signing(PROVIDERS.standard.format, secret);
+  if (scheme === undefined) {
+    if (extraSecret !== undefined) throw new UsageError("--extra-secret-env needs --extra-signature.");
+    return [standard];
+  }
+  check("--extra-secret-env", checkSecret(formatOf(scheme), extraSecret ?? secret));
+  return [standard, signing(formatOf(scheme), extraSecret ?? secret)];
+}
+
+async function encoderOf(options: Options): Promise<Target["encode"]> {
   const { format, template } = await readFormat(options);
   try {
-    return createWebhookEncoder(format, template);
+    return createWebhookEncoder(format, template, readEventHeaders(options));
   } catch (error) {
     throw new UsageError((error as Error).message);
   }

@@ -6,7 +6,10 @@ import { duration, integer, repeated } from "../command/arguments.ts";
 import { formatDuration, fromMillis } from "../command/duration.ts";
 import { choicesOf, excerpt, type Field, nameOf, valueOf } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
+import { describeScheme, SCHEME_OPTIONS } from "../signatures/scheme-options.ts";
 import { FORMAT_OPTIONS } from "./body-format.ts";
+import { EXTRA_SECRET_OPTION, EXTRA_SIGNATURE_OPTION } from "./extra-signature.ts";
+import { EVENT_HEADER_OPTION } from "./headers.ts";
 import { readSmallFile, readVariable } from "./option-values.ts";
 
 // Each setting of a subscription: the options of `create` and `update` that set it, and how it is shown.
@@ -95,6 +98,11 @@ export const SETTINGS: readonly Setting[] = [
     ),
     flag("--header-file <name=path>", "send a header with the content of a file (repeatable)", repeated),
   ].map((option) => setting("webhook.headers", option, combined)),
+  setting("webhook.event_headers", EVENT_HEADER_OPTION, combined),
+  ...[EXTRA_SIGNATURE_OPTION, ...Object.values(SCHEME_OPTIONS)].map((option) =>
+    setting("webhook.extra_signature.scheme", option, combined),
+  ),
+  setting("webhook.extra_signature.secret", EXTRA_SECRET_OPTION, readVariable),
   setting(
     "webhook.timeout",
     flag("--timeout <duration>", "the time limit of each request (initially 15s)", duration),
@@ -200,6 +208,7 @@ function removal(path: string, option: Option, others = path): Setting {
 /** The options of `update` that take something away. */
 export const REMOVALS: readonly Setting[] = [
   removal("webhook.oauth", flag("--remove-oauth", "stop sending an access token")),
+  removal("webhook.extra_signature", flag("--remove-extra-signature", "send only the standard signature")),
   removal("webhook.tls.ca", flag("--remove-ca", "trust the usual certificate authorities again")),
   removal(
     "webhook.tls.client_certificate",
@@ -212,6 +221,11 @@ export const REMOVALS: readonly Setting[] = [
   setting(
     "webhook.headers",
     flag("--remove-header <name>", "stop sending this header (repeatable)", repeated),
+    combined,
+  ),
+  setting(
+    "webhook.event_headers",
+    flag("--remove-event-header <name>", "stop sending this event header (repeatable)", repeated),
     combined,
   ),
 ];
@@ -234,13 +248,20 @@ export function describeDestination({ destination: { case: kind, value } }: Subs
 
 function describeWebhook(value: Extract<Subscription["destination"], { case: "webhook" }>["value"]): Field[] {
   const rate = value.maxPerSecond > 0 ? `, ${formatCount(value.maxPerSecond)} per second` : "";
+  const extra = value.extraSignature;
   return [
     ["Webhook", value.secretUrl ? `${value.url}  (the rest of the URL is secret)` : value.url],
     ["Format", nameOf(WebhookFormat, value.format)],
     ["Template", excerpt(value.template)],
     ["Signature", nameOf(Signature, value.signature)],
     ["Public key", value.publicKey],
+    [
+      "Extra signature",
+      extra?.scheme &&
+        `${describeScheme(extra.scheme)}, with ${extra.hasSecret ? "its own" : "the signing"} secret`,
+    ],
     ["Headers", Object.keys(value.headers).join(", ")],
+    ...Object.entries(value.eventHeaders).map(([name, text]): Field => ["Event header", `${name}: ${text}`]),
     [
       "OAuth",
       value.oauth && `${value.oauth.clientId} at ${value.oauth.tokenUrl} ${value.oauth.scope}`.trim(),

@@ -2,7 +2,8 @@ import { type Subscription, type WeirDeliveryClient } from "../../sdk/deliveries
 import { type WeirCommand } from "../command/command.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { type FormatOptions, readFormat } from "./body-format.ts";
-import { type HeaderOptions, readHeaders } from "./headers.ts";
+import { type ExtraSignatureOptions, readExtraScheme } from "./extra-signature.ts";
+import { type HeaderOptions, readEventHeaders, readHeaders } from "./headers.ts";
 import { FIXED_SETTINGS, type Kind, KIND_OPTIONS, REMOVALS, type Setting, SETTINGS } from "./options.ts";
 
 // The request that the options of `create` and `update` stand for.
@@ -12,8 +13,9 @@ type SubscriptionInit = Exclude<NonNullable<Request["subscription"]>, Subscripti
 type Fields = Record<string, unknown>;
 
 /** The parsed options. */
-export interface Settings extends HeaderOptions, FormatOptions, Readonly<Fields> {
+export interface Settings extends HeaderOptions, FormatOptions, ExtraSignatureOptions, Readonly<Fields> {
   readonly removeHeader?: readonly string[];
+  readonly removeEventHeader?: readonly string[];
 }
 
 const KINDS = Object.keys(KIND_OPTIONS) as Kind[];
@@ -58,8 +60,13 @@ export async function toSubscription(
   for (const { path, option, read } of given(settings))
     setField(fields, path, await read(settings[option.attributeName()] as never, option.long!));
   if (kind === "webhook") {
-    const names = stored?.case === kind ? Object.keys(stored.value.headers) : [];
-    const combined = { headers: await mergeHeaders(settings, names), ...(await readFormat(settings)) };
+    const { headers = {}, eventHeaders = {} } = stored?.case === kind ? stored.value : {};
+    const combined = {
+      headers: await mergeHeaders(settings, Object.keys(headers)),
+      event_headers: mergeEventHeaders(settings, eventHeaders),
+      "extra_signature.scheme": readExtraScheme(settings),
+      ...(await readFormat(settings)),
+    };
     for (const [name, value] of Object.entries(combined)) setField(fields, `webhook.${name}`, value);
   }
   const { [kind]: value = {}, ...common } = fields;
@@ -89,4 +96,19 @@ async function mergeHeaders(settings: Settings, stored: readonly string[]): Prom
       );
   }
   return Object.fromEntries([...kept, ...(await readHeaders(settings))]);
+}
+
+function mergeEventHeaders(
+  settings: Settings,
+  stored: Readonly<Record<string, string>>,
+): Record<string, string> {
+  const kept = new Map(Object.entries(stored).map((entry) => [entry[0].toLowerCase(), entry]));
+  for (const name of settings.removeEventHeader ?? []) {
+    if (!kept.delete(name.toLowerCase()))
+      throw new UsageError(
+        `--remove-event-header must name one of the webhook's event headers: ${Object.keys(stored).join(", ") || "it has none"}.`,
+      );
+  }
+  for (const entry of Object.entries(readEventHeaders(settings))) kept.set(entry[0].toLowerCase(), entry);
+  return Object.fromEntries(kept.values());
 }

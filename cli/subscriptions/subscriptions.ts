@@ -23,6 +23,7 @@ import {
 } from "../deliveries/subcommand.ts";
 import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
 import { defineFileCommands } from "./apply/commands.ts";
+import { type ExtraSignatureOptions, readExtraSecret } from "./extra-signature.ts";
 import {
   backlogOf,
   describeMissingCredentials,
@@ -96,11 +97,16 @@ export function define(command: WeirCommand): void {
     });
   }
   handle(
-    addSecretOptions(add("rotate-secret", "Replace a webhook's signing key")).option(
-      "--overlap <duration>",
-      "how long the old key keeps signing too, from 0 to 7d (default: 24h)",
-      duration,
-    ),
+    addSecretOptions(add("rotate-secret", "Replace a webhook's signing key"))
+      .option(
+        "--extra-secret-env <variable>",
+        "replace the extra signature's secret with this variable's value, and the signing key only if a new secret is given",
+      )
+      .option(
+        "--overlap <duration>",
+        "how long the old key keeps signing too, from 0 to 7d (default: 24h)",
+        duration,
+      ),
     WRITE_SCOPE,
     rotateSecret,
   );
@@ -190,7 +196,7 @@ async function update(
 }
 
 async function rotateSecret(
-  { client, options, print }: Context<SecretOptions & { overlap?: number }>,
+  { client, options, print }: Context<SecretOptions & ExtraSignatureOptions & { overlap?: number }>,
   id: string,
 ): Promise<void> {
   const overlap = options.overlap === undefined ? undefined : fromMillis(options.overlap);
@@ -198,6 +204,7 @@ async function rotateSecret(
     name: subscriptionName(id, options),
     overlap,
     secret: readSecret(options) ?? "",
+    extraSecret: readExtraSecret(options) ?? "",
   });
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
@@ -207,6 +214,12 @@ async function rotateSecret(
       ? "The old key has expired.\n"
       : `The old key expires at ${time(response.oldKeyExpireTime)}. Until then, both keys sign each request.\n`,
   );
+  const { destination } = response.subscription!;
+  const extra = destination.case === "webhook" ? destination.value.extraSignature : undefined;
+  if (extra?.hasSecret && options.extraSecretEnv === undefined)
+    process.stderr.write("The extra signature keeps its own secret. Replace that with --extra-secret-env.\n");
+  else if (extra !== undefined && options.overlap !== 0)
+    process.stderr.write("An extra signature that has room for only one uses the old key until then.\n");
 }
 
 /** Only a secret that Weir made is printed. The user has any other, and the output may go to a build log. */

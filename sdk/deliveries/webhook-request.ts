@@ -9,6 +9,10 @@ import { type WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
 
 // `weir listen` follows a webhook's rules with these. They are not exports of the package.
 export { classifyResponse } from "../../core/deliveries/http-outcome.ts";
+export { PROVIDERS } from "../../core/signatures/providers.ts";
+export { checkSecret, formatOf } from "../../core/signatures/scheme.ts";
+export { createSigner, type Signing, withSignatures } from "../../core/signatures/signer.ts";
+export { EXTRA_PROVIDERS, readAddedHeaders } from "../../core/subscriptions/added-headers.ts";
 export { checkCustomHeader } from "../../core/subscriptions/custom-headers.ts";
 export { checkSigningSecret } from "../../core/subscriptions/signing-secret.ts";
 
@@ -29,12 +33,15 @@ export function encodeWebhook(event: Event, format: WebhookFormat, template?: st
   return createWebhookEncoder(format, template)(event);
 }
 
-/** Like {@link encodeWebhook}, but checks the template once and at once. */
+/** Like {@link encodeWebhook}, but checks the template once and at once, and adds event headers. */
 export function createWebhookEncoder(
   format: WebhookFormat,
   template?: string,
+  eventHeaders?: Readonly<Record<string, string>>,
 ): (event: Event) => WebhookRequest {
-  const encode = valueOf(createEncoder({ format: WEBHOOK_FORMATS[format - 1] ?? "structured", template }));
+  const encode = valueOf(
+    createEncoder({ format: WEBHOOK_FORMATS[format - 1] ?? "structured", template, eventHeaders }),
+  );
   return ({ cloudEvent, timeText, receiveTime, position, principal }) => {
     const { headers, body } = valueOf(
       encode({

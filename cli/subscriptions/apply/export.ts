@@ -53,7 +53,11 @@ export async function exportSubscriptions(
     const [parent, id] = [parentOf(subscription), subscription.name.split("/").at(-1)!];
     const key = `${parent} ${id}`;
     branchOf(members, pathOfOwner(parent))[id] = toMembers(subscription, entries.get(key), (at) =>
-      nameVariable([tenantIdIn(subscription.name) ?? "", id, at.at(-1)!]),
+      nameVariable([
+        tenantIdIn(subscription.name) ?? "",
+        id,
+        ...at.slice(at.includes("extra_signature") ? -2 : -1),
+      ]),
     );
     entries.delete(key);
   }

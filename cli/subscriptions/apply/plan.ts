@@ -145,8 +145,13 @@ async function planUpdate(
     if (includesPath(isMissing, path) && !includesPath(wasMissing, path))
       report(path, `${NO_VALUE} The origin changes, and credentials do not move with it.`);
   }
-  for (const [key, { path }] of settingsOf(subscription)) {
+  const given = settingsOf(subscription);
+  for (const [key, { path }] of given) {
     if (!is.has(key)) report(path, "This has no effect with the other settings. Remove it, or change them.");
+  }
+  for (const [key, { path, isSecret }] of is) {
+    if (isSecret && !given.has(key))
+      report(path, "Weir has this secret, and would keep it. Name its variable, as in {env: NAME}.");
   }
 
   const isSame =
