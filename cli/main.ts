@@ -25,6 +25,7 @@ export const COMMANDS: readonly CommandEntry[] = [
     "Forward events to a local server as signed webhooks",
     () => import("./subscriptions/listen.ts"),
   ],
+  ["sources", "Receive webhooks from Stripe, GitHub and others", () => import("./sources/sources.ts")],
   ["keys", "Create, list and delete API keys", () => import("./keys/keys.ts")],
   ["tenants", "Give your customers tokens and portal links", () => import("./tenants/tenants.ts")],
   ["status", "Check whether anything needs attention", () => import("./status/status.ts")],

@@ -40,6 +40,7 @@ import {
 import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
 import { forward, type Forwarded, parseTargetUrl, signingSecret, type Target } from "./forward.ts";
 import { EVENT_HEADER_OPTION, type HeaderOptions, readEventHeaders, readHeaders } from "./headers.ts";
+import { expandSource, SOURCE_OPTION, type SourceOptions } from "./source.ts";
 import { createTemporarySubscription } from "./temporary.ts";
 
 interface Options
@@ -49,6 +50,7 @@ interface Options
     FormatOptions,
     SecretOptions,
     ExtraSignatureOptions,
+    SourceOptions,
     TenantOption {
   readonly forwardTo: string;
   readonly skipVerify?: true;
@@ -61,7 +63,7 @@ const MAX_TIMEOUT_MS = 300_000;
 
 /** Defines `weir listen`. */
 export function define(command: WeirCommand): void {
-  addSecretOptions(addTenantOption(command));
+  addSecretOptions(addTenantOption(command).addOption(SOURCE_OPTION));
   for (const option of [EXTRA_SIGNATURE_OPTION, EXTRA_SECRET_OPTION, ...Object.values(SCHEME_OPTIONS)])
     command.addOption(option);
   command
@@ -101,7 +103,8 @@ export function define(command: WeirCommand): void {
     .handler(listen);
 }
 
-async function listen(options: Options, filter = ""): Promise<number> {
+async function listen(given: Options, givenFilter = ""): Promise<number> {
+  const { filter, ...options } = await expandSource({ ...given, filter: givenFilter });
   const secret = signingSecret(readSecret(options));
   const target = await targetOf(options, secret);
   const { url, client } = connect(options, createWeirDeliveryClient);
@@ -130,7 +133,7 @@ async function listen(options: Options, filter = ""): Promise<number> {
     await warnOfUnknownTypes(options, filter, { subscription: subscription.name });
     process.stderr.write(
       `Forwarding ${filter === "" ? "all" : "matching"} events to ${target.url.href} through ${subscription.name}.\n` +
-        `Signing secret: ${options.secretEnv === undefined ? secret : "from --secret-env"}\nReady. Press Ctrl-C to stop.\n`,
+        `Signing secret: ${given.secretEnv === undefined ? secret : "from --secret-env"}\nReady. Press Ctrl-C to stop.\n`,
     );
     await client.consume(subscription.name, handler, {
       concurrency: options.concurrency,

@@ -33,6 +33,14 @@ import {
 import { listSubscriptions } from "./list.ts";
 import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
 import { addSettings, kindOf, pathsOf, type Settings, toSubscription } from "./settings.ts";
+import {
+  ANY_PRINCIPAL_OPTION,
+  expandSource,
+  type FilterOptions,
+  keepSource,
+  SOURCE_OPTION,
+  type SourceOptions,
+} from "./source.ts";
 
 interface ListOptions {
   readonly query?: string;
@@ -81,12 +89,16 @@ export function define(command: WeirCommand): void {
   handle(
     addSecretOptions(
       addSettings(add("create", "Create a subscription to the events that are stored from now on"), "create"),
-    ).option("--dry-run", "check the settings, and create nothing"),
+    )
+      .addOption(SOURCE_OPTION)
+      .option("--dry-run", "check the settings, and create nothing"),
     EXPOSE_SCOPES,
     create,
   );
   handle(
-    addSettings(add("update", "Change the given settings, and keep the others"), "update"),
+    addSettings(add("update", "Change the given settings, and keep the others"), "update").addOption(
+      ANY_PRINCIPAL_OPTION,
+    ),
     EXPOSE_SCOPES,
     update,
   );
@@ -150,7 +162,7 @@ async function list({ client, options, print }: Context<ListOptions>): Promise<v
 }
 
 async function create(
-  { client, options, print }: Context<Settings & SecretOptions & ConnectionOptions & { dryRun?: true }>,
+  { client, options, print }: Context<Settings & SourceOptions & { dryRun?: true }>,
   id: string,
 ): Promise<void> {
   const { dryRun = false } = options;
@@ -158,12 +170,13 @@ async function create(
   const [, tenant, subscriptionId] = /^(?:(tenants\/.*?)\/)?subscriptions\/(.*)$/s.exec(
     subscriptionName(id, options),
   )!;
+  const settings = await expandSource(options, kind === "webhook");
   const response = await client.subscriptions.createSubscription(
     {
       parent: await parentOf(client, { tenant }),
       subscriptionId: subscriptionId!,
-      subscription: await toSubscription(options, kind),
-      secret: readSecret(options) ?? "",
+      subscription: await toSubscription(settings, kind),
+      secret: readSecret(settings) ?? "",
       validateOnly: dryRun,
     },
     ENDPOINT_CALL,
@@ -175,16 +188,16 @@ async function create(
 }
 
 async function update(
-  { client, options, print }: Context<Settings & ConnectionOptions>,
+  { client, options, print }: Context<Settings & FilterOptions & ConnectionOptions>,
   id: string,
 ): Promise<void> {
   const paths = pathsOf(options);
   if (paths.length === 0) throw new UsageError("Give at least one setting to change.");
   const current = await client.subscriptions.getSubscription({ name: subscriptionName(id, options) });
-  const { name, etag, destination } = current.subscription!;
+  const { name, etag, filter, destination } = current.subscription!;
   if (destination.case === undefined)
     throw new UsageError(`This version of weir does not know the destination of ${name}. Upgrade it.`);
-  const changes = await toSubscription(options, destination.case, destination);
+  const changes = await toSubscription(keepSource(options, filter), destination.case, destination);
   const { subscription } = await client.subscriptions.updateSubscription(
     { subscription: { ...changes, name, etag }, updateMask: { paths } },
     ENDPOINT_CALL,

@@ -1,0 +1,89 @@
+import { Provider, type Rejection, type Source } from "../../sdk/admin.ts";
+import { fields, nameOf, table, time } from "../command/layout.ts";
+import { formatCount } from "../output/progress.ts";
+import { describeScheme } from "../signatures/scheme-options.ts";
+import { sourceId } from "./name.ts";
+
+/** Formats sources as a table. */
+export function describeSources(sources: readonly Source[]): string {
+  const rows = sources.map(({ name, scheme, health, url }) => [
+    sourceId(name),
+    nameOf(Provider, scheme!.provider),
+    count(health?.acceptedCount),
+    count(health?.rejectedCount),
+    time(health?.lastAcceptTime) || "never",
+    url,
+  ]);
+  return table(
+    ["ID ", "PROVIDER ", "ACCEPTED", "REJECTED", "LAST ACCEPTED ", "URL "],
+    rows,
+    "No sources. Create one with: weir sources create ID --provider stripe",
+  );
+}
+
+/** Formats a source's settings, and what it has received. */
+export function describeSource(source: Source): string {
+  const { locations, health } = source;
+  const last = health?.lastRejection;
+  const byReason = Object.entries(health?.rejectedCounts ?? {})
+    .toSorted(([, a], [, b]) => Number(b - a))
+    .map(([reason, each]) => `${count(each)} ${reason}`);
+  return fields([
+    ["Source", source.name],
+    ["Description", source.description],
+    ["URL", source.url],
+    ["Provider", describeScheme(source.scheme!)],
+    ["Id from", locations?.id],
+    ["Type from", locations?.type],
+    ["Subject from", locations?.subject],
+    ["Tenant", source.tenant],
+    ["Old secret", source.oldSecretExpireTime && `valid until ${time(source.oldSecretExpireTime)}`],
+    [
+      "Accepted",
+      health?.lastAcceptTime &&
+        `${count(health.acceptedCount)}, the latest at ${time(health.lastAcceptTime)}`,
+    ],
+    ["Last handshake", time(health?.lastHandshakeTime)],
+    ["Rejected", byReason.join(", ")],
+    ["Last rejection", last && `${time(last.time)}: ${last.likelyCause}`],
+  ]);
+}
+
+/** Formats rejected requests as a table. */
+export function describeRejections(rejections: readonly Rejection[]): string {
+  const rows = rejections.map((each) => [
+    time(each.time),
+    each.reason,
+    each.verified ? "yes" : "no",
+    each.deliveryId || "-",
+    each.likelyCause,
+  ]);
+  const titles = ["TIME ", "REASON ", "VERIFIED ", "DELIVERY ID ", "LIKELY CAUSE "];
+  return table(titles, rows, "No rejected requests. A new one appears within a few seconds.");
+}
+
+/** What to do with a new source. */
+export function describeNextSteps({ name, url }: Source, hasSecret: boolean): string {
+  const id = sourceId(name);
+  const isLocal = /^(localhost|127\.[\d.]+|\[::1\])$/.test(URL.parse(url)?.hostname ?? "");
+  const reach = isLocal
+    ? " A provider cannot reach this host, so put a tunnel's or a proxy's in its place."
+    : "";
+  const steps = [
+    `Give the provider the URL.${reach}`,
+    ...(hasSecret
+      ? []
+      : [
+          "Save the provider's secret. Until then, every request is rejected:\n" +
+            `     weir sources rotate-secret ${id} --secret-env VARIABLE --overlap 0`,
+        ]),
+    `See what has arrived, or why it was rejected:\n     weir sources get ${id}`,
+    "Forward the events to your handler, signed with the secret that it checks:\n" +
+      `     weir subscriptions create ${id} --source ${id} --webhook URL --secret-env VARIABLE`,
+  ];
+  return `\nNext:\n${steps.map((step, at) => `${at + 1}. ${step}\n`).join("")}`;
+}
+
+function count(value = 0n): string {
+  return formatCount(Number(value));
+}

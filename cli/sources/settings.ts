@@ -1,0 +1,68 @@
+import { Option } from "commander";
+
+import { Provider, type Source, type WeirAdminClient } from "../../sdk/admin.ts";
+import { tenantIdIn } from "../../sdk/tenants.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { choicesOf } from "../command/layout.ts";
+import { readSchemeOptions, SCHEME_OPTIONS, type SchemeOptions } from "../signatures/scheme-options.ts";
+
+// The options of `weir sources create` and `update`, and the Source that they stand for.
+
+type Request = Parameters<WeirAdminClient["sources"]["createSource"]>[0];
+type SourceInit = Exclude<NonNullable<Request["source"]>, Source>;
+
+/** The parsed options. */
+export interface Settings extends SchemeOptions {
+  readonly provider?: string;
+  readonly description?: string;
+  readonly tenant?: string;
+  readonly idFrom?: string;
+  readonly typeFrom?: string;
+  readonly subjectFrom?: string;
+}
+
+/** The options, by the field of a Source that they set. */
+const OPTIONS: Readonly<Record<string, readonly Option[]>> = {
+  scheme: [
+    new Option(
+      "--provider <name>",
+      "whose signatures to verify, which cannot be changed. With token, --signature-header and --signature-value say where the token is",
+    ).choices(choicesOf(Provider)),
+    ...Object.values(SCHEME_OPTIONS),
+  ],
+  locations: [
+    new Option(
+      "--id-from <location>",
+      "custom and token: where the event's id is, such as header:X-Event-Id or body:data.id (empty: a hash of the body)",
+    ),
+    new Option("--type-from <location>", "custom and token: where its type is (empty: unknown)"),
+    new Option("--subject-from <location>", "custom and token: where its subject is (empty: none)"),
+  ],
+  tenant: [new Option("--tenant <id>", "the tenant of the source's events (empty: none)")],
+  description: [new Option("--description <text>", "a note for people")],
+};
+
+/** Adds the options of `create` and `update`. */
+export function addSettings(command: WeirCommand): WeirCommand {
+  for (const option of Object.values(OPTIONS).flat()) command.addOption(option);
+  return command;
+}
+
+/** The fields that the given options change, as paths for an update mask. */
+export function pathsOf(settings: Settings): string[] {
+  const isGiven = (option: Option): boolean => option.attributeName() in settings;
+  return Object.keys(OPTIONS).filter((path) => OPTIONS[path]!.some(isGiven));
+}
+
+/** @param stored the source before an update. Its locations stay, unless the options replace them. */
+export function toSource(settings: Settings, stored?: Source): SourceInit {
+  const { description = "", tenant = "", idFrom, typeFrom, subjectFrom } = settings;
+  const { id = "", type = "", subject = "" } = stored?.locations ?? {};
+  const isTenantName = /^tenants\/[^/]+$/.test(tenant);
+  return {
+    description,
+    tenant: (isTenantName ? tenantIdIn(tenant) : undefined) ?? tenant,
+    scheme: readSchemeOptions(settings.provider, settings, "--provider"),
+    locations: { id: idFrom ?? id, type: typeFrom ?? type, subject: subjectFrom ?? subject },
+  };
+}
