@@ -24,6 +24,7 @@ export interface SubscriptionValues extends SubscriptionSpec {
 /**
  * Creates a subscription. Every event stored after this resolves is fanned out to it.
  *
+ * @param disabledReason creates it disabled, unless it is empty.
  * @returns "exists" if the id is in use, and "limit" if its owner has `limit` subscriptions already.
  */
 export async function createSubscription(
@@ -31,6 +32,7 @@ export async function createSubscription(
   ref: SubscriptionRef,
   values: SubscriptionValues,
   limit: number,
+  disabledReason: string = "",
 ): Promise<SubscriptionView | "exists" | "limit"> {
   const { id, restriction } = ref;
   const owner = ownerOf(id);
@@ -44,10 +46,12 @@ export async function createSubscription(
       .from(subscriptions)
       .where(and(isIn({ owner, restriction }), isNull(subscriptions.deletedAt)));
     if (live!.count >= limit) return "limit";
+    // Not now(): the transaction may have waited for the lock, and events stored meanwhile were not fanned out to it.
+    const now = sql`statement_timestamp()`;
+    const disabled = disabledReason !== "" && { state: "DISABLED" as const, disabledReason, disabledAt: now };
     const [row] = await orm(tx)
       .insert(subscriptions)
-      // Not now(): the transaction may have waited for the lock, and events stored meanwhile were not fanned out to it.
-      .values({ ...values, id, createdAt: sql`statement_timestamp()`, updatedAt: sql`statement_timestamp()` })
+      .values({ ...values, ...disabled, id, createdAt: now, updatedAt: now })
       .returning();
     const [queue] = await orm(tx).insert(queues).values({ id: row!.key }).returning();
     return withoutDeliveries(row!, queue!);

@@ -47,7 +47,13 @@ import { createPreviewWebhook } from "./preview.ts";
 import { createReportMethods } from "./reports.ts";
 import { type FindSample } from "./sample-events.ts";
 import { applyUpdateMask } from "./update-mask.ts";
-import { checkExtraSecret, checkSecret, type ReadSubscription, readSubscription } from "./validation.ts";
+import {
+  checkDisabledReason,
+  checkExtraSecret,
+  checkSecret,
+  type ReadSubscription,
+  readSubscription,
+} from "./validation.ts";
 import { type DestinationGate } from "./version-gate.ts";
 
 export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits"> {
@@ -125,10 +131,9 @@ export function createSubscriptionService(
   return {
     ...createReportMethods(database, withPermit),
 
-    async createSubscription(
-      { parent, subscriptionId, subscription = create(SubscriptionSchema), validateOnly, secret: given },
-      context,
-    ) {
+    async createSubscription(request, context) {
+      const { parent, subscriptionId, subscription = create(SubscriptionSchema) } = request;
+      const { validateOnly, disabledReason, secret: given } = request;
       requireScope(context, "events.read");
       const { owner, restriction } = valueOf(readOwner(context, parent));
       const id = qualifiedId(owner, subscriptionId);
@@ -142,14 +147,21 @@ export function createSubscriptionService(
       const read = metered(context, () => readSubscription(subscription, outboundFor(id), violations));
       const { spec } = read;
       checkSecret(given, spec, violations);
+      checkDisabledReason(disabledReason, violations);
       valueOf(violations.result(() => spec));
       if (owner !== undefined) await passTenantGate(owner, context);
       if (await withPermit(context, () => findSubscription(database, ref))) throw alreadyExists(id);
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
-      if (validateOnly) return { subscription: toSpecMessage(id, spec) };
+      if (validateOnly) return { subscription: { ...toSpecMessage(id, spec), disabledReason } };
       return withPermit(context, async () => {
         const limit = owner === undefined ? MAX_SUBSCRIPTIONS : (await tenantLimits(owner)).subscriptions;
-        const created = await createSubscription(database, ref, { ...spec, ...stored }, limit);
+        const created = await createSubscription(
+          database,
+          ref,
+          { ...spec, ...stored },
+          limit,
+          disabledReason,
+        );
         if (created === "exists") throw alreadyExists(id);
         if (created === "limit")
           throw owner === undefined ? limitReached() : tenantLimitReached("subscriptions", limit);

@@ -12,7 +12,7 @@ import { readRetry } from "./retry-policy.ts";
 import { checkTenantLimits } from "./tenant-limits.ts";
 
 export const LEASE_RANGE: DurationRange = { min: 1_000, max: 3_600_000 };
-const MAX_DESCRIPTION_BYTES = 1_024;
+const MAX_NOTE_BYTES = 1_024;
 
 /** A checked subscription. */
 export interface ReadSubscription {
@@ -44,12 +44,7 @@ export function readSubscription(
 ): ReadSubscription {
   const { check } = fieldChecks(violations, "subscription");
   const { description, filter, ordered, destination } = message;
-  if (
-    Buffer.byteLength(description) > MAX_DESCRIPTION_BYTES ||
-    description.includes("\0") ||
-    !description.isWellFormed()
-  )
-    check("description", `Must be text of at most ${MAX_DESCRIPTION_BYTES} bytes.`);
+  check("description", checkNote(description));
   if (filter !== before?.filter) checkFilter(filter, outbound.tenant, violations);
   if (destination.case === undefined)
     check("destination", `Set either "${PUSH_KINDS.join('", "')}" or "pull".`);
@@ -95,6 +90,17 @@ export function checkExtraSecret(
     ? signing.checkExtraSecret(destination, secret)
     : "Only a webhook has an extra signature.";
   if (problem !== undefined) violations.add("extra_secret", "INVALID_REQUEST", problem);
+}
+
+/** Checks the `disabled_reason` field of a request, which may be empty. */
+export function checkDisabledReason(reason: string, violations: ViolationCollector): void {
+  const problem = checkNote(reason);
+  if (problem !== undefined) violations.add("disabled_reason", "INVALID_REQUEST", problem);
+}
+
+function checkNote(text: string): string | undefined {
+  const isValid = Buffer.byteLength(text) <= MAX_NOTE_BYTES && !text.includes("\0") && text.isWellFormed();
+  return isValid ? undefined : `Must be text of at most ${MAX_NOTE_BYTES} bytes.`;
 }
 
 function checkFilter(text: string, tenant: string | undefined, violations: ViolationCollector): void {

@@ -9,7 +9,7 @@ import { listSubscriptions } from "../list.ts";
 import { isTemporary } from "../temporary.ts";
 import { maskFor } from "./fields.ts";
 
-// The calls of `export` and `apply`. Each waits at a tenant's rate limit, which a file of twenty subscriptions can reach.
+// The calls of `export`, `apply` and `weir import`. Each waits at a tenant's rate limit, which a file of twenty subscriptions can reach.
 
 const MAX_WAIT_MS = 60_000;
 
@@ -29,11 +29,12 @@ export async function create(
     readonly id: string;
     readonly subscription: Subscription;
     readonly secret?: string;
+    readonly disabledReason?: string;
   },
   validateOnly = false,
 ): Promise<Subscription> {
-  const { parent, id, subscription, secret = "" } = wanted;
-  const request = { parent, subscriptionId: id, subscription, secret, validateOnly };
+  const { parent, id, subscription, secret = "", disabledReason = "" } = wanted;
+  const request = { parent, subscriptionId: id, subscription, secret, disabledReason, validateOnly };
   return (await withinLimit(() => subscriptions.createSubscription(request, ENDPOINT_CALL))).subscription!;
 }
 
