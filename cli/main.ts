@@ -28,6 +28,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   ["sources", "Receive webhooks from Stripe, GitHub and others", () => import("./sources/sources.ts")],
   ["keys", "Create, list and delete API keys", () => import("./keys/keys.ts")],
   ["tenants", "Give your customers tokens and portal links", () => import("./tenants/tenants.ts")],
+  ["import", "Import endpoints from Svix", () => import("./import/import.ts")],
   ["status", "Check whether anything needs attention", () => import("./status/status.ts")],
   ["audit", "Check that every event is accounted for", () => import("./accounting/audit.ts")],
   ["consumers", "Show and control consumer groups", () => import("./consumers/consumers.ts")],

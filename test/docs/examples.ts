@@ -145,6 +145,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /subscriptions\.yaml written[^]*Nothing to change[^]*env: SUBSCRIPTION_ORDERS_SECRET/,
     },
   ],
+  "docs/importing.md": notRun("It needs a Svix account. test/import/ uses a stand-in.", "weir import svix"),
   "docs/deliveries.md": [
     { has: "--failing", prints: /No deliveries|DELIVERY/ },
     { has: "deliveries recover", prints: /--yes/ },
