@@ -22,10 +22,10 @@ export interface Schema {
 /** The body of a request or response, by media type. */
 export type Content = Readonly<Record<string, { readonly schema: Schema }>>;
 
-/** A header or a query parameter of a request. */
+/** A header of a request, or a parameter in its path or query. */
 export interface Parameter {
   readonly name: string;
-  readonly in: "header" | "query";
+  readonly in: "header" | "query" | "path";
   readonly description: string;
   readonly required?: boolean;
   readonly schema: Schema;

@@ -19,6 +19,7 @@ import { outboxFeature } from "./outbox/feature.ts";
 import { portalFeature } from "./portal/feature.ts";
 import { searchFeature } from "./search/feature.ts";
 import { createServer } from "./server.ts";
+import { sourcesFeature } from "./sources/feature.ts";
 import { statusFeature } from "./status/feature.ts";
 import { subscriptionsFeature } from "./subscriptions/feature.ts";
 import { tailFeature } from "./tail/feature.ts";
@@ -26,6 +27,7 @@ import { tenantsFeature } from "./tenants/feature.ts";
 
 const FEATURES: readonly Feature[] = [
   ingestFeature,
+  sourcesFeature,
   searchFeature,
   tailFeature,
   eventTypesFeature,

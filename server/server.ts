@@ -1,3 +1,4 @@
+import { INBOUND_PATH } from "#core/sources/name.ts";
 import { createChoiceWatch } from "#event-store/watch.ts";
 import { type Service } from "#runtime/service.ts";
 
@@ -100,11 +101,17 @@ export async function createServer(process: ServerProcess, features: readonly Fe
         ...(http.metricsPort === undefined ? [health.metricsRoute] : []),
       ];
   const reference = openApiRoute({ methods: rpc.methods, routes: mainRoutes, tenantsOnly });
+  // The public server receives providers' webhooks too, but its API reference is for tenants.
+  const undocumented = tenantsOnly ? featureRoutes.filter(({ path }) => path.startsWith(INBOUND_PATH)) : [];
   const mainPort = createServing({
     ...serving,
     name: "port",
     listener: { ...listener, port: http.port, tls: http.tls },
-    handler: createDispatch(createCors(http.corsOrigins), httpRoutes([...mainRoutes, reference]), rpc),
+    handler: createDispatch(
+      createCors(http.corsOrigins),
+      httpRoutes([...mainRoutes, ...undocumented, reference]),
+      rpc,
+    ),
     stopDelayMs: http.stopDelayMs,
   });
   const metricsPort = (port: number): Service =>

@@ -255,7 +255,12 @@ function nameProblem(name: string): string | undefined {
 // The characters that CloudEvents forbids in a string (type system, "String"): controls, lone surrogates, noncharacters.
 const FORBIDDEN = /[\p{Cc}\p{Cs}\p{Noncharacter_Code_Point}]/u;
 
+/** Whether a text has only characters that an attribute's value may have. */
+export function isAttributeText(value: string): boolean {
+  return !FORBIDDEN.test(value);
+}
+
 function textProblem(value: string): string | undefined {
-  if (!FORBIDDEN.test(value)) return undefined;
+  if (isAttributeText(value)) return undefined;
   return "may not contain control characters, lone surrogates or Unicode noncharacters";
 }

@@ -58,6 +58,8 @@ export interface InboundFormat {
   readonly subject: readonly Location[];
   /** Begins each event's type. Default: the source's id. */
   readonly typePrefix?: string;
+  /** What the provider has between the parts of a type, where Weir has a dot. */
+  readonly typeSeparator?: string;
   /** The headers that are kept, each with the extension that holds it. None may change when a request is sent again. */
   readonly headers: Readonly<Record<string, string>>;
   /** How long the provider waits for an answer. */
@@ -148,6 +150,7 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       type: ["header:X-Shopify-Topic"],
       subject: ["body:admin_graphql_api_id", "body:id"],
       typePrefix: "shopify",
+      typeSeparator: "/",
       headers: {
         "X-Shopify-Webhook-Id": "shopifywebhookid",
         "X-Shopify-Topic": "shopifytopic",

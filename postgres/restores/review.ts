@@ -1,5 +1,6 @@
 import { formatApiKeyName } from "#core/api-keys.ts";
 import { formatEventTypeName } from "#core/event-types/name.ts";
+import { sourceName } from "#core/sources/name.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { formatTenantName, formatTokenName } from "#core/tenants/name.ts";
 
@@ -25,6 +26,12 @@ const KINDS: readonly Kind[] = [
     command: "keys list --local",
     query: "select id from admin.api_key where expires_at is null or expires_at > now()",
     nameOf: ({ id }) => formatApiKeyName(id),
+  },
+  {
+    title: "Sources",
+    command: "sources list",
+    query: "select id from admin.source",
+    nameOf: ({ id }) => sourceName(id),
   },
   {
     title: "Tenants with tokens or settings",

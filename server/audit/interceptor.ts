@@ -19,6 +19,7 @@ import {
 } from "@connectrpc/connect";
 import { formatApiKeyName } from "#core/api-keys.ts";
 import { type Reason } from "#core/reason.ts";
+import { sourceName } from "#core/sources/name.ts";
 import { formatTenantName } from "#core/tenants/name.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
@@ -218,6 +219,8 @@ interface CommonFields extends Message {
   readonly subscription?: string | { readonly name: string };
   readonly subscriptionId?: string;
   readonly apiKeyId?: string;
+  readonly sourceId?: string;
+  readonly source?: { readonly name: string };
   readonly eventType?: string | { readonly name: string };
   readonly tenant?: { readonly name: string };
   readonly dryRun?: boolean;
@@ -228,11 +231,13 @@ function resourceOf(fields: CommonFields): string {
   const { name, names, parent, subscription, subscriptionId, eventType, tenant } = fields;
   if (typeof eventType === "object") return eventType.name;
   if (fields.apiKeyId !== undefined) return formatApiKeyName(fields.apiKeyId);
+  if (fields.sourceId !== undefined) return sourceName(fields.sourceId);
   if (names?.length === 1) return names[0]!;
   if (subscriptionId !== undefined) return `${parent ? `${parent}/` : ""}subscriptions/${subscriptionId}`;
   return (
     name ??
     tenant?.name ??
+    fields.source?.name ??
     parent ??
     (typeof subscription === "object" ? subscription.name : subscription) ??
     ""

@@ -32,6 +32,8 @@ const OPEN_PATHS: ReadonlySet<string> = new Set([
   "/console/*",
   "/portal",
   "/portal/*",
+  // It verifies a signature instead.
+  "/v1/inbound/*",
 ]);
 
 /** Whether the service with this full name can be called without a token. */

@@ -3,32 +3,45 @@ import { createKeyring } from "#destinations/keyring.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
+import { listSourceKeys } from "#postgres/sources/sources.ts";
 import { listUsedKeys } from "#postgres/subscriptions/missing-keys.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-/** Checks that these settings can decrypt every webhook's secrets, and that the running workers' keys and clocks are right. */
+/** Checks that these settings can decrypt the secrets of every webhook and source, and that the running workers' keys and clocks are right. */
 export async function checkWebhooks({
   database,
   webhooks,
 }: Pick<Config, "database" | "webhooks">): Promise<Finding[]> {
   await using db = openDoctorPool(database.url);
+  const keys = webhooks.secretKeys ?? [];
   // The PostgreSQL checks report a database that is unavailable or not migrated.
   const findings = await Promise.all(
-    [checkKeys(db, webhooks.secretKeys ?? []), checkWorkers(db)].map((check) => check.catch(() => [])),
+    [
+      listUsedKeys(db).then((used) => checkKeys(used, keys, "webhook")),
+      listSourceKeys(db).then((used) => checkKeys(used, keys, "source")),
+      checkWorkers(db),
+    ].map((check) => check.catch(() => [])),
   );
   return findings.flat();
 }
 
-async function checkKeys(db: Database, keys: readonly string[]): Promise<Finding[]> {
+function checkKeys(
+  used: readonly Uint8Array[],
+  keys: readonly string[],
+  owner: "webhook" | "source",
+): Finding[] {
   const check = "Secret keys";
   const { keyIds } = createKeyring(keys);
-  const used = await listUsedKeys(db);
   if (used.length === 0) return [];
   if (used.every((id) => keyIds.some((own) => Buffer.compare(id, own) === 0)))
-    return [{ check, status: "ok", message: "WEIR_SECRET_KEYS has the key of every webhook." }];
-  const message = "WEIR_SECRET_KEYS lacks a key that some webhooks need.";
-  return [{ check, status: "problem", message, remedy: MISSING_KEY_REMEDY }];
+    return [{ check, status: "ok", message: `WEIR_SECRET_KEYS has the key of every ${owner}.` }];
+  const message = `WEIR_SECRET_KEYS lacks a key that some ${owner}s need.`;
+  const remedy =
+    owner === "webhook"
+      ? MISSING_KEY_REMEDY
+      : "Give every server and worker the same WEIR_SECRET_KEYS. If a key is lost, rotate the secrets of the sources that need it.";
+  return [{ check, status: "problem", message, remedy }];
 }
 
 async function checkWorkers(db: Database): Promise<Finding[]> {

@@ -10,7 +10,7 @@ import { toHttpResponse, methodNotAllowed } from "../rpc/errors.ts";
 import { type HttpResponse, type ServerRequest, type ServerResponse } from "./exchange.ts";
 import { writeResponse } from "./response.ts";
 import { type RequestSpan, startHttpSpan } from "./request-span.ts";
-import { readBody } from "./request-body.ts";
+import { type OnChunk, readBody, readChunks } from "./request-body.ts";
 import { routeAccess, type Scope } from "../auth/scopes.ts";
 
 /** An HTTP request whose token has been verified and whose body has been read. */
@@ -22,6 +22,8 @@ export interface HttpCall {
   readonly query: URLSearchParams;
   /** Complete and decompressed. Empty if the route reads no body. */
   readonly body: Uint8Array;
+  /** For a route without `maxBodyBytes`: reads the body as it arrives, without decompressing or keeping it. */
+  readonly readChunks: (maxBytes: number, onChunk: OnChunk) => Promise<void>;
   readonly caller: Caller;
   /** Aborted at the deadline, when the client disconnects, or when the shutdown drain ends. */
   readonly signal: AbortSignal;
@@ -36,6 +38,8 @@ export interface HttpRoute {
   readonly scope?: Scope;
   /** The body size limit, before and after decompression. If unset, the body is not read. */
   readonly maxBodyBytes?: number;
+  /** Shortens the deadline of a request to this path, in milliseconds. */
+  readonly timeoutMs?: (path: string) => number;
   /** Errors made by toConnectError are sent as they are. Any other error becomes INTERNAL. */
   readonly handle: (call: HttpCall) => Promise<HttpResponse> | HttpResponse;
 }
@@ -69,10 +73,13 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
   const access = routeAccess(options.routes);
   const withDeadline = createCallDeadlines(options.shutdown);
   const paths = Map.groupBy(options.routes, ({ path }) => path);
+  const wildcards = [...paths.keys()].filter((path) => path.endsWith("/*"));
   return (request, response) => {
     const [requested = "", query = ""] = (request.url ?? "").split(/\?(.*)/s, 2);
     // The route's own path names spans and metrics, so that a request cannot create label values.
-    const path = paths.has(requested) ? requested : `${requested.slice(0, requested.indexOf("/", 1) + 1)}*`;
+    const path = paths.has(requested)
+      ? requested
+      : (wildcards.find((each) => requested.startsWith(each.slice(0, -1))) ?? "");
     const routes = paths.get(path);
     if (routes === undefined) return false;
     const method = request.method === "HEAD" ? "GET" : request.method;
@@ -88,7 +95,8 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
           request.method ?? "",
           routes.map((each) => each.method),
         );
-      return await withDeadline(options.timeoutMs, response, async (signal) => {
+      const timeoutMs = Math.min(options.timeoutMs, route.timeoutMs?.(requested) ?? Infinity);
+      return await withDeadline(timeoutMs, response, async (signal) => {
         const caller = await options.authorize(request.headers.authorization, needed);
         const body =
           route.maxBodyBytes === undefined
@@ -101,6 +109,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
             return new URLSearchParams(query);
           },
           body,
+          readChunks: (maxBytes, onChunk) => readChunks(request, maxBytes, signal, onChunk),
           caller,
           signal,
         });

@@ -3,7 +3,7 @@ import * as http2 from "node:http2";
 import { type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Code } from "@connectrpc/connect";
-import { type BodyBudget, type Reservation } from "./body-budget.ts";
+import { type BodyBudget } from "./body-budget.ts";
 import { abortableItems, causeOf, clientGone, abortErrorOf } from "./deadlines.ts";
 import { messageTooLarge, toConnectError } from "../rpc/errors.ts";
 import { sendContinue, awaitsContinue } from "./expect-continue.ts";
@@ -46,27 +46,39 @@ export async function readBody(
   signal: AbortSignal,
 ): Promise<Uint8Array> {
   const coding = codingOf(request.headers["content-encoding"]);
-  const announced = Number(request.headers["content-length"] ?? 0);
-  if (announced > maxBytes) throw messageTooLarge(maxBytes, announced);
   const reservation = bodies.open();
   try {
-    const body = await collectBody(request, maxBytes, reservation, signal);
+    const chunks: Uint8Array[] = [];
+    await readChunks(request, maxBytes, signal, (chunk, size) => {
+      chunks.push(chunk);
+      return reservation.hold(size);
+    });
+    const body = chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks);
     return coding === undefined ? body : await inflate(coding, body, maxBytes, reservation.hold);
   } finally {
     reservation.release();
   }
 }
 
-/** Uses stream events, because an async iterator costs promises and listeners for every chunk. */
-function collectBody(
+/** Gets a chunk of a body, and the size so far. It can end the reading by returning an error. */
+export type OnChunk = (chunk: Uint8Array, size: number) => Error | undefined;
+
+/**
+ * Passes on a body's chunks as they were sent, and keeps none. It uses stream events, because an async iterator costs
+ * promises and listeners for every chunk.
+ *
+ * @throws ConnectError MESSAGE_TOO_LARGE above `maxBytes`, or the signal's error.
+ */
+export function readChunks(
   request: ServerRequest,
   maxBytes: number,
-  reservation: Reservation,
   signal: AbortSignal,
-): Promise<Uint8Array> {
+  onChunk: OnChunk,
+): Promise<void> {
+  const announced = Number(request.headers["content-length"] ?? 0);
+  if (announced > maxBytes) return Promise.reject(messageTooLarge(maxBytes, announced));
   if (request.destroyed) return Promise.reject(clientGone());
   return new Promise((resolve, reject) => {
-    const chunks: Uint8Array[] = [];
     let size = 0;
     /** Must run synchronously: "close" follows "end" at once and would look like a lost connection. */
     const cleanUp = (): void => {
@@ -77,15 +89,14 @@ function collectBody(
     };
     const onData = (chunk: Uint8Array): void => {
       size += chunk.byteLength;
-      chunks.push(chunk);
-      const rejection = size > maxBytes ? messageTooLarge(maxBytes) : reservation.hold(size);
+      const rejection = size > maxBytes ? messageTooLarge(maxBytes) : onChunk(chunk, size);
       if (rejection === undefined) return;
       cleanUp();
       reject(rejection);
     };
     const onEnd = (): void => {
       cleanUp();
-      resolve(chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks));
+      resolve();
     };
     const onLost = (error?: Error): void => {
       cleanUp();

@@ -8,6 +8,7 @@ import { type CloudEvent } from "#core/event.ts";
 import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
 import { partitionKey } from "#core/partition-key.ts";
 import { type Violation } from "#core/reason.ts";
+import { sourceNameIn } from "#core/sources/name.ts";
 import {
   type OutgoingRecord,
   type Producer,
@@ -94,10 +95,12 @@ const RETRY_AFTER_MS = 1_000;
 export function createAdmission(options: AdmissionOptions): Admission {
   const { producer, limits, topic, partitions, telemetry, now = Date.now } = options;
 
-  const check = (decoded: Decoded): readonly Violation[] => {
+  const check = (decoded: Decoded, principal?: string): readonly Violation[] => {
     if (decoded.ok) {
       const violations = checkAdmission(decoded.value, now(), limits);
-      return violations.length > 0 ? violations : recordSizeViolations(decoded.value, options.maxRecordBytes);
+      if (violations.length > 0) return violations;
+      if (takesIdOfSource(decoded.value, principal)) return [RESERVED_SOURCE];
+      return recordSizeViolations(decoded.value, options.maxRecordBytes);
     }
     if (decoded.draft === undefined) return decoded.violations;
     // An unreadable required attribute is also missing from the draft. Report it once.
@@ -110,7 +113,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
   const prepare = (submission: Submission): Prepared | Extract<Admitted, { ok: false }> => {
     const { decoded, path, principal, trace } = submission;
-    const [violation, ...further] = check(decoded);
+    const [violation, ...further] = check(decoded, principal);
     if (violation !== undefined) return { ok: false, failure: failureOf([violation, ...further], path) };
     if (!decoded.ok) throw new Error("An undecodable event must have a violation.");
     const event = decoded.value;
@@ -197,6 +200,19 @@ export function createAdmission(options: AdmissionOptions): Admission {
       }
     },
   };
+}
+
+const RESERVED_SOURCE: Violation = {
+  field: "source",
+  reason: "INVALID_ATTRIBUTES",
+  description:
+    "Events without a time and with the source /sources/ID are reserved for inbound webhooks. Add a time, or use another source.",
+};
+
+/** Whether the event would make a provider's later request a duplicate. With a time, it has another identity. */
+function takesIdOfSource({ time, source }: CloudEvent, principal: string | undefined): boolean {
+  const owner = time === undefined ? sourceNameIn(source) : undefined;
+  return owner !== undefined && owner !== principal;
 }
 
 /** An allowance for Weir's own headers and the record framing. */

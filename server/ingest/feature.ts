@@ -1,10 +1,11 @@
+import { type Limits } from "#core/cloudevents/admission.ts";
 import { traceProducer } from "#event-log/tracing.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 
 import { type ServerContext } from "../context.ts";
 import { createWarningFinder } from "../event-types/warnings.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
-import { createAdmission } from "./admit.ts";
+import { type Admission, createAdmission } from "./admit.ts";
 import { createEventRoutes } from "./http-events.ts";
 import { createStoredWatch } from "./receipts.ts";
 import { createIngest } from "./service.ts";
@@ -12,16 +13,9 @@ import { createValidator } from "./validate.ts";
 
 /** Accepts events over RPC and plain HTTP and publishes them to the log. */
 export function ingestFeature(context: ServerContext): FeatureParts {
-  const { config, telemetry, eventsTopic, streamsEnd } = context;
+  const { config, telemetry, streamsEnd } = context;
   const { limits } = config;
-  const admission = createAdmission({
-    producer: traceProducer(context.producer, context.tracer),
-    limits,
-    topic: eventsTopic.name,
-    partitions: eventsTopic.partitions,
-    maxRecordBytes: eventsTopic.maxMessageBytes,
-    telemetry,
-  });
+  const admission = openAdmission(context, limits);
   const stored = createStoredWatch({
     ...context.persist,
     database: context.progressDatabase,
@@ -40,4 +34,17 @@ export function ingestFeature(context: ServerContext): FeatureParts {
     fastPath: { service: IngestService, fromBytes: ingest.fromBytes },
     drains: [IngestService.method.streamEvents],
   };
+}
+
+/** Creates an admission to the server's events topic. */
+export function openAdmission(context: ServerContext, limits: Limits): Admission {
+  const { eventsTopic, telemetry } = context;
+  return createAdmission({
+    producer: traceProducer(context.producer, context.tracer),
+    limits,
+    topic: eventsTopic.name,
+    partitions: eventsTopic.partitions,
+    maxRecordBytes: eventsTopic.maxMessageBytes,
+    telemetry,
+  });
 }

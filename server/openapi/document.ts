@@ -41,7 +41,7 @@ export function describeApi({ methods, routes, tenantsOnly }: ServedApi): OpenAp
   const addRoute = (route: DocumentedRoute): void => {
     if (route.doc === "web page") return;
     const description = route.doc(schemas);
-    add(route.path, route.method, description.tag, describeRoute(route, description));
+    add(route.path.replace("*", "{id}"), route.method, description.tag, describeRoute(route, description));
   };
   const addMethod = (method: DescMethod): void => {
     const tag = { name: method.parent.name, description: commentOn(method.parent) };

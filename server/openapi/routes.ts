@@ -36,7 +36,7 @@ export function describeRoute(
     security: scope === undefined ? [] : [{ token: [scope] }],
     responses: { ...ERRORS, ...operation.responses },
     "x-codeSamples": Object.entries(curl).map(([label, options]) =>
-      command(label, [`curl ${urlWord(path)}`, ...token, ...options]),
+      command(label, [`curl ${urlWord(path.replace("*", "ID"))}`, ...token, ...options]),
     ),
   };
 }

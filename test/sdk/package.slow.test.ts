@@ -85,6 +85,7 @@ console.log(JSON.stringify([
       "erasures",
       "outboxes",
       "overview",
+      "sources",
       "status",
     ],
     ["TailError", "createWeirTailClient"],

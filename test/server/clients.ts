@@ -18,6 +18,7 @@ import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
+import { SourceService } from "#gen/weir/v1/source_pb.ts";
 import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
@@ -40,6 +41,7 @@ export interface Clients {
   readonly subscriptions: Client<typeof SubscriptionService>;
   readonly deliveries: Client<typeof DeliveryService>;
   readonly eventTypes: Client<typeof EventTypeService>;
+  readonly sources: Client<typeof SourceService>;
   readonly tenants: Client<typeof TenantService>;
   readonly overview: Client<typeof OverviewService>;
   readonly deadLetters: Client<typeof DeadLetterAdminService>;
@@ -70,6 +72,7 @@ export function createClients(
     subscriptions: createClient(SubscriptionService, transport),
     deliveries: createClient(DeliveryService, transport),
     eventTypes: createClient(EventTypeService, transport),
+    sources: createClient(SourceService, transport),
     tenants: createClient(TenantService, transport),
     overview: createClient(OverviewService, transport),
     deadLetters: createClient(DeadLetterAdminService, transport),

@@ -1,5 +1,6 @@
+import { sourceName } from "#core/sources/name.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
-import { type Keyring } from "#destinations/keyring.ts";
+import { type Keyring, type Owner } from "#destinations/keyring.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   applyRetention,
@@ -10,6 +11,7 @@ import {
   removeDeletedTenants,
 } from "#postgres/deliveries/cleanup.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
+import { reencryptSources } from "#postgres/sources/sources.ts";
 import { reencryptSecrets } from "#postgres/subscriptions/reencrypt.ts";
 import { type Logger } from "#runtime/log.ts";
 
@@ -35,14 +37,20 @@ export function createHousekeeping(
   );
   let retainedUpTo = 0;
 
-  function reencrypt(secrets: Uint8Array, subscription: string): Uint8Array | undefined {
+  function reencrypt(secrets: Uint8Array, owner: Owner): Uint8Array | undefined {
     try {
-      return keyring.encrypt(keyring.decrypt(secrets, subscription), subscription);
+      return keyring.encrypt(keyring.decrypt(secrets, owner), owner);
     } catch (error) {
-      log.warn("The secrets of a subscription cannot be re-encrypted", {
-        subscription: formatSubscriptionName(subscription),
-        error,
-      });
+      if (typeof owner === "string")
+        log.warn("The secrets of a subscription cannot be re-encrypted", {
+          subscription: formatSubscriptionName(owner),
+          error,
+        });
+      else
+        log.warn("The secrets of a source cannot be re-encrypted", {
+          source: sourceName(owner.source),
+          error,
+        });
       return undefined;
     }
   }
@@ -62,7 +70,10 @@ export function createHousekeeping(
       retainedUpTo = await applyRetention(db, store, retention, signal, retainedUpTo);
     }),
     createPeriodicTask("Re-encrypting secrets", MINUTE_MS, log, async () => {
-      if (keyring.currentKeyId !== undefined) await reencryptSecrets(db, keyring.currentKeyId, reencrypt);
+      const keyId = keyring.currentKeyId;
+      if (keyId === undefined) return;
+      await reencryptSecrets(db, keyId, reencrypt);
+      await reencryptSources(db, keyId, (secrets, source) => reencrypt(secrets, { source }));
     }),
   ];
 }

@@ -11,6 +11,7 @@ import { publish, sql } from "../dead-letters/poison.ts";
 import { loadReference, type Reference } from "../openapi/reference.ts";
 import { CANCELLED_ERASURE, ERASURE_METHODS } from "./erasure-methods.ts";
 import { CURRENT_KEY, KEY_METHODS } from "./key-methods.ts";
+import { SOURCE_METHODS } from "./source-methods.ts";
 import { OUTBOX_METHODS, poisonedOutbox } from "./outbox-methods.ts";
 import { TENANT_METHODS } from "./tenant-methods.ts";
 import { DELIVERY_METHODS, deliverySetup, type MethodCase } from "./delivery-methods.ts";
@@ -106,6 +107,7 @@ const METHODS: Readonly<Record<string, MethodCase>> = {
   ...DELIVERY_METHODS,
   ...ERASURE_METHODS,
   ...KEY_METHODS,
+  ...SOURCE_METHODS,
   ...OUTBOX_METHODS,
   ...TENANT_METHODS,
   "grpc.health.v1.Health/Check": [{ service: "weir.v1.IngestService" }, { status: "SERVING" }],

@@ -1,0 +1,120 @@
+import { DEFAULT_LIMITS } from "../cloudevents/admission.ts";
+import { isAttributeText } from "../cloudevents/attributes.ts";
+import { isMediaType } from "../cloudevents/media-type.ts";
+import { utf8Length } from "../encoding/utf8.ts";
+import { type CloudEvent } from "../event.ts";
+import { type InboundFormat, type Location } from "../signatures/providers.ts";
+import { type HeaderOf } from "../signatures/verify.ts";
+import { TENANT_EXTENSION } from "../tenants/tenant.ts";
+import { readBody, type ValueAt } from "./body.ts";
+import { headerOf } from "./locations.ts";
+import { eventSourceOf } from "./name.ts";
+
+/** A request whose signature is valid. */
+export interface InboundRequest {
+  readonly header: HeaderOf;
+  readonly body: Uint8Array;
+}
+
+/** What a source adds to its requests. */
+export interface InboundSource {
+  readonly id: string;
+  readonly tenant: string | null;
+  readonly inbound: InboundFormat;
+}
+
+/** Returns the SHA-256 in hex. */
+export type Sha256 = (data: string | Uint8Array) => string;
+
+// The settings cannot lower these for sources, or a redelivery could get another id than the first delivery.
+const { idBytes, typeBytes, subjectBytes } = DEFAULT_LIMITS;
+const MAX_HEADER_BYTES = 512;
+
+/**
+ * Returns the event that a request becomes, or the answer to a handshake. The event is valid whatever the request has:
+ * an id that cannot be an attribute is replaced by its hash, such a type by "unknown", and anything else is left out.
+ */
+export function readRequest(
+  { id: sourceId, tenant, inbound }: InboundSource,
+  request: InboundRequest,
+  sha256: Sha256,
+): { readonly event: CloudEvent } | { readonly answer: string } {
+  const find = createFinder(request);
+  const ownType = find(inbound.type);
+  const { handshake, action, typeSeparator, typePrefix = sourceId } = inbound;
+  const answer = handshake && ownType === handshake.type ? find([handshake.answer]) : undefined;
+  if (answer !== undefined) return { answer };
+
+  const id = toId(find(inbound.id), request.body, sha256);
+  const subject = usable(find(inbound.subject), subjectBytes);
+  const dotted = typeSeparator === undefined ? ownType : ownType?.replaceAll(typeSeparator, ".");
+  const type = extend(typePrefix, dotted);
+  const contentType = usable(request.header("content-type"), MAX_HEADER_BYTES);
+
+  const extensions: [string, string][] = [];
+  for (const [header, name] of Object.entries(inbound.headers)) {
+    const value = usable(request.header(header), MAX_HEADER_BYTES);
+    if (value !== undefined) extensions.push([name, value]);
+  }
+  // Otherwise all such events of a source would share one partition.
+  if (subject === undefined) extensions.push(["partitionkey", id]);
+  if (tenant !== null) extensions.push([TENANT_EXTENSION, tenant]);
+
+  return {
+    event: {
+      id,
+      source: eventSourceOf(sourceId),
+      type: type === undefined ? `${typePrefix}.unknown` : (extend(type, action && find([action])) ?? type),
+      subject,
+      time: undefined,
+      datacontenttype: contentType !== undefined && isMediaType(contentType) ? contentType : undefined,
+      dataschema: undefined,
+      extensions: new Map(extensions.toSorted(([a], [b]) => (a < b ? -1 : 1))),
+      data: { bytes: request.body, protoType: undefined },
+    },
+  };
+}
+
+const MAX_DELIVERY_ID_LENGTH = 128;
+
+/** The provider's id of a request, as short printable ASCII, or "". The body may be empty, or only the start of one. */
+export function deliveryIdOf(inbound: InboundFormat, request: InboundRequest): string {
+  const id = createFinder(request)(inbound.id) ?? "";
+  // A slice would keep the whole header or body in memory.
+  return id
+    .slice(0, MAX_DELIVERY_ID_LENGTH)
+    .replaceAll(/[^ -~]/g, "?")
+    .split("")
+    .join("");
+}
+
+/** The finder returns the first value that is not empty. */
+function createFinder({ header, body }: InboundRequest): (among: readonly Location[]) => string | undefined {
+  let valueAt: ValueAt | undefined;
+  return (among) => {
+    for (const location of among) {
+      const name = headerOf(location);
+      const value =
+        name === undefined
+          ? (valueAt ??= readBody(body, header("content-type")))(location.slice("body:".length))
+          : header(name);
+      if (value) return value;
+    }
+    return undefined;
+  };
+}
+
+function toId(own: string | undefined, body: Uint8Array, sha256: Sha256): string {
+  // U+FFFD replaces bytes that are not UTF-8, so different ids can turn into the same text with it.
+  if (own === undefined || own.includes("\ufffd")) return `sha256:${sha256(body)}`;
+  // JSON keeps unpaired surrogates apart, and UTF-8 would not.
+  return usable(own, idBytes) ?? `sha256:${sha256(JSON.stringify(own))}`;
+}
+
+function extend(type: string, part: string | undefined): string | undefined {
+  return part === undefined ? undefined : usable(`${type}.${part}`, typeBytes);
+}
+
+function usable(text: string | undefined, maxBytes: number): string | undefined {
+  return text && utf8Length(text) <= maxBytes && isAttributeText(text) ? text : undefined;
+}

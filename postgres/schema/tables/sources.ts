@@ -1,0 +1,46 @@
+import { type Reason } from "#core/reason.ts";
+import { type Scheme } from "#core/signatures/scheme.ts";
+import { type AttributeLocations } from "#core/sources/locations.ts";
+
+import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { boolean, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
+
+const admin = pgSchema("admin");
+
+/** One row per source. */
+export const sources = admin.table("source", {
+  key: int8().primaryKey().generatedAlwaysAsIdentity(),
+  id: text().notNull(),
+  description: text().notNull(),
+  scheme: jsonb().$type<Scheme>().notNull(),
+  locations: jsonb().$type<AttributeLocations>().notNull(),
+  tenant: text(),
+  secrets: bytea().notNull(),
+  oldSecretExpiresAt: timestampMicros("old_secret_expires_at"),
+  revision: integer().notNull().default(1),
+  createdAt: timestampMicros("created_at")
+    .notNull()
+    .default(sql`now()`),
+  updatedAt: timestampMicros("updated_at")
+    .notNull()
+    .default(sql`now()`),
+  acceptedCount: int8("accepted_count").notNull().default(0n),
+  rejectedCounts: jsonb("rejected_counts").$type<Readonly<Record<string, number>>>().notNull().default({}),
+  lastAcceptedAt: timestampMicros("last_accepted_at"),
+  lastHandshakeAt: timestampMicros("last_handshake_at"),
+});
+
+/** Each source's latest rejected requests. */
+export const rejections = admin.table(
+  "source_rejection",
+  {
+    source: int8().notNull(),
+    id: int8().notNull().generatedAlwaysAsIdentity(),
+    rejectedAt: timestampMicros("rejected_at").notNull(),
+    reason: text().$type<Reason>().notNull(),
+    deliveryId: text("delivery_id").notNull(),
+    likelyCause: text("likely_cause").notNull(),
+    verified: boolean().notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.source, table.id] })],
+);

@@ -1,0 +1,102 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Activity, KEPT_REJECTIONS, type NewRejection } from "#postgres/sources/activity.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Service } from "#runtime/service.ts";
+
+/** Collects what sources receive, and saves that in the background, so that no request waits for it or causes a write. */
+export interface ActivityLog extends Service {
+  accepted(source: bigint): void;
+  answeredHandshake(source: bigint): void;
+  rejected(source: bigint, rejection: Omit<NewRejection, "time">): void;
+}
+
+const SAVE_MS = 2_000;
+const SOURCES_PER_SAVE = 20;
+/** An unavailable database must not delay the shutdown for longer. */
+const LAST_SAVE_MS = 2_000;
+
+/** Creates the collector. What cannot be saved is kept for the next attempt, and lost if the server stops first. */
+export function createActivityLog(
+  save: (bySource: readonly (readonly [key: bigint, activity: Activity])[]) => Promise<void>,
+  log: Logger,
+): ActivityLog {
+  const unsaved = new Map<bigint, Activity>();
+  let saving = Promise.resolve();
+  let isFailing = false;
+
+  function activityOf(source: bigint): Activity {
+    let activity = unsaved.get(source);
+    if (activity === undefined)
+      unsaved.set(source, (activity = { accepted: 0, rejected: {}, rejections: [] }));
+    return activity;
+  }
+
+  async function flush(): Promise<void> {
+    const keys = [...unsaved.keys()];
+    while (keys.length > 0) {
+      const batch = keys.splice(0, SOURCES_PER_SAVE).map((key) => [key, unsaved.get(key)!] as const);
+      for (const [key, activity] of batch) {
+        unsaved.delete(key);
+        removeOldest(activity.rejections);
+      }
+      try {
+        await save(batch);
+        isFailing = false;
+      } catch (error) {
+        for (const [key, earlier] of batch) unsaved.set(key, combine(earlier, activityOf(key)));
+        if (!isFailing)
+          log.warn("Cannot save what sources have received", { effect: "it is retried", error });
+        isFailing = true;
+        return;
+      }
+    }
+  }
+
+  return {
+    name: "source activity",
+    ready: Promise.resolve(),
+    async run(signal) {
+      const stopped = new Promise((resolve) => signal.addEventListener("abort", resolve));
+      void (async () => {
+        while (!signal.aborted) {
+          await (saving = flush());
+          await sleep(SAVE_MS, undefined, { signal }).catch(() => {});
+        }
+      })();
+      if (!signal.aborted) await stopped;
+      await Promise.race([saving.then(flush), sleep(LAST_SAVE_MS, undefined, { ref: false })]);
+    },
+    accepted(source) {
+      const activity = activityOf(source);
+      activity.accepted += 1;
+      activity.lastAcceptTime = new Date();
+    },
+    answeredHandshake(source) {
+      activityOf(source).lastHandshakeTime = new Date();
+    },
+    rejected(source, rejection) {
+      const { rejected, rejections } = activityOf(source);
+      const count = (rejected[rejection.reason] ?? 0) + 1;
+      rejected[rejection.reason] = count;
+      rejections.push({ ...rejection, time: new Date() });
+      if (count % KEPT_REJECTIONS.unverified === 0) removeOldest(rejections);
+    },
+  };
+}
+
+function combine(earlier: Activity, later: Activity): Activity {
+  const rejected = { ...earlier.rejected };
+  for (const [reason, count] of Object.entries(later.rejected))
+    rejected[reason] = (rejected[reason] ?? 0) + count;
+  const rejections = [...earlier.rejections, ...later.rejections];
+  return { ...earlier, ...later, accepted: earlier.accepted + later.accepted, rejected, rejections };
+}
+
+/** Leaves what PostgreSQL would keep. */
+function removeOldest(rejections: NewRejection[]): void {
+  const room: Record<keyof typeof KEPT_REJECTIONS, number> = { ...KEPT_REJECTIONS };
+  const kept = rejections
+    .toReversed()
+    .filter(({ verified }) => room[verified ? "verified" : "unverified"]-- > 0);
+  rejections.splice(0, Infinity, ...kept.toReversed());
+}

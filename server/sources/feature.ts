@@ -1,0 +1,46 @@
+import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
+import { createKeyring } from "#destinations/keyring.ts";
+import { SourceService } from "#gen/weir/v1/source_pb.ts";
+import { saveActivity } from "#postgres/sources/activity.ts";
+import { loadSources } from "#postgres/sources/sources.ts";
+import { type ServerContext } from "../context.ts";
+import { type FeatureParts, rpcService } from "../feature.ts";
+import { openAdmission } from "../ingest/feature.ts";
+import { requireFeature } from "../rpc/version-gate.ts";
+import { createActivityLog } from "./activity.ts";
+import { createInboundRoute } from "./inbound.ts";
+import { createLoadedSources } from "./loaded.ts";
+import { createSourceService } from "./service.ts";
+
+/** Receives providers' webhooks. A server for tenants only does too. */
+export function sourcesFeature(context: ServerContext): FeatureParts {
+  const { config, adminDatabase: database } = context;
+  const { eventBytes } = config.limits;
+  const log = context.log.scope("sources");
+  const keyring = createKeyring(config.webhooks.secretKeys ?? []);
+  const sources = createLoadedSources(() => loadSources(database), keyring, log);
+  const activity = createActivityLog((bySource) => saveActivity(database, bySource), log);
+
+  // Apart from the budget of other requests, which unsigned ones must not use up.
+  const share = (part: number): number => Math.max(config.http.bodyMemoryBytes * part, 2 * eventBytes);
+  const route = createInboundRoute({
+    sources,
+    activity,
+    admission: openAdmission(context, { ...DEFAULT_LIMITS, eventBytes, timeRequired: false }),
+    limits: { body: eventBytes, source: share(1 / 8), total: share(1 / 2) },
+  });
+  const service = createSourceService({
+    database,
+    withPermit: context.adminLimiter,
+    keyring,
+    publicUrl: config.tenants.publicUrl,
+    // The change is made even if this fails, and the next load applies it.
+    refresh: () => sources.reload().catch(() => {}),
+    passGate: (call) => requireFeature(context, "sources", call),
+  });
+  return {
+    rpcServices: [rpcService(SourceService, ["postgresql"], service)],
+    httpRoutes: [route],
+    tasks: [sources, activity],
+  };
+}

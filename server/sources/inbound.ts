@@ -1,0 +1,215 @@
+import { hash } from "node:crypto";
+import { Code, ConnectError } from "@connectrpc/connect";
+import { PROVIDERS } from "#core/signatures/providers.ts";
+import { type HeaderOf, type Unverified } from "#core/signatures/verify.ts";
+import { deliveryIdOf, readRequest } from "#core/sources/event.ts";
+import { INBOUND_PATH, isSourceId, sourceName } from "#core/sources/name.ts";
+import { abortable } from "../http/deadlines.ts";
+import { type HttpResponse } from "../http/exchange.ts";
+import { type HttpCall } from "../http/http-routes.ts";
+import { type Admission } from "../ingest/admit.ts";
+import { type DocumentedRoute } from "../openapi/routes.ts";
+import { type Failure, reasonOf, toConnectError } from "../rpc/errors.ts";
+import { type ActivityLog } from "./activity.ts";
+import { type BodyBuffer, type BufferLimits, createBuffers } from "./buffers.ts";
+import { type LoadedSource, type LoadedSources } from "./loaded.ts";
+import { inboundDoc } from "./route-doc.ts";
+
+/** Options of {@link createInboundRoute}. */
+export interface InboundOptions {
+  readonly sources: LoadedSources;
+  readonly activity: ActivityLog;
+  /** One that accepts events without a time. */
+  readonly admission: Admission;
+  readonly limits: BufferLimits;
+}
+
+/** A body that is too large to keep is still verified up to this size, to account for it. GitHub sends up to 25 MB. */
+const MAX_READ_BYTES = 32 * 1024 * 1024;
+/** The rest of the time that a provider waits is left for the network. */
+const SHARE_OF_WAIT = 0.8;
+const SHORTEST_WAIT_SECONDS = Math.min(...Object.values(PROVIDERS).map(({ inbound }) => inbound.waitSeconds));
+
+const NO_BODY = new Uint8Array();
+const NO_TRACE = { traceParent: undefined, traceState: undefined };
+// Slack would show a body to the user who typed a command.
+const ACCEPTED: HttpResponse = { status: 200, headers: {}, body: "" };
+const PLAIN_TEXT = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
+
+/** POST /v1/inbound/{id}: verifies a provider's request, and publishes it. Whatever a source rejects is recorded. */
+export function createInboundRoute({
+  sources,
+  activity,
+  admission,
+  limits,
+}: InboundOptions): DocumentedRoute {
+  const openBuffer = createBuffers(limits);
+
+  async function find(id: string): Promise<LoadedSource> {
+    // A source that is not in the copy may have been created a moment ago, on another server.
+    const source = isSourceId(id)
+      ? (sources.last?.get(id) ?? (await sources.reload().catch(cannotLoad)).get(id))
+      : undefined;
+    if (source !== undefined) return source;
+    const message = "No source has this URL. It may have been deleted.";
+    throw toConnectError({ code: Code.NotFound, reason: "SOURCE_NOT_FOUND", message });
+  }
+
+  /** Reads the body into the buffer, and returns the source as it was when it verified the request. */
+  async function verify(
+    source: LoadedSource,
+    call: HttpCall,
+    header: HeaderOf,
+    buffer: BodyBuffer,
+  ): Promise<LoadedSource> {
+    if (source.verify === undefined) throw toConnectError(KEY_MISSING);
+    const verification = source.verify(header);
+    if ("reason" in verification) throw unauthenticated(verification);
+    await call.readChunks(MAX_READ_BYTES, (chunk) => {
+      verification.update(chunk);
+      buffer.add(chunk);
+    });
+    const problem = verification.finish();
+    if (problem === undefined) return source;
+
+    // The secret may have been rotated a moment ago, on another server, and GitHub would not send the request again.
+    if (problem.reason === "SIGNATURE_MISMATCH" && sources.current !== undefined) {
+      const latest = (await abortable(sources.reload(), call.signal).catch(() => {}))?.get(source.id);
+      const again = latest !== source && buffer.isWhole ? latest?.verify?.(header) : undefined;
+      if (again !== undefined && !("reason" in again)) {
+        again.update(buffer.bytes());
+        if (again.finish() === undefined) return latest!;
+      }
+    }
+    throw unauthenticated(problem);
+  }
+
+  async function publish(
+    source: LoadedSource,
+    header: HeaderOf,
+    buffer: BodyBuffer,
+    signal: AbortSignal,
+  ): Promise<HttpResponse> {
+    if (buffer.size > limits.body) throw toConnectError(tooLarge(buffer.size, limits.body));
+    if (!buffer.isWhole) throw toConnectError(NO_MEMORY);
+    const read = readRequest(source, { header, body: buffer.bytes() }, sha256);
+    if ("answer" in read) {
+      activity.answeredHandshake(source.key);
+      return { status: 200, headers: PLAIN_TEXT, body: read.answer };
+    }
+    const admitted = await admission.admit(
+      {
+        decoded: { ok: true, value: read.event },
+        path: (field) => field,
+        principal: sourceName(source.id),
+        trace: NO_TRACE,
+        protocol: "http",
+      },
+      signal,
+    );
+    if (!admitted.ok) {
+      const { failure } = admitted;
+      throw toConnectError(failure.reason === "TOO_LARGE" ? tooLarge(buffer.size, limits.body) : failure);
+    }
+    activity.accepted(source.key);
+    return ACCEPTED;
+  }
+
+  return {
+    method: "POST",
+    path: `${INBOUND_PATH}*`,
+    doc: inboundDoc,
+    timeoutMs: (path) =>
+      (sources.last?.get(idIn(path))?.inbound.waitSeconds ?? SHORTEST_WAIT_SECONDS) * 1_000 * SHARE_OF_WAIT,
+    async handle(call) {
+      const headers = new Map(call.headers);
+      const header: HeaderOf = (name) => headers.get(name.toLowerCase());
+      let source = await find(idIn(call.path));
+      let verified = false;
+      const buffer = openBuffer(source.id);
+      try {
+        source = await verify(source, call, header, buffer).finally(() => buffer.release());
+        verified = true;
+        return await publish(source, header, buffer, call.signal);
+      } catch (error) {
+        const deliveryId = deliveryIdOf(source.inbound, {
+          header,
+          body: verified ? buffer.bytes() : NO_BODY,
+        });
+        activity.rejected(source.key, { ...explain(error), deliveryId, verified });
+        throw error;
+      }
+    },
+  };
+}
+
+function idIn(path: string): string {
+  return path.slice(INBOUND_PATH.length);
+}
+
+function sha256(data: string | Uint8Array): string {
+  return hash("sha256", data);
+}
+
+const KEY_MISSING: Failure = {
+  code: Code.Unavailable,
+  reason: "SECRET_KEY_MISSING",
+  message:
+    "This server cannot decrypt the source's secret. Add the missing key to WEIR_SECRET_KEYS, or rotate the source's secret.",
+  retryAfterMs: 60_000,
+};
+
+const NO_MEMORY: Failure = {
+  code: Code.Unavailable,
+  reason: "BODY_CAPACITY",
+  message:
+    "Too many bodies were arriving at once. Send the request again. If this goes on, raise WEIR_MAX_BODY_MEMORY.",
+  retryAfterMs: 1_000,
+};
+
+function tooLarge(actual: number, limit: number): Failure {
+  return {
+    code: Code.InvalidArgument,
+    reason: "TOO_LARGE",
+    message: `The body has ${actual} bytes, and an event with its attributes may have ${limit} (WEIR_MAX_EVENT_SIZE).`,
+    metadata: { limit: String(limit), actual: String(actual), unit: "bytes" },
+  };
+}
+
+function cannotLoad(): never {
+  const message = "The source cannot be looked up now. Retry later.";
+  throw toConnectError({
+    code: Code.Unavailable,
+    reason: "DATABASE_UNAVAILABLE",
+    message,
+    retryAfterMs: 1_000,
+  });
+}
+
+function unauthenticated(problem: Unverified): ConnectError {
+  const error = toConnectError({ code: Code.Unauthenticated, ...problem });
+  // A bearer token would not help.
+  error.metadata.delete("www-authenticate");
+  return error;
+}
+
+const MAX_CAUSE_LENGTH = 500;
+
+/** For the errors whose own message is written for the caller of an API. */
+const CAUSES: Partial<Record<Failure["reason"], string>> = {
+  DEADLINE_EXCEEDED: "The body did not arrive within the time that the provider waits for an answer.",
+  CANCELLED: "The connection ended before the whole body had arrived.",
+  PRODUCER_UNAVAILABLE:
+    "The event log was unavailable or too slow. Unless the provider retries by itself, have it send the request again.",
+  PUBLISH_OUTCOME_UNKNOWN:
+    "The event log did not confirm the event in time, but may have it. Sending the request again is safe.",
+};
+
+function explain(error: unknown): { readonly reason: Failure["reason"]; readonly likelyCause: string } {
+  const reason = error instanceof ConnectError ? reasonOf(error) : undefined;
+  if (reason === undefined) return { reason: "INTERNAL", likelyCause: "Weir failed. See the server's log." };
+  return {
+    reason,
+    likelyCause: CAUSES[reason] ?? (error as ConnectError).rawMessage.slice(0, MAX_CAUSE_LENGTH),
+  };
+}

@@ -1,0 +1,59 @@
+import { createHmac } from "node:crypto";
+import { formatOf } from "#core/signatures/scheme.ts";
+import { createVerifier, type HeaderOf, type Verifier } from "#core/signatures/verify.ts";
+import { type InboundSource } from "#core/sources/event.ts";
+import { inboundOf } from "#core/sources/locations.ts";
+import { type Keyring } from "#destinations/keyring.ts";
+import { type SourceRow } from "#postgres/sources/sources.ts";
+import { type Logger } from "#runtime/log.ts";
+import { createLastLoaded, type LastLoaded } from "../auth/last-loaded.ts";
+import { decryptSecrets, isRotating } from "./secrets.ts";
+
+/** A source as a server keeps it. It stays the same object until the source changes. */
+export interface LoadedSource extends InboundSource {
+  readonly key: bigint;
+  /** Begins to verify a request. Undefined if this server cannot decrypt the secret. */
+  readonly verify: ((header: HeaderOf) => ReturnType<Verifier>) | undefined;
+}
+
+/** All sources, by id. */
+export type LoadedSources = LastLoaded<ReadonlyMap<string, LoadedSource>>;
+
+/** Keeps the sources in memory, so that they receive while PostgreSQL is unavailable (invariant 3). */
+export function createLoadedSources(
+  load: () => Promise<readonly SourceRow[]>,
+  keyring: Keyring,
+  log: Logger,
+): LoadedSources {
+  // Anyone can cause ten loads a second, so a source is decrypted only when it has changed.
+  let byVersion = new Map<string, LoadedSource>();
+  return createLastLoaded({
+    name: "sources",
+    async load() {
+      const entries = (await load()).map((row) => {
+        const version = `${row.key} ${row.updatedAt} ${Buffer.from(row.secrets).toString("base64")}`;
+        return [version, byVersion.get(version) ?? prepare(row, keyring)] as const;
+      });
+      byVersion = new Map(entries);
+      return new Map(entries.map(([, source]) => [source.id, source]));
+    },
+    onFailure: (error) =>
+      log.warn("Cannot load the sources", { effect: "those last loaded keep receiving, for a day", error }),
+  });
+}
+
+function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
+  const { key, id, tenant, scheme, locations } = row;
+  const source = { key, id, tenant, inbound: inboundOf(scheme.provider, locations) };
+  const secrets = decryptSecrets(keyring, row);
+  if (secrets === undefined) return { ...source, verify: undefined };
+  const { secret, oldSecret } = secrets;
+  const verifier = createVerifier(formatOf(scheme), createHmac);
+  return {
+    ...source,
+    verify(header) {
+      const now = Date.now();
+      return verifier(header, oldSecret && isRotating(row, now) ? [secret, oldSecret] : [secret], now);
+    },
+  };
+}

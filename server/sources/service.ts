@@ -1,0 +1,198 @@
+import { isDeepStrictEqual } from "node:util";
+import { create } from "@bufbuild/protobuf";
+import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { checkSecret, formatOf, type Scheme } from "#core/signatures/scheme.ts";
+import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
+import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
+import { type Keyring, SecretKeyError } from "#destinations/keyring.ts";
+import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { listRejections } from "#postgres/sources/activity.ts";
+import {
+  createSource,
+  deleteSource,
+  findSource,
+  type FoundSource,
+  listSources,
+  MAX_SOURCES,
+  type SourceRow,
+  updateSource,
+} from "#postgres/sources/sources.ts";
+import { requireScope } from "../auth/auth.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { readDuration } from "../rpc/durations.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { nextPageToken, readPage } from "../rpc/id-pages.ts";
+import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
+import { decryptSecrets, type SourceSecrets } from "./secrets.ts";
+import { applyMask, readSettings } from "./validation.ts";
+
+/** Dependencies of SourceService. */
+export interface SourceServiceOptions {
+  readonly database: Database;
+  readonly withPermit: AdminLimiter;
+  readonly keyring: Keyring;
+  /** Where providers reach Weir. Default: the address of each call. */
+  readonly publicUrl: string | undefined;
+  /** Applies a change in this process at once. Others notice it by themselves. Never rejects. */
+  readonly refresh: () => Promise<unknown>;
+  /** Rejects while a server that does not know sources is running. It would answer providers with 404. */
+  readonly passGate: (context: HandlerContext) => Promise<void>;
+}
+
+const DAY_MS = 24 * 60 * 60_000;
+
+/** Implements weir.v1.SourceService. */
+export function createSourceService(options: SourceServiceOptions): ServiceImpl<typeof SourceService> {
+  const { database, withPermit, keyring, publicUrl, refresh, passGate } = options;
+
+  const show = (found: FoundSource, context: HandlerContext): Source =>
+    toSourceMessage(found, publicUrl ?? new URL(context.url).origin);
+
+  async function change(
+    id: string,
+    context: HandlerContext,
+    work: () => Promise<FoundSource | undefined>,
+  ): Promise<{ source: Source }> {
+    const found = existing(await withPermit(context, work), id);
+    await refresh();
+    return { source: show(found, context) };
+  }
+
+  function encrypt(secrets: SourceSecrets, id: string): Uint8Array {
+    try {
+      return keyring.encrypt(secrets, { source: id });
+    } catch (error) {
+      if (!(error instanceof SecretKeyError)) throw error;
+      const { message } = error;
+      throw toConnectError({ code: Code.FailedPrecondition, reason: "SECRET_KEY_MISSING", message });
+    }
+  }
+
+  return {
+    async createSource({ sourceId: id, source = create(SourceSchema), secret }, context) {
+      requireScope(context, "events.write");
+      const violations = createViolationCollector();
+      if (!isSourceId(id)) {
+        const rule = "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
+        violations.add("source_id", "INVALID_REQUEST", rule);
+      }
+      const settings = readSettings(source, violations);
+      if (source.scheme?.provider) checkSecretField(settings.scheme, secret, violations);
+      valueOf(violations.result(() => undefined));
+      const secrets = encrypt({ secret }, id);
+      await passGate(context);
+      return change(id, context, async () => {
+        const created = await createSource(database, { ...settings, id, secrets });
+        if (created === "exists") {
+          const message = `${sourceName(id)} already exists. Choose another id, or update that source.`;
+          throw toConnectError({ code: Code.AlreadyExists, reason: "SOURCE_EXISTS", message });
+        }
+        if (created === "limit") {
+          const message = `There are already ${MAX_SOURCES} sources, which is the limit. Delete those that are unused.`;
+          throw toConnectError({ code: Code.FailedPrecondition, reason: "SOURCE_LIMIT", message });
+        }
+        return created;
+      });
+    },
+
+    async getSource({ name }, context) {
+      const id = valueOf(parseSourceName(name, "name"));
+      const found = await withPermit(context, (signal) => findSource(database, id, signal));
+      return { source: show(existing(found, id), context) };
+    },
+
+    async listSources(request, context) {
+      const { size, after } = readPage(request, isSourceId);
+      const found = await withPermit(context, (signal) =>
+        listSources(database, { after, limit: size + 1 }, signal),
+      );
+      const rows = found.map(({ source }) => source);
+      return {
+        sources: found.slice(0, size).map((each) => show(each, context)),
+        nextPageToken: nextPageToken(rows, size),
+      };
+    },
+
+    updateSource({ source: changes = create(SourceSchema), updateMask }, context) {
+      const id = valueOf(parseSourceName(changes.name, "source.name"));
+      return change(id, context, () =>
+        updateSource(database, id, (current) => {
+          checkEtag(changes.etag, current);
+          const violations = createViolationCollector();
+          const before = show({ source: current, lastRejection: null }, context);
+          const after = applyMask(before, changes, updateMask?.paths ?? [], violations);
+          const settings = readSettings(after, violations);
+          if (after.scheme?.provider !== before.scheme?.provider) {
+            const problem = "The provider cannot be changed. Delete the source, and create it again.";
+            violations.add("source.scheme.provider", "INVALID_REQUEST", problem);
+          }
+          valueOf(violations.result(() => undefined));
+          const shapeEvents = ["scheme", "tenant", "locations"] as const;
+          if (shapeEvents.some((field) => !isDeepStrictEqual(settings[field], current[field])))
+            requireScope(context, "events.write");
+          return settings;
+        }),
+      );
+    },
+
+    deleteSource({ name, etag }, context) {
+      const id = valueOf(parseSourceName(name, "name"));
+      return change(id, context, () => deleteSource(database, id, (current) => checkEtag(etag, current)));
+    },
+
+    rotateSourceSecret({ name, secret, overlap }, context) {
+      requireScope(context, "events.write");
+      const id = valueOf(parseSourceName(name, "name"));
+      return change(id, context, () =>
+        updateSource(database, id, (current) => {
+          const violations = createViolationCollector();
+          checkSecretField(current.scheme, secret, violations);
+          const overlapMs =
+            readDuration(overlap, "overlap", { min: 0, max: 7 * DAY_MS }, violations) ?? DAY_MS;
+          valueOf(violations.result(() => undefined));
+          // Without its key, the old secret is given up. That is how a source recovers from a lost key.
+          const stored = overlapMs === 0 ? undefined : decryptSecrets(keyring, current);
+          // A call that is repeated must not end the overlap that it began.
+          if (stored?.secret === secret)
+            return { secrets: current.secrets, oldSecretExpiresAt: current.oldSecretExpiresAt };
+          return {
+            secrets: encrypt({ secret, oldSecret: stored?.secret }, id),
+            oldSecretExpiresAt: stored === undefined ? null : BigInt(Date.now() + overlapMs) * 1_000n,
+          };
+        }),
+      );
+    },
+
+    async listRejections(request, context) {
+      const id = valueOf(parseSourceName(request.parent, "parent"));
+      const { size, after } = readPage(request, (text) => /^[1-9]\d{0,17}$/.test(text));
+      const page = { before: after === "" ? undefined : BigInt(after), limit: size + 1 };
+      const rows = await withPermit(context, async (signal) => {
+        const { source } = existing(await findSource(database, id, signal), id);
+        return listRejections(database, source.key, page, signal);
+      });
+      return {
+        rejections: rows.slice(0, size).map(toRejectionMessage),
+        nextPageToken: nextPageToken(rows, size),
+      };
+    },
+  };
+}
+
+function checkSecretField(scheme: Scheme, secret: string, violations: ViolationCollector): void {
+  const problem = checkSecret(formatOf(scheme), secret);
+  if (problem !== undefined) violations.add("secret", "INVALID_REQUEST", problem);
+}
+
+function existing(found: FoundSource | undefined, id: string): FoundSource {
+  if (found !== undefined) return found;
+  const message = `${sourceName(id)} does not exist. It may have been deleted.`;
+  throw toConnectError({ code: Code.NotFound, reason: "SOURCE_NOT_FOUND", message });
+}
+
+function checkEtag(etag: string, current: SourceRow): void {
+  if (etag === "" || etag === etagOf(current)) return;
+  const message = `${sourceName(current.id)} has changed since it was read. Read it again, and repeat the call.`;
+  throw toConnectError({ code: Code.Aborted, reason: "ETAG_MISMATCH", message });
+}

@@ -1,0 +1,68 @@
+import { create } from "@bufbuild/protobuf";
+import { PROVIDERS } from "#core/signatures/providers.ts";
+import { formatOf, headersOf, readScheme, type Scheme } from "#core/signatures/scheme.ts";
+import { type AttributeLocations, headerOf, LOCATED_ATTRIBUTES } from "#core/sources/locations.ts";
+import { isTenantId, TENANT_ID_RULE } from "#core/tenants/tenant.ts";
+import { quote, type ViolationCollector } from "#core/violations.ts";
+import { SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
+import { type Source } from "#gen/weir/v1/source_pb.ts";
+import { type SourceSettings } from "#postgres/sources/sources.ts";
+import { checkLabel } from "../tenants/mappers.ts";
+
+const FIELDS = ["description", "scheme", "tenant", "locations"] as const;
+const LOCATION = /^(?:header:[A-Za-z0-9][\w.-]{0,127}|body:(?=.{1,256}$)[^.\p{C}]+(?:\.[^.\p{C}]+)*)$/u;
+
+/** The fields of a Source that a caller sets. */
+export type SourceFields = Pick<Source, (typeof FIELDS)[number]>;
+
+/** Checks a source. The result is meaningful only if no violation was added. */
+export function readSettings(source: SourceFields, violations: ViolationCollector): SourceSettings {
+  const check = (field: string, problem: string | undefined): void => {
+    if (problem !== undefined) violations.add(`source.${field}`, "INVALID_REQUEST", problem);
+  };
+  const { description, tenant } = source;
+  checkLabel(description, "source.description", violations);
+  const scheme = readScheme(source.scheme ?? create(SignatureSchemeSchema), (field, problem) =>
+    check(`scheme.${field}`, problem),
+  );
+  if (tenant !== "" && !isTenantId(tenant))
+    violations.add("source.tenant", "INVALID_TENANT_ID", `Use ${TENANT_ID_RULE}.`);
+  const given = LOCATED_ATTRIBUTES.flatMap((name) => {
+    const location = source.locations?.[name];
+    if (!location) return [];
+    check(`locations.${name}`, checkLocation(location, scheme));
+    return [[name, location] as const];
+  });
+  const locations: AttributeLocations = Object.fromEntries(given);
+  return { description, scheme, locations, tenant: tenant || null };
+}
+
+function checkLocation(location: string, scheme: Scheme): string | undefined {
+  if (scheme.provider !== "custom" && scheme.provider !== "token")
+    return `Weir knows where ${PROVIDERS[scheme.provider].label} has this. Remove it, or choose the custom provider.`;
+  if (!LOCATION.test(location))
+    return 'Use "header:NAME", such as "header:X-Event-Id", or "body:PATH", such as "body:data.id".';
+  const header = headerOf(location)?.toLowerCase();
+  return headersOf(formatOf(scheme)).some((own) => own.toLowerCase() === header)
+    ? "The scheme uses this header, so it is secret or changes with each attempt. Name another."
+    : undefined;
+}
+
+/** Returns `current` with the fields of `changes` that the mask selects (AIP-134). An empty mask selects those that are set. */
+export function applyMask(
+  current: SourceFields,
+  changes: SourceFields,
+  mask: readonly string[],
+  violations: ViolationCollector,
+): SourceFields {
+  for (const path of mask.filter((each) => each !== "*" && !FIELDS.some((field) => field === each)))
+    violations.add(
+      "update_mask",
+      "INVALID_REQUEST",
+      `${quote(path)} cannot be updated. Use ${FIELDS.join(", ")} or *.`,
+    );
+  const selected = FIELDS.filter((field) =>
+    mask.length === 0 ? Boolean(changes[field]) : mask.includes(field) || mask.includes("*"),
+  );
+  return { ...current, ...Object.fromEntries(selected.map((field) => [field, changes[field]])) };
+}

@@ -1,0 +1,171 @@
+import { randomBytes } from "node:crypto";
+import { request as httpRequest } from "node:http";
+import hooks from "@octokit/webhooks-examples" with { type: "json" };
+import { expect, test, vi } from "vitest";
+
+import { Provider } from "#gen/weir/v1/signature_pb.ts";
+import { createProxy } from "../postgres/fixture.ts";
+import { createClients, httpRejectionOf } from "../server/clients.ts";
+import { sql } from "../server/dead-letters/poison.ts";
+import { createTestDatabase } from "../support/database.ts";
+import { WITHOUT_JWT } from "../support/keys.ts";
+import { startWeir, type Weir } from "../support/weir.ts";
+import {
+  createSource,
+  fromGitHub,
+  PATIENT,
+  post,
+  rejectionsOf,
+  SECRET,
+  statusOf,
+  WITH_KEY,
+} from "./inbound.ts";
+
+vi.setConfig({ testTimeout: 180_000 });
+
+interface Hook {
+  readonly name: string;
+  readonly examples: readonly { readonly action?: string }[];
+}
+
+const clientsOf = async (weir: Weir) => createClients(weir.baseUrl, await weir.token());
+const at = ({ baseUrl }: Weir, id: string) => ({ url: `${baseUrl}/v1/inbound/${id}` });
+
+test("each of GitHub's examples, sent twice, is stored once with its type", async () => {
+  await using weir = await startWeir({ workers: true, env: { ...WITH_KEY, WEIR_WORKER_ROLES: "persist" } });
+  const operator = await clientsOf(weir);
+  const source = await createSource(operator, "code");
+  const examples = (hooks as unknown as readonly Hook[]).flatMap(({ name, examples: payloads }) =>
+    payloads.map((payload, n) => ({
+      id: `${name}-${n}`,
+      event: name,
+      payload,
+    })),
+  );
+  expect(examples.length).toBeGreaterThan(300);
+
+  for (const { payload, ...options } of [...examples, ...examples])
+    expect(await statusOf(source, await fromGitHub(JSON.stringify(payload), options))).toBe(200);
+
+  await vi.waitFor(async () => {
+    const duplicates = await sql(
+      weir,
+      "select differs, count(*)::int from events.duplicate group by differs",
+    );
+    expect(duplicates).toEqual([{ differs: false, count: examples.length }]);
+  }, PATIENT);
+  const { events } = await operator.search.searchEvents({
+    filter: 'principal = "sources/code"',
+    pageSize: 500,
+  });
+  expect(events.map(({ cloudEvent }) => `${cloudEvent!.id} ${cloudEvent!.type}`).toSorted()).toEqual(
+    examples
+      .map(({ id, event, payload: { action } }) => `${id} github.${event}${action ? `.${action}` : ""}`)
+      .toSorted(),
+  );
+});
+
+test("the public server accepts a new source and a new secret at once, and saves its rejections when it stops", async () => {
+  await using main = await startWeir({ env: { ...WITH_KEY, WEIR_PUBLIC_URL: "https://hooks.example.com/" } });
+  const env = { ...WITH_KEY, ...WITHOUT_JWT, WEIR_TENANTS_ONLY: "true" };
+  await using open = await startWeir({ databaseUrl: main.databaseUrl, env });
+  const operator = await clientsOf(main);
+
+  const { name, url } = await createSource(operator, "code");
+  expect(url).toBe("https://hooks.example.com/v1/inbound/code");
+  expect(await statusOf(at(open, "code"), await fromGitHub("{}"))).toBe(200);
+  await operator.sources.rotateSourceSecret({ name, secret: "next", overlap: {} });
+  expect(await statusOf(at(open, "code"), await fromGitHub("{}", { secret: "next" }))).toBe(200);
+  expect(await statusOf(at(open, "code"), await fromGitHub("{}", { id: "late" }))).toBe(401);
+
+  await open.server.stop();
+  expect(await rejectionsOf(operator, "code", 1)).toMatchObject([{ deliveryId: "late" }]);
+});
+
+test(
+  "without PostgreSQL, known sources receive, others get 503, and the counts are saved afterwards",
+  { tags: "kafka" },
+  async () => {
+    await using database = await createTestDatabase();
+    await using proxy = await createProxy(database.url);
+    await using weir = await startWeir({ eventLog: "kafka", databaseUrl: proxy.url, env: WITH_KEY });
+    const operator = await clientsOf(weir);
+    const source = await createSource(operator, "code");
+
+    await proxy.cut();
+    const unknown = await post(at(weir, "other"), await fromGitHub("{}"));
+    expect(await httpRejectionOf(unknown)).toMatchObject({ status: 503, reason: "DATABASE_UNAVAILABLE" });
+    expect(await statusOf(source, await fromGitHub("{}"))).toBe(200);
+    expect(await statusOf(source, await fromGitHub("{}", { secret: "wrong", id: "first" }))).toBe(401);
+    await vi.waitFor(() => expect(JSON.stringify(weir.log())).toContain("Cannot save what sources"), PATIENT);
+    expect(await statusOf(source, await fromGitHub("{}", { secret: "wrong", id: "second" }))).toBe(401);
+
+    await proxy.restore();
+    expect(await rejectionsOf(operator, "code", 2)).toMatchObject([
+      { deliveryId: "second" },
+      { deliveryId: "first" },
+    ]);
+    expect((await operator.sources.getSource({ name: source.name })).source!.health!.acceptedCount).toBe(1n);
+  },
+);
+
+test("if the event log hangs, the provider gets 503 long before the server's own deadline", async () => {
+  await using database = await createTestDatabase();
+  await using proxy = await createProxy(database.url);
+  const env = { ...WITH_KEY, WEIR_REQUEST_TIMEOUT: "1h", WEIR_REQUEST_TIMEOUT_MAX: "1h" };
+  await using weir = await startWeir({ eventLog: "postgres", databaseUrl: proxy.url, env });
+  const operator = await clientsOf(weir);
+  const source = await createSource(operator, "code");
+
+  proxy.silence();
+  const response = await post(source, await fromGitHub("{}", { id: "unlucky" }));
+  expect(response.status).toBe(503);
+
+  await proxy.cut();
+  await proxy.restore();
+  expect(await rejectionsOf(operator, "code", 1)).toMatchObject([{ deliveryId: "unlucky", verified: true }]);
+});
+
+test("unfinished requests cannot keep a signed one out, and end when the provider would stop waiting", async () => {
+  const limits = { WEIR_READ_LIMIT: "2MiB", WEIR_MAX_BATCH_SIZE: "1MiB", WEIR_MAX_BODY_MEMORY: "4MiB" };
+  const deadlines = { WEIR_REQUEST_TIMEOUT: "1h", WEIR_REQUEST_TIMEOUT_MAX: "1h" };
+  await using weir = await startWeir({ env: { ...WITH_KEY, ...limits, ...deadlines } });
+  const operator = await clientsOf(weir);
+  const source = await createSource(operator, "code");
+  const { headers } = await fromGitHub("{}", { secret: "wrong" });
+
+  const unfinished = Array.from({ length: 8 }, () => httpRequest(source.url, { method: "POST", headers }));
+  const statuses = unfinished.map(
+    (request) => new Promise((resolve) => request.on("response", resolve).on("error", () => {})),
+  );
+  await Promise.all(
+    unfinished.map((request) => new Promise((sent) => request.write(Buffer.alloc(900_000), sent))),
+  );
+  expect(await statusOf(source, await fromGitHub("x".repeat(900_000)))).toBe(200);
+
+  for (const response of await Promise.all(statuses)) expect(response).toMatchObject({ statusCode: 504 });
+  for (const rejection of await rejectionsOf(operator, "code", 8))
+    expect(rejection).toMatchObject({ reason: "DEADLINE_EXCEEDED", verified: false });
+  for (const request of unfinished) request.destroy();
+});
+
+test("workers re-encrypt a source's secret, and a server without its key answers 503 until it is rotated", async () => {
+  const [next, unrelated] = [randomBytes(32).toString("base64"), randomBytes(32).toString("base64")];
+  await using old = await startWeir({ env: WITH_KEY });
+  const { databaseUrl } = old;
+  const scheme = { provider: Provider.GITHUB };
+  const { name } = await createSource(await clientsOf(old), "code", { scheme });
+  await using rotated = await startWeir({ databaseUrl, env: { WEIR_SECRET_KEYS: next } });
+  const status = async (weir: Weir) => statusOf(at(weir, "code"), await fromGitHub("{}"));
+  expect(await status(rotated)).toBe(503);
+
+  await old.startWorker({
+    WEIR_WORKER_ROLES: "deliver",
+    WEIR_SECRET_KEYS: `${next},${WITH_KEY.WEIR_SECRET_KEYS}`,
+  });
+  await vi.waitFor(async () => expect(await status(rotated)).toBe(200), { timeout: 120_000, interval: 250 });
+
+  await using lost = await startWeir({ databaseUrl, env: { WEIR_SECRET_KEYS: unrelated } });
+  await (await clientsOf(lost)).sources.rotateSourceSecret({ name, secret: SECRET });
+  expect(await status(lost)).toBe(200);
+});
