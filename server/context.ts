@@ -1,5 +1,6 @@
 import { type EventStore } from "#core/store/store.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
+import { createKeyring } from "#destinations/keyring.ts";
 import { type EventLog, type Producer } from "#event-log/log.ts";
 import { openEventLog } from "#event-log/open.ts";
 import { type Topic } from "#event-log/topics.ts";
@@ -11,6 +12,7 @@ import { createPublicTypes, type PublicTypes } from "#postgres/event-types/publi
 import { loadKeys, saveUses } from "#postgres/keys/keys.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { loadSources } from "#postgres/sources/sources.ts";
 import { findOwnLimits } from "#postgres/tenants/tenants.ts";
 import { findTokens } from "#postgres/tenants/tokens.ts";
 import { type Config } from "#runtime/config.ts";
@@ -24,6 +26,7 @@ import { createKeyVerifier, type KeyVerifier } from "./keys/verifier.ts";
 import { openOutboxes, type Outboxes } from "./outbox/outboxes.ts";
 import { createAdminLimiter, type AdminLimiter } from "./rpc/admin-limiter.ts";
 import { createErrorMapper, type ErrorMapper } from "./rpc/error-mapper.ts";
+import { createLoadedSources, type LoadedSources } from "./sources/loaded.ts";
 import { createSharedSemaphore } from "./tenants/shares.ts";
 import { createTokenLookup } from "./tenants/token-lookup.ts";
 import { createTenantTokens, type TenantTokens } from "./tenants/tokens.ts";
@@ -88,6 +91,7 @@ export interface ServerContext extends ServerProcess {
   readonly schemaRunner: SchemaRunner;
   readonly apiKeys: KeyVerifier;
   readonly keyUses: KeyUses;
+  readonly sources: LoadedSources;
   readonly tenantTokens: TenantTokens;
   /** Reads the current limits of a tenant from the admin pool. */
   readonly tenantLimits: (tenant: string, signal?: AbortSignal) => Promise<TenantLimits>;
@@ -162,6 +166,11 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
       log: log.scope("keys"),
     }),
     keyUses,
+    sources: createLoadedSources(
+      () => loadSources(adminDatabase),
+      createKeyring(config.webhooks.secretKeys ?? []),
+      log.scope("sources"),
+    ),
     tenantTokens: createTenantTokens(
       createTokenLookup((hashes) => findTokens(adminDatabase, hashes), log.scope("tokens")),
       config.tenants.limits,

@@ -27,10 +27,10 @@ export function eventSourceOf(id: string): string {
   return `/${sourceName(id)}`;
 }
 
-/** The name of the source whose events have this CloudEvents source, whether or not it exists. */
-export function sourceNameIn(eventSource: string): string | undefined {
+/** The id of the source whose events have this CloudEvents source, whether or not it exists. */
+export function sourceIdIn(eventSource: string): string | undefined {
   const id = eventSource.slice(SOURCE_PREFIX.length + 1);
-  return eventSource === eventSourceOf(id) && isSourceId(id) ? sourceName(id) : undefined;
+  return eventSource === eventSourceOf(id) ? id : undefined;
 }
 
 /** Followed by a source's id, the path to which its provider posts. */

@@ -8,7 +8,7 @@ import { type CloudEvent } from "#core/event.ts";
 import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
 import { partitionKey } from "#core/partition-key.ts";
 import { type Violation } from "#core/reason.ts";
-import { sourceNameIn } from "#core/sources/name.ts";
+import { sourceIdIn, sourceName } from "#core/sources/name.ts";
 import {
   type OutgoingRecord,
   type Producer,
@@ -31,6 +31,8 @@ export interface AdmissionOptions {
   readonly partitions: number;
   /** The topic's record size limit. */
   readonly maxRecordBytes: number;
+  /** Whether a source of inbound webhooks has this id. */
+  readonly hasSource: (id: string) => boolean;
   readonly telemetry: Telemetry;
   /** The clock, in epoch milliseconds. */
   readonly now?: () => number;
@@ -94,6 +96,12 @@ const RETRY_AFTER_MS = 1_000;
 /** Creates the admission. */
 export function createAdmission(options: AdmissionOptions): Admission {
   const { producer, limits, topic, partitions, telemetry, now = Date.now } = options;
+
+  /** Whether the event would make a provider's later request a duplicate. With a time, it has another identity. */
+  const takesIdOfSource = ({ time, source }: CloudEvent, principal: string | undefined): boolean => {
+    const id = time === undefined ? sourceIdIn(source) : undefined;
+    return id !== undefined && principal !== sourceName(id) && options.hasSource(id);
+  };
 
   const check = (decoded: Decoded, principal?: string): readonly Violation[] => {
     if (decoded.ok) {
@@ -206,14 +214,8 @@ const RESERVED_SOURCE: Violation = {
   field: "source",
   reason: "INVALID_ATTRIBUTES",
   description:
-    "Events without a time and with the source /sources/ID are reserved for inbound webhooks. Add a time, or use another source.",
+    "Inbound webhooks have this source, and an event without a time could make one of them a duplicate. Add a time, or use another source.",
 };
-
-/** Whether the event would make a provider's later request a duplicate. With a time, it has another identity. */
-function takesIdOfSource({ time, source }: CloudEvent, principal: string | undefined): boolean {
-  const owner = time === undefined ? sourceNameIn(source) : undefined;
-  return owner !== undefined && owner !== principal;
-}
 
 /** An allowance for Weir's own headers and the record framing. */
 const RECORD_OVERHEAD = 4_096;

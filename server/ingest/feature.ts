@@ -38,13 +38,14 @@ export function ingestFeature(context: ServerContext): FeatureParts {
 
 /** Creates an admission to the server's events topic. */
 export function openAdmission(context: ServerContext, limits: Limits): Admission {
-  const { eventsTopic, telemetry } = context;
+  const { eventsTopic, sources, telemetry } = context;
   return createAdmission({
     producer: traceProducer(context.producer, context.tracer),
     limits,
     topic: eventsTopic.name,
     partitions: eventsTopic.partitions,
     maxRecordBytes: eventsTopic.maxMessageBytes,
+    hasSource: (id) => sources.last?.has(id) ?? false,
     telemetry,
   });
 }

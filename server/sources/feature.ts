@@ -2,23 +2,20 @@ import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { createKeyring } from "#destinations/keyring.ts";
 import { SourceService } from "#gen/weir/v1/source_pb.ts";
 import { saveActivity } from "#postgres/sources/activity.ts";
-import { loadSources } from "#postgres/sources/sources.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { openAdmission } from "../ingest/feature.ts";
 import { requireFeature } from "../rpc/version-gate.ts";
 import { createActivityLog } from "./activity.ts";
 import { createInboundRoute } from "./inbound.ts";
-import { createLoadedSources } from "./loaded.ts";
 import { createSourceService } from "./service.ts";
 
 /** Receives providers' webhooks. A server for tenants only does too. */
 export function sourcesFeature(context: ServerContext): FeatureParts {
-  const { config, adminDatabase: database } = context;
+  const { config, sources, adminDatabase: database } = context;
   const { eventBytes } = config.limits;
   const log = context.log.scope("sources");
   const keyring = createKeyring(config.webhooks.secretKeys ?? []);
-  const sources = createLoadedSources(() => loadSources(database), keyring, log);
   const activity = createActivityLog((bySource) => saveActivity(database, bySource), log);
 
   // Apart from the budget of other requests, which unsigned ones must not use up.

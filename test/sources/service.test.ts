@@ -137,7 +137,7 @@ test("weir doctor says whether WEIR_SECRET_KEYS has the key of every source", as
   ]);
 });
 
-test("a publisher cannot take an id that a source may receive later", async () => {
+test("once a source exists, a publisher cannot take an id that it may receive later", async () => {
   const publish = async (event: object): Promise<Response> =>
     fetch(`${weir.baseUrl}/v1/events`, {
       method: "POST",
@@ -147,6 +147,8 @@ test("a publisher cannot take an id that a source may receive later", async () =
       },
       body: JSON.stringify({ specversion: "1.0", id: "evt_1", type: "stripe.invoice.paid", ...event }),
     });
+  expect((await publish({ source: "/sources/payments" })).status).toBe(200);
+  await createSource(operator, "payments");
   expect(await httpRejectionOf(await publish({ source: "/sources/payments" }))).toMatchObject({
     status: 400,
     violations: [{ field: "source" }],

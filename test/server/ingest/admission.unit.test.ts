@@ -14,6 +14,7 @@ test("the check finds an event that exceeds the topic's limit once it is encoded
     topic: "events",
     partitions: 1,
     maxRecordBytes: 1_000_000,
+    hasSource: () => false,
     telemetry,
   });
   const check = (datacontenttype: string, bytes: number): readonly string[] => {
