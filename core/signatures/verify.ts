@@ -20,6 +20,8 @@ export interface Verification {
   update(chunk: Uint8Array): void;
   /** Call it once, after the last chunk. Returns undefined if the request is verified. */
   finish(): Unverified | undefined;
+  /** After `finish`, the HMAC of what was signed, which a replay shares however it is written. A token has none. */
+  readonly digest?: string | undefined;
 }
 
 /**
@@ -67,11 +69,15 @@ export function createVerifier(format: SignatureFormat, createHmac: CreateHmac):
       if (data.length > 0) for (const hmac of hmacs) hmac.update(data);
     };
     update(fill(before));
+    let expected: readonly string[] = [];
     return {
       update,
+      get digest() {
+        return expected[0];
+      },
       finish() {
         update(fill(after));
-        const expected = hmacs.map((hmac) => hmac.digest(format.encoding));
+        expected = hmacs.map((hmac) => hmac.digest(format.encoding));
         if (!matches(signatures, expected)) return WRONG_SIGNATURE;
         return isTimed ? checkAge(Math.floor(now / 1_000) - Number(timestamp)) : undefined;
       },

@@ -7,11 +7,16 @@ import { type Service } from "#runtime/service.ts";
 export interface ActivityLog extends Service {
   accepted(source: bigint): void;
   answeredHandshake(source: bigint): void;
-  rejected(source: bigint, rejection: Omit<NewRejection, "time">): void;
+  /**
+   * @param digest that of a verified request. If an earlier rejection had it, this one is recorded as not verified, so that
+   * replays of one captured request cannot push out the provider's other requests.
+   */
+  rejected(source: bigint, rejection: Omit<NewRejection, "time">, digest: string | undefined): void;
 }
 
 const SAVE_MS = 2_000;
 const SOURCES_PER_SAVE = 20;
+const MAX_DIGESTS = 10_000;
 /** An unavailable database must not delay the shutdown for longer. */
 const LAST_SAVE_MS = 2_000;
 
@@ -21,6 +26,7 @@ export function createActivityLog(
   log: Logger,
 ): ActivityLog {
   const unsaved = new Map<bigint, Activity>();
+  const digests = new Set<string>();
   let saving = Promise.resolve();
   let isFailing = false;
 
@@ -29,6 +35,13 @@ export function createActivityLog(
     if (activity === undefined)
       unsaved.set(source, (activity = { accepted: 0, rejected: {}, rejections: [] }));
     return activity;
+  }
+
+  function isRepeated(digest: string): boolean {
+    const isKnown = digests.delete(digest);
+    digests.add(digest);
+    if (digests.size > MAX_DIGESTS) digests.delete(digests.values().next().value!);
+    return isKnown;
   }
 
   async function flush(): Promise<void> {
@@ -74,11 +87,12 @@ export function createActivityLog(
     answeredHandshake(source) {
       activityOf(source).lastHandshakeTime = new Date();
     },
-    rejected(source, rejection) {
+    rejected(source, rejection, digest) {
       const { rejected, rejections } = activityOf(source);
       const count = (rejected[rejection.reason] ?? 0) + 1;
       rejected[rejection.reason] = count;
-      rejections.push({ ...rejection, time: new Date() });
+      const isReplay = digest !== undefined && isRepeated(`${source} ${digest}`);
+      rejections.push({ ...rejection, verified: rejection.verified && !isReplay, time: new Date() });
       if (count % KEPT_REJECTIONS.unverified === 0) removeOldest(rejections);
     },
   };

@@ -24,6 +24,13 @@ export interface InboundOptions {
   readonly limits: BufferLimits;
 }
 
+/** A request whose signature is valid. */
+interface Verified {
+  /** The source as it was when it verified the request. */
+  readonly source: LoadedSource;
+  readonly digest: string | undefined;
+}
+
 /** A body that is too large to keep is still verified up to this size, to account for it. GitHub sends up to 25 MB. */
 const MAX_READ_BYTES = 32 * 1024 * 1024;
 /** The rest of the time that a provider waits is left for the network. */
@@ -45,32 +52,33 @@ export function createInboundRoute({
 }: InboundOptions): DocumentedRoute {
   const openBuffer = createBuffers(limits);
 
-  async function find(id: string): Promise<LoadedSource> {
+  async function find(id: string, signal: AbortSignal): Promise<LoadedSource> {
     // A source that is not in the copy may have been created a moment ago, on another server.
     const source = isSourceId(id)
-      ? (sources.last?.get(id) ?? (await sources.reload().catch(cannotLoad)).get(id))
+      ? (sources.last?.get(id) ?? (await abortable(sources.reload(), signal).catch(cannotLoad)).get(id))
       : undefined;
     if (source !== undefined) return source;
     const message = "No source has this URL. It may have been deleted.";
     throw toConnectError({ code: Code.NotFound, reason: "SOURCE_NOT_FOUND", message });
   }
 
-  /** Reads the body into the buffer, and returns the source as it was when it verified the request. */
+  /** Reads the body into the buffer, and throws unless its signature is valid. */
   async function verify(
     source: LoadedSource,
     call: HttpCall,
     header: HeaderOf,
     buffer: BodyBuffer,
-  ): Promise<LoadedSource> {
+  ): Promise<Verified> {
     if (source.verify === undefined) throw toConnectError(KEY_MISSING);
     const verification = source.verify(header);
     if ("reason" in verification) throw unauthenticated(verification);
+    if (!/^(identity)?$/i.test(header("content-encoding") ?? "")) throw toConnectError(COMPRESSED);
     await call.readChunks(MAX_READ_BYTES, (chunk) => {
       verification.update(chunk);
       buffer.add(chunk);
     });
     const problem = verification.finish();
-    if (problem === undefined) return source;
+    if (problem === undefined) return { source, digest: verification.digest };
 
     // The secret may have been rotated a moment ago, on another server, and GitHub would not send the request again.
     if (problem.reason === "SIGNATURE_MISMATCH" && sources.current !== undefined) {
@@ -78,7 +86,7 @@ export function createInboundRoute({
       const again = latest !== source && buffer.isWhole ? latest?.verify?.(header) : undefined;
       if (again !== undefined && !("reason" in again)) {
         again.update(buffer.bytes());
-        if (again.finish() === undefined) return latest!;
+        if (again.finish() === undefined) return { source: latest!, digest: again.digest };
       }
     }
     throw unauthenticated(problem);
@@ -124,19 +132,17 @@ export function createInboundRoute({
     async handle(call) {
       const headers = new Map(call.headers);
       const header: HeaderOf = (name) => headers.get(name.toLowerCase());
-      let source = await find(idIn(call.path));
-      let verified = false;
-      const buffer = openBuffer(source.id);
+      const found = await find(idIn(call.path), call.signal);
+      const buffer = openBuffer(found.id);
+      let verified: Verified | undefined;
       try {
-        source = await verify(source, call, header, buffer).finally(() => buffer.release());
-        verified = true;
-        return await publish(source, header, buffer, call.signal);
+        verified = await verify(found, call, header, buffer).finally(() => buffer.release());
+        return await publish(verified.source, header, buffer, call.signal);
       } catch (error) {
-        const deliveryId = deliveryIdOf(source.inbound, {
-          header,
-          body: verified ? buffer.bytes() : NO_BODY,
-        });
-        activity.rejected(source.key, { ...explain(error), deliveryId, verified });
+        const { key, inbound } = verified?.source ?? found;
+        const deliveryId = deliveryIdOf(inbound, { header, body: verified ? buffer.bytes() : NO_BODY });
+        const rejection = { ...explain(error), deliveryId, verified: verified !== undefined };
+        activity.rejected(key, rejection, verified?.digest);
         throw error;
       }
     },
@@ -157,6 +163,14 @@ const KEY_MISSING: Failure = {
   message:
     "This server cannot decrypt the source's secret. Add the missing key to WEIR_SECRET_KEYS, or rotate the source's secret.",
   retryAfterMs: 60_000,
+};
+
+// Senders differ in whether they sign before or after compressing, and a handler would get the bytes without the header.
+const COMPRESSED: Failure = {
+  code: Code.InvalidArgument,
+  reason: "UNSUPPORTED_MEDIA_TYPE",
+  message:
+    "The request has a Content-Encoding, which sources do not support. Turn off the sender's compression.",
 };
 
 const NO_MEMORY: Failure = {

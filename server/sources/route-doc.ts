@@ -10,7 +10,7 @@ export const inboundDoc: RouteDoc = () => ({
   },
   summary: "Receive a provider's webhook",
   description:
-    "Verifies the request with the source's scheme and secret, and publishes its body as an event. A wrong or missing signature gets 401, a body that is too large 413, and an unknown source 404. If the event log takes longer than the provider waits, the answer is 503.",
+    "Verifies the request with the source's scheme and secret, and publishes its body as an event. A wrong or missing signature gets 401, a body that is too large 413, a compressed one 415, and an unknown source 404. If the event log takes longer than the provider waits, the answer is 503.",
   parameters: [
     { name: "id", in: "path", required: true, description: "The source's id.", schema: { type: "string" } },
   ],

@@ -1,4 +1,5 @@
 import { createHmac, hash } from "node:crypto";
+import { gzipSync } from "node:zlib";
 import { getHmac } from "@shopify/shopify-api/test-helpers";
 import { Paddle } from "@paddle/paddle-node-sdk";
 import { isValidSlackRequest } from "@slack/bolt";
@@ -37,7 +38,7 @@ afterAll(() => weir[Symbol.asyncDispose]());
 const JSON_TYPE = { "content-type": "application/json" };
 const FORM = "application/x-www-form-urlencoded";
 const seconds = (): number => Math.floor(Date.now() / 1_000);
-const hmac = (text: string): string => createHmac("sha256", SECRET).update(text).digest("hex");
+const hmac = (data: string | Uint8Array): string => createHmac("sha256", SECRET).update(data).digest("hex");
 const of = (provider: Provider) => ({ scheme: { provider } });
 
 function fromStripe(body: string, timestamp = seconds()): Sent {
@@ -325,6 +326,37 @@ describe.concurrent("a source", () => {
       rejectedCounts: { SIGNATURE_MISSING: 2n, SIGNATURE_MISMATCH: 1n, TOO_LARGE: 1n },
       lastRejection: rejections[0],
     });
+  });
+
+  test("rejects a compressed body by name, whether it was signed before or after compressing", async ({
+    expect,
+  }) => {
+    const source = await createSource(operator, "compressed");
+    const body = gzipSync("{}");
+    const { headers } = await fromGitHub("{}", { id: "1" });
+    for (const signed of ["{}", body]) {
+      const signature = { "x-hub-signature-256": `sha256=${hmac(signed)}`, "content-encoding": "gzip" };
+      expect(await statusOf(source, { headers: { ...headers, ...signature }, body })).toBe(415);
+    }
+    const rejection = { reason: "UNSUPPORTED_MEDIA_TYPE", deliveryId: "1" };
+    expect(await rejectionsOf(operator, "compressed", 2)).toMatchObject([rejection, rejection]);
+    expect(
+      await statusOf(source, { headers: { ...headers, "content-encoding": "Identity" }, body: "{}" }),
+    ).toBe(200);
+  });
+
+  test("does not take a replay of a rejected request for the provider's, whatever its id", async ({
+    expect,
+  }) => {
+    const source = await createSource(operator, "replayed");
+    const { headers, body } = await fromGitHub("x".repeat(2_000_000), { id: "first" });
+    const inUpperCase = `sha256=${hmac(body).toUpperCase()}`;
+    for (const changed of [{}, { "x-github-delivery": "second", "x-hub-signature-256": inUpperCase }])
+      expect(await statusOf(source, { headers: { ...headers, ...changed }, body })).toBe(413);
+    expect(await rejectionsOf(operator, "replayed", 2)).toMatchObject([
+      { reason: "TOO_LARGE", deliveryId: "second", verified: false },
+      { reason: "TOO_LARGE", deliveryId: "first", verified: true },
+    ]);
   });
 
   test("keeps the rejection of a verified request, however many others follow", async ({ expect }) => {

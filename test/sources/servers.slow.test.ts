@@ -1,9 +1,11 @@
 import { randomBytes } from "node:crypto";
 import { request as httpRequest } from "node:http";
+import { tmpdir } from "node:os";
 import hooks from "@octokit/webhooks-examples" with { type: "json" };
 import { expect, test, vi } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
+import { startCommand } from "../cli/command.ts";
 import { createProxy } from "../postgres/fixture.ts";
 import { createClients, httpRejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
@@ -124,6 +126,15 @@ test("if the event log hangs, the provider gets 503 long before the server's own
   await proxy.cut();
   await proxy.restore();
   expect(await rejectionsOf(operator, "code", 1)).toMatchObject([{ deliveryId: "unlucky", verified: true }]);
+});
+
+test("weir restore lists the sources, which keep receiving during the hold", async () => {
+  await using weir = await startWeir({ env: WITH_KEY });
+  const source = await createSource(await clientsOf(weir), "code");
+  const env = { WEIR_DATABASE_URL: weir.databaseUrl };
+  const { stdout } = await startCommand(["restore"], { cwd: tmpdir(), env }).ended;
+  expect(stdout).toContain("Sources: 1\n    sources/code\n");
+  expect(await statusOf(source, await fromGitHub("{}"))).toBe(200);
 });
 
 test("unfinished requests cannot keep a signed one out, and end when the provider would stop waiting", async () => {

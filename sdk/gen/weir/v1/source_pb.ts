@@ -214,8 +214,8 @@ export type Rejection = Message<"weir.v1.Rejection"> & {
   time?: Timestamp | undefined;
 
   /**
-   * Why, such as SIGNATURE_MISSING, SIGNATURE_MALFORMED, SIGNATURE_MISMATCH, TIME_OUT_OF_WINDOW, TOO_LARGE, BODY_CAPACITY,
-   * DEADLINE_EXCEEDED, PRODUCER_UNAVAILABLE or PUBLISH_OUTCOME_UNKNOWN.
+   * Why, such as SIGNATURE_MISSING, SIGNATURE_MALFORMED, SIGNATURE_MISMATCH, TIME_OUT_OF_WINDOW, TOO_LARGE,
+   * UNSUPPORTED_MEDIA_TYPE, BODY_CAPACITY, DEADLINE_EXCEEDED, PRODUCER_UNAVAILABLE or PUBLISH_OUTCOME_UNKNOWN.
    *
    * @generated from field: string reason = 2;
    */
@@ -237,7 +237,8 @@ export type Rejection = Message<"weir.v1.Rejection"> & {
   likelyCause: string;
 
   /**
-   * Whether its signature was valid, so that it came from the provider.
+   * Whether it is known to come from the provider. False if its signature was wrong or not checked, and also if that was
+   * correct but anyone could have replayed it: its timestamp was too far off, or an earlier rejection had the same signature.
    *
    * @generated from field: bool verified = 5;
    */
@@ -627,7 +628,7 @@ export const ListRejectionsResponseSchema: GenMessage<ListRejectionsResponse> = 
  * signature becomes an event with the source "/sources/{id}" and the principal "sources/{id}". Its payload is the
  * request's body, and it has no time, so a redelivery is never a second event.
  *
- * A change reaches every server within a few seconds. While a server cannot reach PostgreSQL, the sources that it last
+ * A change reaches every server within ten seconds. While a server cannot reach PostgreSQL, the sources that it last
  * loaded keep receiving, for at most a day.
  *
  * @generated from service weir.v1.SourceService
@@ -707,7 +708,7 @@ export const SourceService: GenService<{
     output: typeof RotateSourceSecretResponseSchema;
   },
   /**
-   * Lists a source's latest rejected requests, newest first: up to 1,000 that had a valid signature, and up to 100 others.
+   * Lists a source's latest rejected requests, newest first: up to 1,000 that are verified, and up to 100 others.
    * A rejection appears within a few seconds.
    *
    * Errors: NOT_FOUND (SOURCE_NOT_FOUND).
