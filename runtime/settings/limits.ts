@@ -75,7 +75,7 @@ export const LIMITS: Group<LimitsConfig> = {
       default: "true",
       unit: "true or false",
       description:
-        "Whether ingest rejects an event without a time. If false, such an event stays without one, sorts by its receive time, and is identified by its source and id alone.",
+        "Whether ingest rejects an event without a time. If false, such an event stays without one, sorts by its receive time, and is identified by its source and id alone. Inbound webhooks never have a time, whatever this says.",
     },
     timeAheadMs: {
       name: "WEIR_TIME_AHEAD",

@@ -38,7 +38,7 @@ export const TENANTS: Group<TenantsConfig> = {
       default: "false",
       unit: "true or false",
       description:
-        "Whether the server accepts only tenant tokens and serves only the portal, as one on the public internet should. /metrics then needs WEIR_METRICS_PORT.",
+        "Whether the server accepts only tenant tokens and serves only the portal and the URLs of sources, as one on the public internet should. /metrics then needs WEIR_METRICS_PORT.",
     },
     publicUrl: {
       name: "WEIR_PUBLIC_URL",
@@ -47,7 +47,7 @@ export const TENANTS: Group<TenantsConfig> = {
         .transform((value) => value.replace(/\/+$/, "")),
       unit: "URL",
       description:
-        "Where tenants reach Weir, such as https://events.example.com. Portal links begin with it. Unset: the address that CreateTenantToken was sent to.",
+        "Where tenants and providers reach Weir, such as https://events.example.com. Portal links and the URLs of sources begin with it. Unset: the address that the call for them was sent to.",
     },
     limits: {
       name: "WEIR_TENANT_LIMITS",

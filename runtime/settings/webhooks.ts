@@ -32,7 +32,7 @@ export const WEBHOOKS: Group<WebhooksConfig> = {
       secret: true,
       unit: "list of keys",
       description:
-        "The keys that encrypt webhook secrets and credentials, the same on every server and worker. The first encrypts and all decrypt. Workers re-encrypt with the first within a minute. Unset: webhooks cannot be created.",
+        "The keys that encrypt the secrets and credentials of webhooks and sources, the same on every server and worker. The first encrypts and all decrypt. Workers re-encrypt with the first within a minute. Unset: neither can be created.",
     },
     allowedNetworks: {
       name: "WEIR_WEBHOOK_ALLOWED_NETWORKS",

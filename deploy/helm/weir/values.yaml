@@ -42,8 +42,8 @@ workers:
     requests: { cpu: 500m, memory: 512Mi }
     limits: { memory: 1Gi }
 
-# Servers for the public internet, which accept only tenant tokens and serve only the portal (docs/tenants.md). With at
-# least one replica, they get a Service of their own for your Ingress or Gateway.
+# Servers for the public internet, which accept only tenant tokens and serve only the portal and the URLs of sources
+# (docs/tenants.md). With at least one replica, they get a Service of their own for your Ingress or Gateway.
 portal:
   replicas: 0
   maxUnavailable: 1
