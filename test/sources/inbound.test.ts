@@ -165,7 +165,7 @@ describe.concurrent("a request becomes an event, and with another body is reject
         },
         locations: { id: "header:X-Id", type: "body:type", subject: "body:data.id" },
       },
-      send(body: string) {
+      send: (body: string) => {
         const at = String(seconds());
         const signature = createHmac("sha1", SECRET).update(`${body}$${at}`).digest("base64");
         return { headers: { ...JSON_TYPE, "x-sig": `sha1(${signature})`, "x-time": at, "x-id": "7" }, body };
