@@ -57,7 +57,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "record_event", after: stored("id = shipment-1"), prints: /COMMIT[^]*com\.acme\.order\.shipped/ },
   ],
   "docs/ingest.md": [{ has: "ce-specversion", prints: /"receipt".*reading-7/ }],
-  "docs/sources.md": [{ prints: /v1\/inbound\/builds[^]*v1\/inbound\/alerts/ }],
+  "docs/sources.md": [{ has: "create builds", prints: /v1\/inbound\/builds[^]*v1\/inbound\/alerts/ }],
   "docs/api.md": [
     { has: "-o openapi.json", after: "head -c 100 openapi.json", prints: /"openapi":"3\.1/ },
     { has: "SearchEvents", prints: /"events":.*events\/%2Fshop:order-1/ },
