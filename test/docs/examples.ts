@@ -26,6 +26,7 @@ export function isExample({ language }: Block): boolean {
 }
 
 const SETTINGS = "set -a; . .weir/env; set +a";
+const STRIPE_SECRET = "export STRIPE_WEBHOOK_SECRET=whsec_only_for_this_guide";
 const ORDERS_TABLE = `psql "$DATABASE_URL" -c 'create table if not exists orders (id int primary key, status text, total int)'`;
 const UNPERSISTABLE = `
   psql "$DATABASE_URL" -c "
@@ -138,6 +139,26 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       isEndless: true,
       prints: /com\.acme\.order\.heard/,
     },
+  ],
+  "docs/receiving-webhooks.md": [
+    { has: "create payments", prints: /^URL +http:.*\/v1\/inbound\/payments$/m },
+    {
+      has: "openssl dgst",
+      before: STRIPE_SECRET,
+      after: stored("id = evt_1"),
+      prints: /stripe\.invoice\.paid/,
+    },
+    { has: "weir search", prints: /evt_1[^]*amount_paid/ },
+    ...runBy("test/cli/sources.test.ts", "constructEvent"),
+    { has: "create billing", before: STRIPE_SECRET, prints: /^Filter +principal = "sources\/payments"$/m },
+    {
+      has: "deliveries recover",
+      after: "eventually 'weir deliveries list billing | grep delivered'",
+      prints: /delivered .*stripe\.invoice\.paid|stripe\.invoice\.paid.* delivered/,
+    },
+    { has: "create stripe-live", prints: /weir sources rotate-secret stripe-live/ },
+    { has: "sources rotate-secret", before: STRIPE_SECRET, prints: /The new secret reaches/ },
+    { has: "weir listen", before: STRIPE_SECRET, isEndless: true, prints: /Ready/ },
   ],
   "docs/subscription-files.md": [
     {
