@@ -15,7 +15,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
         "Start PostgreSQL, Kafka, the server and the workers for development, and print a token and the console's URL. " +
           `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 17 with Maven, or Docker; without either, the event log is in PostgreSQL. ${STOPPING}`,
       )
-      .option("--demo", "also generate sample events, subscriptions and dead letters")
+      .option("--demo", "also generate sample events, subscriptions, a source and dead letters")
       .option("--no-kafka", "keep the event log in PostgreSQL, even if Kafka could run")
       .option("--move-log", "first move the event log from PostgreSQL to Kafka")
       .option("--opensearch", "keep events in a local OpenSearch node, which needs Java 21")

@@ -1,9 +1,11 @@
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { type AddressInfo } from "node:net";
 
 import { causeDeadLetters } from "./dead-letters.ts";
 import { EVENT_TYPES } from "./event-types.ts";
+import { sendStripeEvents } from "./stripe.ts";
 
 // `npm start -- --demo` runs this beside `weir generate`, so that every page of the console has something to show.
 
@@ -44,6 +46,19 @@ async function subscribe(id: string, subscription: object, parent = ""): Promise
       subscription: { ...subscription, name: `${parent && `${parent}/`}subscriptions/${id}` },
     });
   if (!response.ok) throw new Error(`The subscription ${id} could not be set up: ${await response.text()}`);
+}
+
+/** The secret is new with every start, so a source from an earlier start is rotated. */
+async function createStripeSource(id: string, secret: string): Promise<void> {
+  const source = { description: "Demo: webhooks from Stripe", scheme: { provider: "PROVIDER_STRIPE" } };
+  let response = await call("SourceService/CreateSource", { sourceId: id, source, secret });
+  if (response.status === 409)
+    response = await call("SourceService/RotateSourceSecret", {
+      name: `sources/${id}`,
+      secret,
+      overlap: "0s",
+    });
+  if (!response.ok) throw new Error(`The source ${id} could not be set up: ${await response.text()}`);
 }
 
 for (const [type, { schema, example, ...rest }] of Object.entries(EVENT_TYPES)) {
@@ -108,3 +123,6 @@ await subscribe(
   "tenants/initech",
 );
 await causeDeadLetters();
+const stripeSecret = `whsec_${randomUUID()}`;
+await createStripeSource("demo-payments", stripeSecret);
+await sendStripeEvents(`${baseUrl}/v1/inbound/demo-payments`, stripeSecret);

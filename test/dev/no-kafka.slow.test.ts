@@ -68,6 +68,7 @@ test(
     await expect
       .poll(() => weir("status"))
       .toMatch(/^event log +ok +available, in PostgreSQL.*^dead letters +problem +3 /ms);
+    await expect.poll(() => weir("sources")).toMatch(/^demo-payments +stripe +3 +1 /m);
     expect(await stop()).toBe(0);
   },
 );
