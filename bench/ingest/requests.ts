@@ -1,3 +1,5 @@
+import { createHmac } from "node:crypto";
+
 import { create, toBinary } from "@bufbuild/protobuf";
 
 import { type CloudEvent, CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
@@ -28,7 +30,7 @@ export function sampleEvents(count: number): CloudEvent[] {
 /** The parts of an HTTP request. */
 export interface RequestParts {
   readonly path: string;
-  readonly token: string;
+  readonly token?: string;
   readonly contentType: string;
   readonly body: Uint8Array;
   /** More header lines. */
@@ -40,7 +42,7 @@ export function requestBytes({ path, token, contentType, body, headers = [] }: R
   const lines = [
     `POST ${path} HTTP/1.1`,
     "host: 127.0.0.1",
-    `authorization: Bearer ${token}`,
+    ...(token === undefined ? [] : [`authorization: Bearer ${token}`]),
     `content-type: ${contentType}`,
     `content-length: ${body.byteLength}`,
     ...headers,
@@ -72,8 +74,7 @@ export function batchRequest(token: string, count: number): string {
   });
 }
 
-/** An HTTP binding request in structured mode, as JSON. */
-export function jsonRequest(token: string): string {
+function jsonBody(): Buffer {
   const [event] = sampleEvents(1);
   const data = event!.data.case === "textData" ? event!.data.value : "null";
   const { id, source, type } = event!;
@@ -85,12 +86,37 @@ export function jsonRequest(token: string): string {
     time: new Date().toISOString(),
     datacontenttype: "application/json",
   };
-  const text = `${JSON.stringify(attributes).slice(0, -1)},"data":${data}}`;
+  return Buffer.from(`${JSON.stringify(attributes).slice(0, -1)},"data":${data}}`);
+}
+
+/** An HTTP binding request in structured mode, as JSON. */
+export function jsonRequest(token: string): string {
   return requestBytes({
     path: "/v1/events",
     token,
     contentType: "application/cloudevents+json",
-    body: Buffer.from(text),
+    body: jsonBody(),
+  });
+}
+
+/** A request from Stripe to a source, with a body of the same size as {@link jsonRequest}'s. Its signature lasts five minutes. */
+export function stripeRequest(sourceId: string, secret: string): string {
+  const seconds = Math.floor(Date.now() / 1000);
+  const event = (padding: string): string =>
+    JSON.stringify({
+      id: "evt_bench_00000000",
+      object: "event",
+      type: "invoice.paid",
+      created: seconds,
+      data: { object: { id: "in_bench_00000000", currency: "eur", total: 4_999, description: padding } },
+    });
+  const body = event("x".repeat(jsonBody().byteLength - event("").length));
+  const signature = createHmac("sha256", secret).update(`${seconds}.${body}`).digest("hex");
+  return requestBytes({
+    path: `/v1/inbound/${sourceId}`,
+    contentType: "application/json; charset=utf-8",
+    body: Buffer.from(body),
+    headers: [`stripe-signature: t=${seconds},v1=${signature}`],
   });
 }
 

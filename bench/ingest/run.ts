@@ -1,6 +1,8 @@
+import { randomBytes } from "node:crypto";
 import { parseArgs } from "node:util";
 
 import { freePort } from "../../dev/process/ports.ts";
+import { createWeirAdminClient, Provider } from "../../sdk/admin.ts";
 import { createTestDatabase } from "../../test/support/database.ts";
 import { createApiKey } from "../../test/support/keys.ts";
 import { startDurablePostgres } from "../../test/support/local-services.ts";
@@ -8,11 +10,12 @@ import { runClient } from "../support/child-task.ts";
 // Import only the types, because this file is a program.
 import type { LoadOptions, LoadReport } from "./load-task.ts";
 import { describeLoad, describeRatio, describeSpread, printRow } from "../support/report.ts";
-import { batchRequest, jsonRequest, protobufRequest, unaryRequest } from "./requests.ts";
+import { batchRequest, jsonRequest, protobufRequest, stripeRequest, unaryRequest } from "./requests.ts";
+import { alternate, ratiosOf } from "../support/rounds.ts";
 import { spreadOf, spreadOfAll } from "../support/statistics.ts";
 import { type BenchBroker, type BenchServer, openBroker, startServer, untilReady } from "../support/weir.ts";
 
-// `npm run bench -- ingest`: the rate, latency and cost of ingest, on servers that have no PostgreSQL unless they need keys.
+// `npm run bench -- ingest`: the rate, latency and cost of ingest, on servers that have no PostgreSQL unless they need keys or sources.
 
 const CONNECTIONS = 32;
 const BATCH = 256;
@@ -58,6 +61,7 @@ const ROWS: Readonly<Record<string, (broker: BenchBroker, plan: Plan) => Promise
   connect: (broker, plan) => measureSingles(broker, plan, "Connect unary, protobuf", unaryRequest),
   "fast-path": compareFastPath,
   "api-key": compareTokens,
+  source: compareSource,
   batch: measureBatches,
   processes: compareProcesses,
   memory: measureMemory,
@@ -118,16 +122,48 @@ async function compareTokens(broker: BenchBroker, plan: Plan): Promise<void> {
         ? { key: await measure(key), jwt: await measure(weir.token) }
         : { jwt: await measure(weir.token), key: await measure(key) },
     );
-  const describe = (loads: readonly Load[]): string =>
-    `${describeSpread(spreadOf(loads.map(({ perSecond }) => perSecond)))} events/s, ${describeCpu(loads.map(({ microsEach }) => microsEach))}`;
   const ratio = spreadOf(rounds.map((each) => each.key.perSecond / each.jwt.perSecond));
   printRow({
     what: "CreateEvent with an API key; baseline: the same server with a JWT",
-    measured: describe(rounds.map((each) => each.key)),
-    baseline: describe(rounds.map((each) => each.jwt)),
+    measured: describeLoads(rounds.map((each) => each.key)),
+    baseline: describeLoads(rounds.map((each) => each.jwt)),
     ratio: describeRatio(ratio),
     target: "≥ 95 %",
     isMet: ratio.median >= 0.95,
+  });
+}
+
+/** Stripe's requests cost a source the most: an HMAC, a timestamp, and parsing the body for its id, type and subject. */
+async function compareSource(broker: BenchBroker, plan: Plan): Promise<void> {
+  await using postgres = await startDurablePostgres();
+  await using database = await createTestDatabase(postgres.url);
+  const token = await createApiKey({ databaseUrl: database.url });
+  await using weir = await startServer(broker, {
+    WEIR_DATABASE_URL: database.url,
+    WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+  });
+  await untilReady(weir.port, "weir.v1.SourceService");
+  const secret = `whsec_${randomBytes(24).toString("hex")}`;
+  const { sources } = createWeirAdminClient({ baseUrl: `http://127.0.0.1:${weir.port}`, token });
+  await sources.createSource({
+    sourceId: "bench",
+    source: { scheme: { provider: Provider.STRIPE } },
+    secret,
+  });
+  const measure = (request: string): Promise<Load> => load(weir, { request, connections: CONNECTIONS }, plan);
+  const { source, binding } = await alternate(plan.rounds, {
+    source: () => measure(stripeRequest("bench", secret)),
+    binding: () => measure(jsonRequest(weir.token)),
+  });
+  const rates = (loads: readonly Load[]): number[] => loads.map(({ perSecond }) => perSecond);
+  const ratio = ratiosOf(rates(source), rates(binding));
+  printRow({
+    what: "A Stripe source; baseline: the same server with single CloudEvents of the same size, in JSON",
+    measured: describeLoads(source),
+    baseline: describeLoads(binding),
+    ratio: describeRatio(ratio),
+    target: "≥ 80 %",
+    isMet: ratio.median >= 0.8,
   });
 }
 
@@ -145,6 +181,11 @@ async function load(
   const { result, watchedCpu } = await runClient<LoadReport>("ingest/load-task.ts", whole, [pid]);
   const requests = result.perSecond * seconds;
   return { ...result, microsEach: watchedCpu === undefined ? undefined : (watchedCpu * 1e6) / requests };
+}
+
+function describeLoads(loads: readonly Load[]): string {
+  const rate = describeSpread(spreadOf(loads.map(({ perSecond }) => perSecond)));
+  return `${rate} events/s, ${describeCpu(loads.map(({ microsEach }) => microsEach))}`;
 }
 
 function describeCpu(micros: readonly (number | undefined)[]): string {
