@@ -1,4 +1,5 @@
 import { Provider, type Rejection, type Source } from "../../sdk/admin.ts";
+import { hasLocalUrl } from "../../sdk/sources/hints.ts";
 import { fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeScheme } from "../signatures/scheme-options.ts";
@@ -63,10 +64,9 @@ export function describeRejections(rejections: readonly Rejection[]): string {
 }
 
 /** What to do with a new source. */
-export function describeNextSteps({ name, url }: Source, hasSecret: boolean): string {
-  const id = sourceId(name);
-  const isLocal = /^(localhost|127\.[\d.]+|\[::1\])$/.test(URL.parse(url)?.hostname ?? "");
-  const reach = isLocal
+export function describeNextSteps(source: Source, hasSecret: boolean): string {
+  const id = sourceId(source.name);
+  const reach = hasLocalUrl(source)
     ? " A provider cannot reach this host, so put a tunnel's or a proxy's in its place."
     : "";
   const steps = [

@@ -5,17 +5,19 @@ import {
   type Outbox,
   type Problem,
   RelayState,
+  type Source,
 } from "../../sdk/admin.ts";
 import { type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
+import { onlyRejects } from "../../sdk/sources/hints.ts";
 import { excerpt, nameOf } from "../command/layout.ts";
 import { toDate } from "../command/time.ts";
 import { formatBytes, formatCount, plural } from "../output/progress.ts";
 import { backlogOf, failedOf, problemsOf } from "../subscriptions/format.ts";
 
-/** The state of one part of Weir. "skipped" means that the token may not read it. */
+/** The state of one part of Weir. A "note" is worth reading but is no failure. "skipped" means that the token may not read it. */
 export interface Check {
   readonly name: string;
-  readonly status: "ok" | "problem" | "skipped";
+  readonly status: "ok" | "note" | "problem" | "skipped";
   readonly detail: string;
   /** The values in `detail`, for programs. */
   readonly figures?: object;
@@ -144,6 +146,21 @@ export function checkOutboxes(outboxes: readonly Outbox[]): Check[] {
     const detail = `${relay}, pending: ${formatCount(Number(pending))}, poisoned: ${formatCount(Number(poisoned))}`;
     return check(name, relayState === RelayState.RUNNING && poisoned === 0n, detail);
   });
+}
+
+/** Notes each source that only rejects, and counts the others. Anyone can cause a rejection, so none is a problem. */
+export function checkSources(sources: readonly Source[]): Check[] {
+  const notes = sources.flatMap((source): Check[] => {
+    if (!onlyRejects(source)) return [];
+    const { name, health } = source;
+    const { reason = "", likelyCause = "" } = health?.lastRejection ?? {};
+    const detail = `only rejects requests, the latest for ${reason}. ${likelyCause} To see them, run: weir sources rejections ${name}`;
+    return [{ name, status: "note", detail }];
+  });
+  const others = sources.length - notes.length;
+  if (others === 0) return notes;
+  const name = notes.length === 0 ? "sources" : "other sources";
+  return [...notes, check(name, true, `${formatCount(others)} without problems`)];
 }
 
 function check(name: string, isOk: boolean, detail: string): Check {

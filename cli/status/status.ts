@@ -1,3 +1,4 @@
+import { type WeirAdminClient } from "../../sdk/admin.ts";
 import { type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -5,6 +6,7 @@ import { connect, type ConnectionOptions, isTenant } from "../command/connection
 import { Code, hasCode, networkErrorMessage } from "../command/failure.ts";
 import { jsonLine } from "../command/json.ts";
 import { table } from "../command/layout.ts";
+import { readPages } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { openOutput } from "../output/output.ts";
 import { listSubscriptions } from "../subscriptions/list.ts";
@@ -15,6 +17,7 @@ import {
   checkOutboxes,
   checkProgress,
   checkServer,
+  checkSources,
   checkStorage,
   checkSubscriptions,
   type Readiness,
@@ -30,10 +33,10 @@ const TIMEOUT_MS = 10_000;
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Check the server, its dependencies, whether work has stopped, storage, consumer groups, dead letters, outboxes and subscriptions. Parts that the token may not read are skipped.",
+      "Check the server, its dependencies, whether work has stopped, storage, consumer groups, dead letters, outboxes, subscriptions and sources. Parts that the token may not read are skipped.",
     )
     .option("--json", "print the checks as JSON")
-    .connectionOptions("the scopes admin.read and subscriptions.read")
+    .connectionOptions("the scopes admin.read, subscriptions.read and sources.read")
     .exitCodes({
       0: "no problem was found",
       1: "something needs attention",
@@ -66,6 +69,7 @@ async function status(options: Options): Promise<number> {
     admin.deadLetters.getDeadLetterDepth({}).then(checkDeadLetters, failedCheck("dead letters")),
     admin.outboxes.listOutboxes({}).then(({ outboxes }) => checkOutboxes(outboxes), failedCheck("outboxes")),
     readSubscriptions(client).catch(failedCheck("subscriptions")),
+    readSources(admin).catch(failedCheck("sources")),
   ]);
   const others = parts.flat();
   // Both can report a read-only database.
@@ -86,6 +90,14 @@ async function readSubscriptions(client: WeirDeliveryClient): Promise<Check[]> {
       ? first.subscriptions
       : (await listSubscriptions(client, { failing: true })).items;
   return checkSubscriptions(relevant, first.totalSize);
+}
+
+async function readSources(admin: WeirAdminClient): Promise<Check[]> {
+  const { items } = await readPages(Infinity, async (page) => {
+    const { sources, nextPageToken } = await admin.sources.listSources(page);
+    return [sources, nextPageToken];
+  });
+  return checkSources(items);
 }
 
 async function readReadiness(url: string): Promise<Readiness> {

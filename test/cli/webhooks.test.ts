@@ -296,11 +296,12 @@ describe("weir publish, get, search and status", () => {
       "status --json --token",
       await fixture.weir.token({ scope: "events.read" }),
     );
-    expect((JSON.parse(stdout) as { checks: unknown[] }).checks.slice(-4)).toMatchObject([
+    expect((JSON.parse(stdout) as { checks: unknown[] }).checks.slice(-5)).toMatchObject([
       { name: "consumers", status: "skipped" },
       { name: "dead letters", status: "skipped" },
       { name: "outboxes", status: "skipped" },
       { name: "subscriptions", status: "skipped" },
+      { name: "sources", status: "skipped" },
     ]);
     expect(await weir("status --token invalid")).toMatchObject({ code: 3 });
   });
