@@ -6,6 +6,7 @@ import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { ErasureService } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
+import { SourceService } from "#gen/weir/v1/source_pb.ts";
 import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { transport } from "../api/client.ts";
@@ -18,6 +19,7 @@ export const api = {
   deliveries: createClient(DeliveryService, transport),
   erasures: createClient(ErasureService, transport),
   outboxes: createClient(OutboxAdminService, transport),
+  sources: createClient(SourceService, transport),
   subscriptions: createClient(SubscriptionService, transport),
   tenants: createClient(TenantService, transport),
 };

@@ -13,6 +13,7 @@ import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { useHealth, useStoppedWork } from "./health.ts";
 import { Attention, LatestErrors, TopValues, TrafficChart } from "./panels.tsx";
+import { SourceNotes } from "./source-notes.tsx";
 import { Storage } from "./storage.tsx";
 import { ERRORS, RANGES, type Traffic, useTraffic } from "./traffic.ts";
 
@@ -59,6 +60,7 @@ export default function OverviewPage() {
         ))}
       </div>
       {problems.length > 0 && <Attention problems={problems} />}
+      <SourceNotes />
       {!isNew && query.data?.caveat !== undefined && <Notice>{query.data.caveat}</Notice>}
       {isNew && (
         <Panel>

@@ -4,6 +4,7 @@ import {
   Eraser,
   Gauge,
   History,
+  Import,
   Inbox,
   KeyRound,
   Layers,
@@ -67,6 +68,12 @@ export const ROUTES: readonly PageRoute[] = [
     page: lazy(() => import("../consumers/page.tsx")),
     scope: "admin.read",
     link: { label: "Consumers", icon: Layers, group: "Operate" },
+  },
+  {
+    path: "/sources",
+    page: lazy(() => import("../sources/page.tsx")),
+    scope: "sources.read",
+    link: { label: "Sources", icon: Import, group: "Operate" },
   },
   {
     path: "/subscriptions",

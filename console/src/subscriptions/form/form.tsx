@@ -17,6 +17,7 @@ import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { type Kind, KINDS } from "../destinations/kinds.ts";
 import { type Draft, draftOf, type FieldsProps } from "./draft.ts";
+import { DroppedSource } from "./dropped-source.tsx";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";
 import { UnknownTypes } from "./unknown-types.tsx";
@@ -91,7 +92,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
       />
       <div className="admin-split">
         <form id={formId} className="stack" onSubmit={onSubmit}>
-          <EventFields {...fields} isForTenant={tenant !== undefined} />
+          <EventFields {...fields} storedFilter={original?.filter ?? ""} isForTenant={tenant !== undefined} />
           <Panel
             title={original ? `${label} destination` : "Destination"}
             actions={
@@ -122,8 +123,9 @@ function EventFields({
   isNew,
   change,
   errorAt,
+  storedFilter,
   isForTenant,
-}: FieldsProps & { readonly isForTenant: boolean }) {
+}: FieldsProps & { readonly storedFilter: string; readonly isForTenant: boolean }) {
   const filterError = errorAt("filter");
   return (
     <Panel title="Subscription">
@@ -151,6 +153,7 @@ function EventFields({
         <p className={filterError === undefined ? "muted" : "text-danger"}>
           {filterError ?? "Applies to events stored from now on. An empty filter matches every event."}
         </p>
+        <DroppedSource stored={storedFilter} filter={draft.filter} />
         <UnknownTypes filter={draft.filter} isForTenant={isForTenant} />
       </div>
     </Panel>

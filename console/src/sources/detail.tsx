@@ -1,0 +1,112 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { LoaderCircle } from "lucide-react";
+import { useState } from "react";
+
+import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
+import { hasLocalUrl, onlyRejects } from "#sdk/sources/hints.ts";
+import { LIVE } from "../admin/clients.ts";
+import { DetailPage } from "../admin/navigation.tsx";
+import { idOf } from "../admin/values.tsx";
+import { useMissingScope } from "../auth/session.ts";
+import { plural } from "../lib/format.ts";
+import { Button } from "../ui/button.tsx";
+import { CodeBlock, Details } from "../ui/details.tsx";
+import { Notice } from "../ui/feedback.tsx";
+import { Loaded, Panel } from "../ui/panel.tsx";
+import { Time } from "../ui/time.tsx";
+import { SourceActions } from "./actions.tsx";
+import { LatestEvents } from "./events.tsx";
+import { RejectionCounts, Rejections } from "./rejections.tsx";
+import { RotateDialog } from "./secret.tsx";
+import { providerLabel, StatusBadge } from "./status.tsx";
+
+/** One source: its URL, and what it accepts and rejects, as that happens. */
+export function SourceDetail({ name }: { readonly name: string }) {
+  const query = useQuery(SourceService.method.getSource, { name }, LIVE);
+  const current = query.data?.source;
+  return (
+    <DetailPage
+      title={idOf(name)}
+      parent={{ label: "Sources", href: "/sources" }}
+      status={current && <StatusBadge source={current} />}
+      description={current?.description}
+      actions={current && <SourceActions source={current} />}
+    >
+      <Loaded query={query}>
+        {({ source }) =>
+          source && (
+            <>
+              {onlyRejects(source) && <OnlyRejects source={source} />}
+              <div className="admin-split" data-stretch>
+                <Endpoint source={source} />
+                <RejectionCounts counts={source.health?.rejectedCounts ?? {}} />
+              </div>
+              <LatestEvents name={name} />
+              {source.health?.lastRejection && <Rejections parent={name} />}
+            </>
+          )
+        }
+      </Loaded>
+    </DetailPage>
+  );
+}
+
+function OnlyRejects({ source: { name, health } }: { readonly source: Source }) {
+  const [isRotating, setRotating] = useState(false);
+  const cannotPublish = useMissingScope("events.write");
+  const action = health?.lastRejection?.reason === "SIGNATURE_MISMATCH" && (
+    <Button
+      size="small"
+      scope="sources.write"
+      disabledReason={cannotPublish}
+      onClick={() => setRotating(true)}
+    >
+      Correct the secret…
+    </Button>
+  );
+  return (
+    <>
+      <Notice tone="warning" action={action}>
+        <strong>This source only rejects requests.</strong> {health?.lastRejection?.likelyCause}
+      </Notice>
+      {isRotating && <RotateDialog name={name} onClose={() => setRotating(false)} />}
+    </>
+  );
+}
+
+function Endpoint({ source }: { readonly source: Source }) {
+  const { url, tenant, health, oldSecretExpireTime } = source;
+  const accepted = health?.lastAcceptTime ? (
+    <>
+      {plural(health.acceptedCount, "request")}, the latest <Time value={health.lastAcceptTime} relative />
+    </>
+  ) : (
+    <span className="row">
+      <LoaderCircle className="spin" /> Waiting for the first request with a valid signature
+    </span>
+  );
+  return (
+    <Panel title="URL" description="Give it to the provider.">
+      <div className="stack">
+        <CodeBlock label="URL of the source" text={url} />
+        {hasLocalUrl(source) && (
+          <p className="muted">
+            A provider cannot reach this host, so put a tunnel's or a proxy's in its place.
+          </p>
+        )}
+        <Details
+          items={[
+            ["Provider", providerLabel(source)],
+            ["Tenant", tenant],
+            ["Accepted", accepted],
+            [
+              "Handshake answered",
+              health?.lastHandshakeTime && <Time value={health.lastHandshakeTime} relative />,
+            ],
+            ["Old secret expires", oldSecretExpireTime && <Time value={oldSecretExpireTime} relative />],
+          ]}
+        />
+      </div>
+    </Panel>
+  );
+}

@@ -1,0 +1,196 @@
+import { useState } from "react";
+import { useLocation } from "wouter";
+
+import { PROVIDER_NAMES } from "#core/signatures/providers.ts";
+import { type SchemeMessage } from "#core/signatures/scheme.ts";
+import { Provider, type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
+import { type Source } from "#gen/weir/v1/source_pb.ts";
+import { api } from "../admin/clients.ts";
+import { idOf } from "../admin/values.tsx";
+import { useMissingScope } from "../auth/session.ts";
+import { href } from "../lib/url-state.ts";
+import {
+  NO_SCHEME,
+  providerOptions,
+  SchemeFields,
+  schemeToSend,
+} from "../subscriptions/destinations/scheme-fields.tsx";
+import { Notice } from "../ui/feedback.tsx";
+import { Select, TextField } from "../ui/fields.tsx";
+import { FormDialog } from "../ui/form-dialog.tsx";
+import { toast } from "../ui/toast.tsx";
+import { SecretField } from "./secret.tsx";
+
+const PROVIDER_OPTIONS = [
+  { value: String(Provider.UNSPECIFIED), label: "Choose…" },
+  ...providerOptions(PROVIDER_NAMES),
+];
+
+const LOCATIONS = [
+  { key: "id", label: "Event ID", placeholder: "header:X-Event-Id", hint: "Default: a hash of the body" },
+  { key: "type", label: "Event type", placeholder: "body:type", hint: "Default: unknown" },
+  { key: "subject", label: "Event subject", placeholder: "body:data.id", hint: "Default: none" },
+] as const;
+
+/** A source as it is typed into the form. */
+interface Draft {
+  readonly description: string;
+  readonly tenant: string;
+  readonly scheme: SchemeMessage;
+  readonly locations: Readonly<Record<"id" | "type" | "subject", string>>;
+}
+
+function draftOf(source?: Source): Draft {
+  const { description = "", tenant = "", scheme = NO_SCHEME } = source ?? {};
+  return { description, tenant, scheme, locations: source?.locations ?? { id: "", type: "", subject: "" } };
+}
+
+function hasLocations({ provider }: SchemeMessage): boolean {
+  return provider === Provider.CUSTOM || provider === Provider.TOKEN;
+}
+
+function readDraft({ description, tenant, scheme, locations }: Draft) {
+  const trimmed = { id: locations.id.trim(), type: locations.type.trim(), subject: locations.subject.trim() };
+  return {
+    description,
+    tenant: tenant.trim(),
+    scheme: schemeToSend(scheme) as SignatureScheme,
+    ...(hasLocations(scheme) && { locations: trimmed }),
+  };
+}
+
+/** Creates a source, and opens its page. */
+export function CreateDialog({ onClose }: { readonly onClose: () => void }) {
+  const [id, setId] = useState("");
+  const [secret, setSecret] = useState("");
+  const [draft, setDraft] = useState(draftOf());
+  const [, navigate] = useLocation();
+  const { scheme } = draft;
+  return (
+    <FormDialog
+      title="New source"
+      description="You get a URL to give to the provider."
+      action="Create source"
+      values={[id, secret, draft]}
+      disabled={id === "" || scheme.provider === Provider.UNSPECIFIED || secret.trim() === ""}
+      run={() => api.sources.createSource({ sourceId: id, source: readDraft(draft), secret: secret.trim() })}
+      onSuccess={({ source }) => navigate(href("/sources", { name: source?.name }))}
+      onClose={onClose}
+    >
+      <div className="field-row">
+        <TextField
+          mono
+          label="ID"
+          placeholder="payments"
+          hint="Lower-case letters, digits and hyphens"
+          value={id}
+          onChange={setId}
+        />
+        <Select
+          label="Provider"
+          options={PROVIDER_OPTIONS}
+          value={String(scheme.provider)}
+          onChange={(provider) => setDraft({ ...draft, scheme: { ...scheme, provider: Number(provider) } })}
+        />
+      </div>
+      <SecretField
+        label="Secret"
+        hint="The provider's signing secret or token. If the provider wants the URL first, as Stripe does, generate one now and rotate it later."
+        value={secret}
+        onChange={setSecret}
+      />
+      <EventFields draft={draft} onChange={setDraft} />
+      <DescriptionField draft={draft} onChange={setDraft} />
+    </FormDialog>
+  );
+}
+
+/** Changes a source. Without the scope events.write, only its description. */
+export function EditDialog({ source, onClose }: { readonly source: Source; readonly onClose: () => void }) {
+  // The form keeps the version that it opened with, so that its etag detects a concurrent change.
+  const [{ name, etag }] = useState(source);
+  const [draft, setDraft] = useState(draftOf(source));
+  const cannotPublish = useMissingScope("events.write");
+  return (
+    <FormDialog
+      title={`Edit ${idOf(name)}`}
+      description="Changes apply to new requests within a few seconds."
+      action="Save changes"
+      values={draft}
+      run={() =>
+        api.sources.updateSource({
+          source: { ...readDraft(draft), name, etag },
+          updateMask: { paths: [cannotPublish === undefined ? "*" : "description"] },
+        })
+      }
+      onSuccess={() => {
+        toast("Source saved.");
+        onClose();
+      }}
+      onClose={onClose}
+    >
+      <DescriptionField draft={draft} onChange={setDraft} />
+      {cannotPublish === undefined ? (
+        <EventFields draft={draft} onChange={setDraft} />
+      ) : (
+        <Notice>{cannotPublish} You can change only the description.</Notice>
+      )}
+    </FormDialog>
+  );
+}
+
+interface FieldsProps {
+  readonly draft: Draft;
+  readonly onChange: (draft: Draft) => void;
+}
+
+function DescriptionField({ draft, onChange }: FieldsProps) {
+  return (
+    <TextField
+      label="Description"
+      placeholder="Optional"
+      value={draft.description}
+      onChange={(description) => onChange({ ...draft, description })}
+    />
+  );
+}
+
+/** The settings that decide which requests become which events. */
+function EventFields({ draft, onChange }: FieldsProps) {
+  const { tenant, scheme, locations } = draft;
+  return (
+    <>
+      <SchemeFields
+        scheme={scheme}
+        onChange={(changed) => onChange({ ...draft, scheme: changed })}
+        errorAt={() => undefined}
+      />
+      {hasLocations(scheme) && (
+        <>
+          <p className="muted">
+            Say where a request has each attribute, as <code>header:NAME</code> or <code>body:PATH</code>.
+          </p>
+          <div className="field-row">
+            {LOCATIONS.map(({ key, ...field }) => (
+              <TextField
+                key={key}
+                mono
+                {...field}
+                value={locations[key]}
+                onChange={(text) => onChange({ ...draft, locations: { ...locations, [key]: text } })}
+              />
+            ))}
+          </div>
+        </>
+      )}
+      <TextField
+        mono
+        label="Tenant"
+        placeholder="Optional"
+        hint="The tenant of every event from this source"
+        value={tenant}
+        onChange={(text) => onChange({ ...draft, tenant: text })}
+      />
+    </>
+  );
+}

@@ -1,0 +1,86 @@
+import { useState } from "react";
+import { useLocation } from "wouter";
+
+import { type Source } from "#gen/weir/v1/source_pb.ts";
+import { forwardingOf, restrictToSource } from "#sdk/sources/forwarding.ts";
+import { api } from "../admin/clients.ts";
+import { idOf } from "../admin/values.tsx";
+import { problemsOf } from "../filter/conditions.ts";
+import { href } from "../lib/url-state.ts";
+import { TextField } from "../ui/fields.tsx";
+import { FormDialog } from "../ui/form-dialog.tsx";
+import { toast } from "../ui/toast.tsx";
+
+/** Creates a subscription that sends a source's events to a handler as its provider would, and opens its page. */
+export function ForwardDialog({
+  source,
+  onClose,
+}: {
+  readonly source: Source;
+  readonly onClose: () => void;
+}) {
+  const [id, setId] = useState(idOf(source.name));
+  const [url, setUrl] = useState("");
+  const [handlerSecret, setHandlerSecret] = useState("");
+  const [filter, setFilter] = useState("");
+  const [, navigate] = useLocation();
+  const [problem] = problemsOf(filter);
+  const create = () => {
+    const { secret, webhook } = forwardingOf(source, handlerSecret.trim());
+    return api.subscriptions.createSubscription({
+      subscriptionId: id,
+      subscription: {
+        filter: restrictToSource(filter.trim(), source.name),
+        destination: { case: "webhook", value: { ...webhook, url: url.trim() } },
+      },
+      secret,
+    });
+  };
+  return (
+    <FormDialog
+      title={`Forward ${idOf(source.name)} to a handler`}
+      description="A new subscription sends each event from now on with its exact body, the provider's headers and a fresh signature, so your handler stays as it is."
+      action="Create subscription"
+      values={[id, url, handlerSecret, filter]}
+      disabled={id === "" || url.trim() === "" || handlerSecret.trim() === "" || problem !== undefined}
+      run={create}
+      onSuccess={({ subscription }) => {
+        toast("Subscription created. To forward earlier events too, use Recover.");
+        navigate(href("/subscriptions", { name: subscription?.name }));
+      }}
+      onClose={onClose}
+    >
+      <TextField
+        mono
+        label="Handler URL"
+        placeholder="https://example.com/webhooks"
+        value={url}
+        onChange={setUrl}
+      />
+      <TextField
+        mono
+        type="password"
+        autoComplete="new-password"
+        label="Handler's secret"
+        hint="What your handler checks. It may be the same as the source's secret."
+        value={handlerSecret}
+        onChange={setHandlerSecret}
+      />
+      <TextField mono label="Subscription ID" value={id} onChange={setId} />
+      <TextField
+        mono
+        label="Filter"
+        placeholder="Optional"
+        hint={
+          <>
+            <code>{restrictToSource("", source.name)}</code> is added, so that no publisher can get a forged
+            event signed.
+          </>
+        }
+        error={problem?.message}
+        value={filter}
+        onChange={setFilter}
+      />
+    </FormDialog>
+  );
+}
