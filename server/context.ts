@@ -6,6 +6,7 @@ import { openEventLog } from "#event-log/open.ts";
 import { type Topic } from "#event-log/topics.ts";
 import { openStoreProvider, SEARCH_SETTINGS, type StoreProvider } from "#event-store/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
+import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
 import { createPublicTypes, type PublicTypes } from "#postgres/event-types/public-types.ts";
@@ -27,6 +28,7 @@ import { openOutboxes, type Outboxes } from "./outbox/outboxes.ts";
 import { createAdminLimiter, type AdminLimiter } from "./rpc/admin-limiter.ts";
 import { createErrorMapper, type ErrorMapper } from "./rpc/error-mapper.ts";
 import { createLoadedSources, type LoadedSources } from "./sources/loaded.ts";
+import { loadWebhookDefaults } from "./subscriptions/webhook-defaults.ts";
 import { createSharedSemaphore } from "./tenants/shares.ts";
 import { createTokenLookup } from "./tenants/token-lookup.ts";
 import { createTenantTokens, type TenantTokens } from "./tenants/tokens.ts";
@@ -95,6 +97,8 @@ export interface ServerContext extends ServerProcess {
   readonly tenantTokens: TenantTokens;
   /** Reads the current limits of a tenant from the admin pool. */
   readonly tenantLimits: (tenant: string, signal?: AbortSignal) => Promise<TenantLimits>;
+  /** What tenants' new webhooks get for the fields that they leave unset. */
+  readonly webhookDefaults: Webhook;
   readonly publicTypes: PublicTypes;
   readonly viewerOf: ViewerOf;
   readonly mapError: ErrorMapper;
@@ -106,6 +110,7 @@ export interface ServerContext extends ServerProcess {
 export async function createServerContext(process: ServerProcess): Promise<ServerContext> {
   const { config, log, telemetry, resources, stopping } = process;
   const { admin } = config;
+  const webhookDefaults = loadWebhookDefaults(config);
 
   const eventLog = resources.use(await openEventLog(config, log));
   const [eventsTopic, deadLettersTopic] = eventLog.topics;
@@ -179,6 +184,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
       ...config.tenants.limits,
       ...(await findOwnLimits(adminDatabase, tenant, signal)),
     }),
+    webhookDefaults,
     publicTypes,
     viewerOf: createViewerOf(adminDatabase, publicTypes),
     mapError: createErrorMapper(log.scope("request"), config.http.readLimitBytes),

@@ -19,6 +19,7 @@ export interface Target {
   /** Throws if a template's output is too large. */
   readonly encode: (event: ConsumedDelivery["message"]) => WebhookRequest;
   readonly headers: ReadonlyMap<string, string>;
+  readonly userAgent: string;
   readonly timeoutMs: number;
   /** Accept any certificate. */
   readonly skipVerify: boolean;
@@ -102,7 +103,7 @@ function post(
 ): Promise<IncomingMessage> {
   const options = {
     method: "POST",
-    headers: { "user-agent": "Weir", ...Object.fromEntries(target.headers), ...headers },
+    headers: { "user-agent": target.userAgent, ...Object.fromEntries(target.headers), ...headers },
     agent: false,
     maxHeaderSize: MAX_HEAD_BYTES,
     rejectUnauthorized: !target.skipVerify,

@@ -1,6 +1,7 @@
 import { createHmac } from "node:crypto";
 import { styleText } from "node:util";
 
+import { create } from "@bufbuild/protobuf";
 import { Option } from "commander";
 
 import { createWeirDeliveryClient } from "../../sdk/deliveries.ts";
@@ -15,6 +16,7 @@ import {
   readAddedHeaders,
   type Signing,
 } from "../../sdk/deliveries/webhook-request.ts";
+import { type Webhook, WebhookSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import { type ConsumeHandler, type PlainEvent } from "../../sdk/index.ts";
 import { duration, filterArgument, integer, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -106,7 +108,9 @@ export function define(command: WeirCommand): void {
 async function listen(given: Options, givenFilter = ""): Promise<number> {
   const { filter, ...options } = await expandSource({ ...given, filter: givenFilter });
   const secret = signingSecret(readSecret(options));
-  const target = await targetOf(options, secret);
+  const headers = await readHeaders(options);
+  const webhook = await webhookOf(options, headers);
+  let target = targetOf(options, webhook, headers, secret);
   const { url, client } = connect(options, createWeirDeliveryClient);
   // SIGHUP: the terminal was closed.
   using stop = stopOnSignals(["SIGINT", "SIGTERM", "SIGHUP"]);
@@ -125,11 +129,13 @@ async function listen(given: Options, givenFilter = ""): Promise<number> {
   };
 
   {
-    await using subscription = await createTemporarySubscription(
-      client,
-      await parentOf(client, options),
-      filter,
-    );
+    const parent = await parentOf(client, options);
+    await using subscription = await createTemporarySubscription(client, parent, filter);
+    if (subscription.name.startsWith("tenants/")) {
+      // A server before 0.4.0 has no defaults, and returns no webhook.
+      const withDefaults = (await client.subscriptions.previewWebhook({ parent, webhook })).webhook;
+      target = targetOf(options, withDefaults ?? webhook, headers, secret);
+    }
     await warnOfUnknownTypes(options, filter, { subscription: subscription.name });
     process.stderr.write(
       `Forwarding ${filter === "" ? "all" : "matching"} events to ${target.url.href} through ${subscription.name}.\n` +
@@ -145,31 +151,47 @@ async function listen(given: Options, givenFilter = ""): Promise<number> {
   return output.end(0);
 }
 
-async function targetOf(options: Options, secret: string): Promise<Target> {
+/** The settings that a tenant's webhook can have defaults for, and the names of the custom headers. */
+async function webhookOf(options: Options, headers: Target["headers"]): Promise<Webhook> {
+  const scheme = readExtraScheme(options);
+  return create(WebhookSchema, {
+    ...(await readFormat(options)),
+    ...(scheme && { extraSignature: { scheme } }),
+    eventHeaders: readEventHeaders(options),
+    headers: Object.fromEntries([...headers.keys()].map((name) => [name, ""])),
+  });
+}
+
+function targetOf(options: Options, webhook: Webhook, headers: Target["headers"], secret: string): Target {
   const { timeout: timeoutMs } = options;
   if (timeoutMs < 1 || timeoutMs > MAX_TIMEOUT_MS) throw new UsageError("--timeout must be from 1ms to 5m.");
-  const headers = await readHeaders(options);
   for (const [name, value] of headers) {
     const problem = checkCustomHeader(name, value);
     if (problem !== undefined) throw new UsageError(`The header ${name} cannot be sent. ${problem}`);
   }
   return {
     url: parseTargetUrl(options.forwardTo),
-    signings: signingsOf(options, secret, [...headers.keys()]),
-    encode: await encoderOf(options),
+    signings: signingsOf(options, webhook, secret, [...headers.keys()]),
+    encode: encoderOf(webhook),
     headers,
+    userAgent: webhook.userAgent || "Weir",
     timeoutMs,
     skipVerify: options.skipVerify ?? false,
   };
 }
 
 /** It also checks that no header is set twice. */
-function signingsOf(options: Options, secret: string, custom: readonly string[]): Signing[] {
+function signingsOf(
+  options: Options,
+  { extraSignature, eventHeaders }: Webhook,
+  secret: string,
+  custom: readonly string[],
+): Signing[] {
   const check = (field: string, problem: string | undefined): void => {
     if (problem !== undefined) throw new UsageError(`${field}: ${problem}`);
   };
-  const added = { custom, hasOAuth: false, scheme: readExtraScheme(options) };
-  const scheme = readAddedHeaders({ ...added, eventHeaders: readEventHeaders(options) }, undefined, check);
+  const added = { custom, hasOAuth: false, scheme: extraSignature?.scheme, eventHeaders };
+  const scheme = readAddedHeaders(added, undefined, check);
   const extraSecret = readExtraSecret(options);
   const signing = (format: Signing["format"], key: string): Signing => ({
     format,
@@ -184,10 +206,9 @@ function signingsOf(options: Options, secret: string, custom: readonly string[])
   return [standard, signing(formatOf(scheme), extraSecret ?? secret)];
 }
 
-async function encoderOf(options: Options): Promise<Target["encode"]> {
-  const { format, template } = await readFormat(options);
+function encoderOf({ format, template, eventHeaders }: Webhook): Target["encode"] {
   try {
-    return createWebhookEncoder(format, template, readEventHeaders(options));
+    return createWebhookEncoder(format, template, eventHeaders);
   } catch (error) {
     throw new UsageError((error as Error).message);
   }

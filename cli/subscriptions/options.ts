@@ -103,6 +103,7 @@ export const SETTINGS: readonly Setting[] = [
     setting("webhook.extra_signature.scheme", option, combined),
   ),
   setting("webhook.extra_signature.secret", EXTRA_SECRET_OPTION, readVariable),
+  setting("webhook.user_agent", flag("--user-agent <text>", "the User-Agent header (empty: Weir)")),
   setting(
     "webhook.timeout",
     flag("--timeout <duration>", "the time limit of each request (initially 15s)", duration),
@@ -262,6 +263,7 @@ function describeWebhook(value: Extract<Subscription["destination"], { case: "we
     ],
     ["Headers", Object.keys(value.headers).join(", ")],
     ...Object.entries(value.eventHeaders).map(([name, text]): Field => ["Event header", `${name}: ${text}`]),
+    ["User agent", value.userAgent],
     [
       "OAuth",
       value.oauth && `${value.oauth.clientId} at ${value.oauth.tokenUrl} ${value.oauth.scope}`.trim(),

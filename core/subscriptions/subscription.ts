@@ -77,6 +77,9 @@ export interface WebhookDestination extends PushSettings {
   readonly extraSignature?: ExtraSignature | undefined;
   /** Text with placeholders, by the header's name. Never empty. */
   readonly eventHeaders?: Readonly<Record<string, string>> | undefined;
+  readonly userAgent?: string | undefined;
+  /** The settings that came from the defaults for tenants' webhooks and have not changed, by their names in the API. */
+  readonly defaultedFields?: readonly string[] | undefined;
 }
 
 /** A second signature, in another sender's format. */

@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
@@ -11,7 +12,7 @@ import {
 } from "#core/subscriptions/subscription.ts";
 import { parseTemplate } from "#core/subscriptions/template.ts";
 import { type SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
-import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { Signature, type Webhook, WebhookFormat, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
 
 import { type AddressPolicy, originOf } from "../address-policy.ts";
 import { type Check, type DestinationMessage, type FieldChecks, type Outbound } from "../driver.ts";
@@ -22,6 +23,7 @@ import { type PlainWebhook, type WebhookCredentials } from "./secrets.ts";
 const TIMEOUT_RANGE = { min: 100, max: 60_000 };
 const MAX_HEADERS = 20;
 const MAX_OAUTH_LENGTH = 4_096;
+const MAX_USER_AGENT_LENGTH = 256;
 
 const SIGNATURES: Readonly<Partial<Record<number, WebhookDestination["signature"]>>> = {
   [Signature.UNSPECIFIED]: "hmac",
@@ -51,6 +53,8 @@ export function toWebhookMessage(webhook: WebhookDestination): DestinationMessag
       scheme: toSchemeMessage(extraSignature.scheme) as MessageInitShape<typeof SignatureSchemeSchema>,
     },
     eventHeaders: { ...webhook.eventHeaders },
+    userAgent: webhook.userAgent ?? "",
+    defaultedFields: [...(webhook.defaultedFields ?? [])],
     missingCredentials: [...(webhook.missingCredentials ?? [])],
   };
   return { case: "webhook", value };
@@ -102,6 +106,7 @@ export function readWebhook(
     tls,
     extraSignature: scheme && { scheme, hasSecret: extraKeys !== undefined },
     eventHeaders: Object.keys(eventHeaders).length > 0 ? eventHeaders : undefined,
+    userAgent: readUserAgent(message, check),
     missingCredentials: missing.length > 0 ? missing : undefined,
   };
   const secrets = {
@@ -110,7 +115,35 @@ export function readWebhook(
     keys: before?.secrets.keys ?? [],
     extraKeys,
   };
-  return { destination, secrets };
+  const defaulted = message.defaultedFields.filter(
+    (name) => !before || isSame(name, before.destination, destination),
+  );
+  return {
+    destination: { ...destination, defaultedFields: defaulted.length > 0 ? defaulted : undefined },
+    secrets,
+  };
+}
+
+/** Whether two webhooks agree in the field that has this name in the API. */
+function isSame(name: string, ...webhooks: [WebhookDestination, WebhookDestination]): boolean {
+  const key = WebhookSchema.fields.find((field) => field.name === name)
+    ?.localName as keyof WebhookDestination;
+  // A secret of its own does not make the signature another one.
+  const [a, b] = webhooks.map((each) => (key === "extraSignature" ? each[key]?.scheme : each[key]));
+  return isDeepStrictEqual(a, b);
+}
+
+/** Returns undefined for Weir's own. */
+export function readUserAgent({ userAgent }: Webhook, check: Check): string | undefined {
+  if (userAgent === "") return undefined;
+  const isTooLong = userAgent.length > MAX_USER_AGENT_LENGTH;
+  check(
+    "user_agent",
+    isTooLong
+      ? `Must be at most ${MAX_USER_AGENT_LENGTH} characters.`
+      : checkCustomHeader("user-agent", userAgent),
+  );
+  return userAgent;
 }
 
 /** @param storedTemplate the template before an update, which a change to another format drops. */

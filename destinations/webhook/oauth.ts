@@ -8,7 +8,6 @@ import {
   type HttpRequest,
   type HttpResult,
   timeoutError,
-  USER_AGENT,
 } from "../http-client.ts";
 import { createRedactor } from "../redaction.ts";
 
@@ -19,6 +18,7 @@ export interface OAuthOptions extends WebhookOAuth {
   /** For the token endpoint. */
   readonly secureContext: SecureContext | undefined;
   readonly timeoutMs: number;
+  readonly userAgent: string;
 }
 
 interface Token {
@@ -115,7 +115,7 @@ async function requestToken(client: HttpClient, options: OAuthOptions): Promise<
     return client.request({
       method: "POST",
       url,
-      headers: [...FORM_HEADERS, ...headers],
+      headers: ["user-agent", options.userAgent, ...FORM_HEADERS, ...headers],
       body: Buffer.from(form.toString()),
       timeoutMs,
       secureContext,
@@ -132,7 +132,6 @@ async function requestToken(client: HttpClient, options: OAuthOptions): Promise<
 }
 
 const FORM_HEADERS = Object.entries({
-  "user-agent": USER_AGENT,
   "content-type": "application/x-www-form-urlencoded",
   accept: "application/json",
 }).flat();

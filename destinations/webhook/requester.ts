@@ -13,16 +13,16 @@ export type Requester = (request: Pick<HttpRequest, "method" | "headers" | "body
 
 /** One owner's webhooks with the same settings get the same requester, if it keeps an access token or a TLS context. */
 export function requesterFor(webhook: PlainWebhook, { client, cache, tenant }: Outbound): Requester {
-  const { kind, url, timeoutMs, oauth, tls } = webhook.destination;
+  const { kind, url, timeoutMs, oauth, tls, userAgent } = webhook.destination;
   const create = (): Requester => createRequester(client, webhook);
   if (oauth === undefined && tls === undefined) return create();
-  return cache(tenant, [kind, url, timeoutMs, oauth, tls, webhook.secrets], create);
+  return cache(tenant, [kind, url, timeoutMs, oauth, tls, userAgent, webhook.secrets], create);
 }
 
 function createRequester(client: HttpClient, { destination, secrets }: PlainWebhook): Requester {
-  const { timeoutMs, oauth, tls } = destination;
+  const { timeoutMs, oauth, tls, userAgent = USER_AGENT } = destination;
   const { headers: custom, url = destination.url, clientSecret, clientKey } = secrets;
-  const fixedHeaders = Object.entries({ "user-agent": USER_AGENT, ...custom }).flat();
+  const fixedHeaders = Object.entries({ "user-agent": userAgent, ...custom }).flat();
   const secureContext =
     tls && createSecureContext({ ca: tls.ca, cert: tls.clientCertificate, key: clientKey });
   const send =
@@ -32,6 +32,7 @@ function createRequester(client: HttpClient, { destination, secrets }: PlainWebh
           ...oauth,
           clientSecret: clientSecret!,
           timeoutMs,
+          userAgent,
           secureContext: originOf(oauth.tokenUrl) === originOf(url) ? secureContext : alsoTrusting(tls?.ca),
         });
   const redact = createRedactor([...Object.values(custom), ...(secrets.url ? pathAndQuery(url) : [])]);

@@ -15,6 +15,8 @@ export interface TenantsConfig {
   /** Without a slash at the end. */
   readonly publicUrl: string | undefined;
   readonly limits: TenantLimits;
+  /** JSON, which the server checks when it starts. */
+  readonly webhookDefaults: string | undefined;
 }
 
 const limitEntry = text.transform((entry, context) => {
@@ -59,6 +61,13 @@ export const TENANTS: Group<TenantsConfig> = {
       unit: "list of NAME=NUMBER",
       description:
         "The limits of a tenant that has none of its own. List only those that you change. Give servers and workers the same value.",
+    },
+    webhookDefaults: {
+      name: "WEIR_TENANT_WEBHOOK_DEFAULTS",
+      schema: text,
+      unit: "JSON",
+      description:
+        "What a tenant's new webhook gets if it does not choose: a Webhook message with any of format, template, extra_signature.scheme, event_headers and user_agent. Give every server the same value.",
     },
   },
   build: (values) => values,

@@ -12,6 +12,8 @@ import {
 import { type Finding } from "#runtime/finding.ts";
 import { SETTINGS } from "#runtime/settings.ts";
 
+import { loadWebhookDefaults } from "../subscriptions/webhook-defaults.ts";
+
 const check = "Settings";
 
 /** Reads the settings of both the server and the workers, with one finding for each invalid or unknown variable. */
@@ -19,8 +21,9 @@ export function checkSettings(): Finding[] {
   const remedy = "Correct or remove the variable.";
   const unknown = unknownVariables().map((message): Finding => ({ check, status: "note", message, remedy }));
   try {
-    const { tracing } = loadConfig(groupsInUse(Object.keys(SETTINGS) as (keyof Config)[]));
-    const ignored = loadExportConfig(tracing).warnings.map((message): Finding => ({
+    const config = loadConfig(groupsInUse(Object.keys(SETTINGS) as (keyof Config)[]));
+    loadWebhookDefaults(config);
+    const ignored = loadExportConfig(config.tracing).warnings.map((message): Finding => ({
       check,
       status: "note",
       message,

@@ -25,6 +25,7 @@ export function subscriptionsFeature(context: ServerContext): FeatureParts {
     withPermit: adminLimiter,
     outboundFor: destinations.outboundFor,
     tenantLimits,
+    webhookDefaults: context.webhookDefaults,
     passTenantGate: createTenantGate(context),
     passDestinationGate: createDestinationGate(context),
     setup: createDestinationSetup(destinations, checkHold),

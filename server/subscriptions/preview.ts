@@ -8,25 +8,33 @@ import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { USER_AGENT } from "#destinations/http-client.ts";
 import { readExtraScheme } from "#destinations/webhook/extra-signature.ts";
-import { readFormat } from "#destinations/webhook/message.ts";
-import { type SubscriptionService, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
+import { readFormat, readUserAgent } from "#destinations/webhook/message.ts";
+import { type SubscriptionService, type Webhook, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
 
 import { valueOf } from "../rpc/errors.ts";
 import { metered, workOf } from "../tenants/work.ts";
 import { readOwner } from "./names.ts";
 import { type FindSample } from "./sample-events.ts";
 import { fieldChecks } from "./validation.ts";
+import { defaultableFieldsOf, withDefaults } from "./webhook-defaults.ts";
 
-/** Implements PreviewWebhook. */
+/**
+ * Implements PreviewWebhook.
+ *
+ * @param defaults those of tenants' new webhooks.
+ */
 export function createPreviewWebhook(
   findSample: FindSample,
+  defaults: Webhook,
 ): ServiceImpl<typeof SubscriptionService>["previewWebhook"] {
-  return async ({ parent, webhook = create(WebhookSchema), ...request }, context) => {
+  return async ({ parent, webhook: given = create(WebhookSchema), skipDefaults, ...request }, context) => {
     const { owner } = valueOf(readOwner(context, parent));
+    const webhook = owner === undefined || skipDefaults ? given : withDefaults(given, defaults);
     const violations = createViolationCollector();
     workOf(context).charge();
     const { check } = fieldChecks(violations, "webhook");
     const scheme = metered(context, () => readExtraScheme(webhook, owner, check));
+    const userAgent = readUserAgent(webhook, check) ?? USER_AGENT;
     const encode = metered(context, () => {
       const settings = { ...readFormat(webhook, owner, check), eventHeaders: webhook.eventHeaders };
       return valueOf(createEncoder(valueOf(violations.result(() => settings))));
@@ -41,12 +49,13 @@ export function createPreviewWebhook(
     ];
     return {
       headers: {
-        "user-agent": USER_AGENT,
+        "user-agent": userAgent,
         ...(sample.traceParent !== undefined && owner === undefined && { traceparent: sample.traceParent }),
         ...Object.fromEntries(hidden.map((name) => [name.toLowerCase(), ""])),
         ...Object.fromEntries(headers.map(([name, value]) => [name.toLowerCase(), value])),
       },
       body: Buffer.from(body).toString(),
+      webhook: defaultableFieldsOf(webhook),
     };
   };
 }

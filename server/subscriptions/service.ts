@@ -55,8 +55,9 @@ import {
   readSubscription,
 } from "./validation.ts";
 import { type DestinationGate } from "./version-gate.ts";
+import { fillDefaults } from "./webhook-defaults.ts";
 
-export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits"> {
+export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits" | "webhookDefaults"> {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
   readonly outboundFor: Destinations["outboundFor"];
@@ -144,7 +145,8 @@ export function createSubscriptionService(
           "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
         violations.add("subscription_id", "INVALID_NAME", description);
       }
-      const read = metered(context, () => readSubscription(subscription, outboundFor(id), violations));
+      const filled = fillDefaults(subscription, owner === undefined ? undefined : options.webhookDefaults);
+      const read = metered(context, () => readSubscription(filled, outboundFor(id), violations));
       const { spec } = read;
       checkSecret(given, spec, violations);
       checkDisabledReason(disabledReason, violations);
@@ -259,7 +261,7 @@ export function createSubscriptionService(
       return { attempt: toAttemptMessage(visibleTo(context, attempt, false)) };
     },
 
-    previewWebhook: createPreviewWebhook(findSample),
+    previewWebhook: createPreviewWebhook(findSample, options.webhookDefaults),
   };
 }
 

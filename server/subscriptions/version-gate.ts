@@ -27,10 +27,10 @@ function newestFeatureOf(destination: Destination): GatedFeature | undefined {
     case "pull":
       return undefined;
     case "webhook": {
-      const { template, oauth, extraSignature, eventHeaders } = destination;
+      const { template, oauth, extraSignature, eventHeaders, userAgent } = destination;
       if (oauth?.audience || oauth?.resource || (template && hasModifiers(template)))
         return "template modifiers and OAuth audiences";
-      return extraSignature || eventHeaders ? "extra signatures and event headers" : undefined;
+      return extraSignature || eventHeaders || userAgent ? "extra signatures and event headers" : undefined;
     }
   }
 }

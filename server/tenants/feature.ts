@@ -12,6 +12,7 @@ export function tenantsFeature(context: ServerContext): FeatureParts {
     tokens: context.tenantTokens,
     passGate: createTenantGate(context),
     config: context.config.tenants,
+    webhookDefaults: context.webhookDefaults,
   });
   return { rpcServices: [rpcService(TenantService, ["postgresql"], service)] };
 }

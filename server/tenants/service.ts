@@ -3,6 +3,7 @@ import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { formatTenantName, parseTenantName, parseTokenName } from "#core/tenants/name.ts";
 import { isTenantId } from "#core/tenants/tenant.ts";
 import { createViolationCollector } from "#core/violations.ts";
+import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { type Tenant, TenantSchema, type TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readTenantHealth } from "#postgres/subscriptions/read.ts";
@@ -36,6 +37,7 @@ export interface TenantServiceOptions {
   readonly tokens: Pick<TenantTokens, "refresh">;
   readonly passGate: TenantGate;
   readonly config: TenantsConfig;
+  readonly webhookDefaults: Webhook;
 }
 
 const HOUR_MS = 3_600_000;
@@ -43,7 +45,7 @@ const TTL_RANGE = { min: 1_000, max: 366 * 24 * HOUR_MS };
 
 /** Implements weir.v1.TenantService. */
 export function createTenantService(options: TenantServiceOptions): ServiceImpl<typeof TenantService> {
-  const { database, withPermit, tokens, passGate, config } = options;
+  const { database, withPermit, tokens, passGate, config, webhookDefaults } = options;
 
   async function describe(views: readonly TenantView[], signal?: AbortSignal): Promise<Tenant[]> {
     const ids = views.map(({ id }) => id);
@@ -134,6 +136,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       return {
         tenant: { name: formatTenantName(id), displayName, effectiveLimits: limits },
         token: { name: principal, readOnly, expireTime: fromMillis(expiresAt) },
+        webhookDefaults,
       };
     },
 

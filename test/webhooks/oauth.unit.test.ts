@@ -12,7 +12,7 @@ afterAll(() => client[Symbol.asyncDispose]());
 
 function sender(tokenUrl: string, { url }: Receiver, timeoutMs = 30_000) {
   const options = { tokenUrl, clientId: "weir:1", clientSecret: "s3 cret+", scope: "a b", timeoutMs };
-  const send = withOAuth(client, { ...options, secureContext: undefined });
+  const send = withOAuth(client, { ...options, secureContext: undefined, userAgent: "Weir" });
   return () => send({ method: "POST", url, headers: [], timeoutMs }).result;
 }
 const tokensAt = ({ requests }: Receiver) => requests.map(({ headers }) => headers.authorization?.slice(7));

@@ -136,7 +136,7 @@ async function planUpdate(
     const setting = was.get(formatPath(path));
     return setting === undefined ? [] : [[path, setting.value] as const];
   });
-  const subscription = { ...withValues(wanted.subscription, kept), name, etag };
+  const subscription = { ...withValues(withStoredDefaults(wanted.subscription, before), kept), name, etag };
   const after = await validateUpdate(client, subscription);
   const is = settingsOf(after);
 
@@ -160,6 +160,21 @@ async function planUpdate(
     wasMissing.length === isMissing.length &&
     !(updateSecrets && secretsOf(after).length > 0);
   return isSame ? undefined : { action: "update", name, wanted: { ...wanted, subscription }, before, after };
+}
+
+/** What a tenant's webhook got from the operator's defaults stays as it is, unless another value is wanted. */
+function withStoredDefaults(wanted: Subscription, { destination: stored }: Subscription): Subscription {
+  if (wanted.destination.case !== "webhook" || stored.case !== "webhook") return wanted;
+  const [value, was] = [{ ...wanted.destination.value }, stored.value];
+  const isDefault = (field: string): boolean => was.defaultedFields.includes(field);
+  if (isDefault("format")) value.format ||= was.format;
+  if (isDefault("template") && value.format === was.format) value.template ||= was.template;
+  if (isDefault("extra_signature") && value.extraSignature?.scheme === undefined)
+    value.extraSignature = { ...was.extraSignature!, secret: value.extraSignature?.secret ?? "" };
+  if (isDefault("event_headers") && Object.keys(value.eventHeaders).length === 0)
+    value.eventHeaders = was.eventHeaders;
+  if (isDefault("user_agent")) value.userAgent ||= was.userAgent;
+  return { ...wanted, destination: { case: "webhook", value } };
 }
 
 /** Reports the values that are not at hand, unless Weir has them already. */
