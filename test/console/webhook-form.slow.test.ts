@@ -1,4 +1,4 @@
-import { randomBytes } from "node:crypto";
+import { createHmac, randomBytes } from "node:crypto";
 import { Webhook } from "standardwebhooks";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
@@ -129,5 +129,76 @@ describe("the webhook form", () => {
     await button(page, "Send test").click();
     await expectText(page.getByRole("dialog"), "HTTP 200");
     expect(lastVerified(NEXT_SECRET!, moved)).toMatchObject({ amount: null });
+  });
+
+  it("adds a custom signature, event headers and a user agent, rotates that secret, and removes them", async () => {
+    await using legacy = await startReceiver();
+    const page = await suite.open("subscriptions");
+    await page.setViewportSize(TALL);
+    async function sendTest() {
+      await button(page, "Send test").click();
+      await expectText(page.getByRole("dialog"), "HTTP 200");
+      await button(page, "Done").click();
+      return legacy.requests.at(-1)!;
+    }
+    const hmac = (secret: string, body: Buffer): string =>
+      createHmac("sha1", secret).update(body).digest("hex");
+
+    await button(page, "New subscription").click();
+    await page.getByLabel("ID", { exact: true }).fill("legacy");
+    await page.getByLabel("Endpoint URL").fill(legacy.url);
+    await page.getByLabel("Existing secret").fill(SECRET!);
+    await page.getByLabel("Add another sender's signature").check();
+    await page.getByLabel("Extra signature").selectOption({ label: "Custom HMAC" });
+    await page.getByLabel("Its secret").fill("hunter2");
+    await page.getByLabel("Signature header").fill("X-Signature");
+    await page.getByLabel("Header value").fill("sha1=${signatur}");
+    await page.getByLabel("Hash").selectOption({ label: "SHA-1" });
+    await page.getByLabel("User agent", { exact: true }).fill("Acme/1");
+    await button(page, "Add event header").click();
+    await page.getByLabel("Name of event header 1").fill("X-Event");
+    await page.getByLabel("Value of event header 1").fill("${type}");
+    await button(page, "Create subscription").click();
+    await expect.poll(() => page.getByLabel("Header value").getAttribute("aria-invalid")).toBe("true");
+    await review(page, "webhook-form-extra-signature");
+    await page.getByLabel("Header value").fill("sha1=${signature}");
+    await button(page, "Create subscription").click();
+
+    await button(page, "Edit").click();
+    await page.getByLabel("Description").fill("Old receiver");
+    await button(page, "Save changes").click();
+    const first = await sendTest();
+    expect(first.headers).toMatchObject({
+      "x-signature": `sha1=${hmac("hunter2", first.body)}`,
+      "x-event": "weir.subscription.test",
+      "user-agent": "Acme/1",
+    });
+    await button(page, "Settings").click();
+    await expectText(page, "Custom HMAC, with its own secret");
+    await review(page, "webhook-extra-signature");
+    expect(await page.content()).not.toContain("hunter2");
+
+    await button(page, "More actions").click();
+    await page.getByRole("menuitem", { name: "Rotate signing key…" }).click();
+    await page.getByLabel("Key to rotate").selectOption({ label: "The secret of X-Signature" });
+    await page.getByLabel("Keep signing with the old key for").selectOption("0");
+    await confirm(page, "legacy", "Rotate key");
+    await expectText(page.getByRole("dialog"), "Enter the new secret.");
+    await page.getByLabel("New secret").fill("hunter3");
+    await review(page, "webhook-rotate-extra");
+    await button(page, "Rotate key").click();
+    const second = await sendTest();
+    expect(second.headers["x-signature"]).toBe(`sha1=${hmac("hunter3", second.body)}`);
+    expect(lastVerified(SECRET!, legacy)).toMatchObject({ type: "weir.subscription.test" });
+
+    await button(page, "Edit").click();
+    await page.getByLabel("Add another sender's signature").uncheck();
+    await button(page, "Save changes").click();
+    const { headers } = await sendTest();
+    expect([headers["x-signature"], headers["x-event"], headers["user-agent"]]).toEqual([
+      undefined,
+      undefined,
+      "Weir",
+    ]);
   });
 });

@@ -1,6 +1,8 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { type ReactNode, useState } from "react";
 
+import { formatOf } from "#core/signatures/scheme.ts";
+import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../admin/clients.ts";
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
@@ -10,6 +12,7 @@ import { Notice } from "../ui/feedback.tsx";
 import { Select, TextField } from "../ui/fields.tsx";
 import { toast } from "../ui/toast.tsx";
 import { destinationOf, webhookOf } from "./destinations/kinds.ts";
+import { extraSchemeOf } from "./destinations/webhook-sender.tsx";
 
 const OVERLAPS = [
   { value: "0", label: "Not at all (the key has leaked)" },
@@ -57,6 +60,7 @@ interface RotateDialogProps {
 export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps) {
   const [hours, setHours] = useState("24");
   const [given, setGiven] = useState("");
+  const [isExtra, setExtra] = useState(false);
   const [newSecret, setNewSecret] = useState<string>();
   if (newSecret !== undefined) return <SecretDialog secret={newSecret} onDone={onClose} />;
   return (
@@ -66,16 +70,18 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
       plan={() => api.subscriptions.getSubscription({ name })}
       phrase={phrase}
       action="Rotate key"
-      run={() =>
-        api.subscriptions.rotateSecret({
-          name,
-          secret: given.trim(),
-          overlap: durationFromMs(Number(hours) * 3_600_000),
-        })
-      }
+      run={async () => {
+        // Without a secret, the call would rotate the signing key instead.
+        if (isExtra && given.trim() === "") throw new Error("Enter the new secret.");
+        const overlap = durationFromMs(Number(hours) * 3_600_000);
+        const secret = isExtra ? { extraSecret: given.trim() } : { secret: given.trim() };
+        return api.subscriptions.rotateSecret({ name, overlap, ...secret });
+      }}
       onSuccess={({ secret }) => {
         if (secret !== "" && given.trim() === "") return setNewSecret(secret);
-        toast(secret === "" ? "Key rotated. The new public key is under Settings." : "Key rotated.");
+        toast(
+          secret === "" && !isExtra ? "Key rotated. The new public key is under Settings." : "Key rotated.",
+        );
         onClose();
       }}
       onClose={onClose}
@@ -85,18 +91,19 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
           <Details
             items={[["Endpoint", subscription && <code>{destinationOf(subscription).address}</code>]]}
           />
+          <KeyChoice webhook={webhookOf(subscription)} isExtra={isExtra} onChange={setExtra} />
           <Select
             label="Keep signing with the old key for"
             options={OVERLAPS}
             value={hours}
             onChange={setHours}
           />
-          {webhookOf(subscription)?.publicKey === "" && (
+          {(isExtra || webhookOf(subscription)?.publicKey === "") && (
             <TextField
               mono
               label="New secret"
-              placeholder="whsec_…"
-              hint="Leave it empty to get a random one."
+              placeholder={isExtra ? undefined : "whsec_…"}
+              hint={isExtra ? undefined : "Leave it empty to get a random one."}
               value={given}
               onChange={setGiven}
             />
@@ -107,5 +114,40 @@ export function RotateDialog({ name, title, phrase, onClose }: RotateDialogProps
         </>
       )}
     </ConfirmDialog>
+  );
+}
+
+interface KeyChoiceProps {
+  readonly webhook: Webhook | undefined;
+  readonly isExtra: boolean;
+  readonly onChange: (isExtra: boolean) => void;
+}
+
+/** Asks which key to rotate if a webhook has two, and says if its extra signature cannot use an old and a new one at once. */
+function KeyChoice({ webhook, isExtra, onChange }: KeyChoiceProps) {
+  const scheme = webhook && extraSchemeOf(webhook);
+  if (scheme === undefined) return null;
+  const { header, separator } = formatOf(scheme);
+  const { hasSecret } = webhook!.extraSignature!;
+  return (
+    <>
+      {hasSecret && (
+        <Select
+          label="Key to rotate"
+          options={[
+            { value: "standard", label: "The key of webhook-signature" },
+            { value: "extra", label: `The secret of ${header}` },
+          ]}
+          value={isExtra ? "extra" : "standard"}
+          onChange={(value) => onChange(value === "extra")}
+        />
+      )}
+      {separator === undefined && (isExtra || !hasSecret) && (
+        <Notice>
+          {header} has room for one signature, so it uses the old key until the overlap ends. Make the
+          endpoint accept both.
+        </Notice>
+      )}
+    </>
   );
 }

@@ -1,13 +1,9 @@
-import "../subscriptions.css";
-
-import { Plus, X } from "lucide-react";
-
 import { Signature } from "#gen/weir/v1/subscription_pb.ts";
-import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { Checkbox, TextArea, TextField } from "../../ui/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import type { FieldsProps } from "../form/draft.ts";
+import { HeaderRows } from "./header-rows.tsx";
 
 /** What identifies Weir to a webhook's endpoint. */
 export function CredentialFields(props: FieldsProps) {
@@ -33,7 +29,16 @@ export function CredentialFields(props: FieldsProps) {
           error={errorAt("secret")}
         />
       )}
-      <Headers {...props} />
+      <HeaderRows
+        label="Headers"
+        noun="header"
+        headers={draft.headers}
+        placeholderOf={(name) =>
+          placeholderOf(props, `headers.${name}`, name in (stored?.headers ?? {})) ?? "Value"
+        }
+        onChange={(headers) => change({ headers })}
+        error={errorAt("webhook.headers")}
+      />
       <Checkbox
         label="Send an OAuth 2.0 access token (client credentials)"
         checked={draft.hasOAuth}
@@ -132,67 +137,6 @@ function TlsFields(props: FieldsProps) {
           placeholder={placeholderOf(props, "tls.client_key", Boolean(stored?.tls?.clientCertificate))}
           {...field("clientKey", "client_key")}
         />
-      </div>
-    </>
-  );
-}
-
-function Headers(props: FieldsProps) {
-  const { change, errorAt } = props;
-  const { headers } = props.draft;
-  const error = errorAt("webhook.headers");
-  const edit = (index: number, header: (typeof headers)[number]): void =>
-    change({ headers: headers.with(index, header) });
-  return (
-    <>
-      {headers.length > 0 && (
-        <div className="field headers-label">
-          <label>Headers</label>
-        </div>
-      )}
-      {headers.map((header, index) => (
-        <div key={index} className="row">
-          <div className="field-row grow">
-            <TextField
-              hideLabel
-              mono
-              label={`Name of header ${index + 1}`}
-              placeholder="Name"
-              value={header.name}
-              onChange={(name) => edit(index, { ...header, name })}
-            />
-            <TextField
-              hideLabel
-              mono
-              label={`Value of header ${index + 1}`}
-              placeholder={
-                placeholderOf(
-                  props,
-                  `headers.${header.name}`,
-                  header.name in (props.stored?.headers ?? {}),
-                ) ?? "Value"
-              }
-              value={header.value}
-              onChange={(value) => edit(index, { ...header, value })}
-            />
-          </div>
-          <Button
-            variant="ghost"
-            icon={X}
-            label={`Remove header ${index + 1}`}
-            onClick={() => change({ headers: headers.toSpliced(index, 1) })}
-          />
-        </div>
-      ))}
-      <div className="row">
-        <Button
-          size="small"
-          icon={Plus}
-          onClick={() => change({ headers: [...headers, { name: "", value: "" }] })}
-        >
-          Add header
-        </Button>
-        {error !== undefined && <small className="text-danger">{error}</small>}
       </div>
     </>
   );

@@ -8,9 +8,11 @@ import { CodeBlock } from "../../ui/details.tsx";
 import { Checkbox, Select, TextArea, TextField } from "../../ui/fields.tsx";
 import type { Draft, FieldsProps } from "../form/draft.ts";
 import { formatExact, type Parser } from "../form/values.ts";
+import { readHeaders } from "./header-rows.tsx";
 import type { DestinationKind } from "./kinds.ts";
 import { CredentialFields } from "./webhook-credentials.tsx";
 import { RequestPreview } from "./webhook-preview.tsx";
+import { readSender, senderDetails, senderDraft, SenderFields } from "./webhook-sender.tsx";
 
 export const WEBHOOK: DestinationKind<Webhook> = {
   label: "Webhook",
@@ -75,25 +77,21 @@ export function webhookDraft(webhook: Webhook | undefined) {
     tls: webhook?.tls ?? { ca: "", clientCertificate: "", clientKey: "" },
     /** An empty value keeps the stored one. */
     headers: Object.keys(webhook?.headers ?? {}).map((name) => ({ name, value: "" })),
-    format: webhook ? webhook.format || WebhookFormat.STRUCTURED : WebhookFormat.JSON,
+    format: (webhook ? webhook.format || WebhookFormat.STRUCTURED : WebhookFormat.JSON) as WebhookFormat,
     template: webhook?.template ?? "",
     signature: webhook?.signature || Signature.HMAC,
     timeout: formatExact(webhook?.timeout),
     maxInFlight: String(webhook?.maxInFlight || ""),
     maxPerSecond: String(webhook?.maxPerSecond || ""),
     handshake: webhook?.handshake ?? false,
+    ...senderDraft(webhook),
   };
 }
 
 function read(draft: Draft, { problems, integer, duration }: Parser) {
-  const headers = draft.headers
-    .filter(({ name, value }) => name + value !== "")
-    .map(({ name, value }) => [name.trim(), value] as const);
-  if (new Map(headers).size < headers.length)
-    problems.set("webhook.headers", "Two headers have the same name. Keep one.");
   const value = {
     url: draft.url.trim(),
-    headers: Object.fromEntries(headers),
+    headers: readHeaders(draft.headers, "webhook.headers", problems),
     secretUrl: draft.secretUrl,
     ...(draft.hasOAuth && { oauth: draft.oauth }),
     ...(draft.hasTls && { tls: draft.tls }),
@@ -103,6 +101,7 @@ function read(draft: Draft, { problems, integer, duration }: Parser) {
     maxInFlight: integer("webhook.max_in_flight", draft.maxInFlight),
     maxPerSecond: integer("webhook.max_per_second", draft.maxPerSecond),
     handshake: draft.handshake,
+    ...readSender(draft, problems),
     ...(draft.timeout !== "" && { timeout: duration("webhook.timeout", draft.timeout) }),
   };
   return { case: "webhook", value } as const;
@@ -130,6 +129,7 @@ function details(webhook: Webhook) {
         </>
       ),
     ],
+    ...senderDetails(webhook),
     ["Headers", Object.keys(headers).join(", ")],
     ["OAuth client", oauth && <code>{oauth.clientId}</code>],
     ["Token URL", oauth && <code>{oauth.tokenUrl}</code>],
@@ -197,6 +197,7 @@ function WebhookFields(props: FieldsProps) {
         checked={draft.handshake}
         onChange={(handshake) => change({ handshake })}
       />
+      <SenderFields {...props} />
     </>
   );
 }

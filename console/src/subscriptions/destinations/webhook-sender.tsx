@@ -1,0 +1,159 @@
+import { useState } from "react";
+
+import { PROVIDER_NAMES, PROVIDERS } from "#core/signatures/providers.ts";
+import { formatOf, readScheme, type Scheme, type SchemeMessage } from "#core/signatures/scheme.ts";
+import { Provider, type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
+import { Signature, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
+import { CodeBlock } from "../../ui/details.tsx";
+import { Checkbox, Select, TextField } from "../../ui/fields.tsx";
+import type { Draft, FieldsProps } from "../form/draft.ts";
+import { HeaderRows, readHeaders } from "./header-rows.tsx";
+import { NO_SCHEME, providerOptions, SchemeFields, schemeToSend } from "./scheme-fields.tsx";
+
+// The settings that make a webhook's requests look like those of another sender.
+
+const EXTRA_SIGNATURES = [
+  { value: String(Provider.UNSPECIFIED), label: "None" },
+  ...providerOptions(PROVIDER_NAMES.filter((name) => name !== "standard" && name !== "token")),
+];
+
+/** The scheme of a webhook's extra signature, if it has one. */
+export function extraSchemeOf({ extraSignature }: Webhook): Scheme | undefined {
+  // The server has checked it.
+  return extraSignature?.scheme && readScheme(extraSignature.scheme, () => {});
+}
+
+/** Their part of a draft. A form that does not show them sends them back as they are. */
+export function senderDraft(webhook: Webhook | undefined) {
+  const extraScheme: SchemeMessage = webhook?.extraSignature?.scheme ?? NO_SCHEME;
+  return {
+    extraScheme,
+    /** Empty keeps the stored one, or else uses the signing secret. */
+    extraSecret: "",
+    eventHeaders: Object.entries(webhook?.eventHeaders ?? {}).map(([name, value]) => ({ name, value })),
+    userAgent: webhook?.userAgent ?? "",
+  };
+}
+
+/** Their fields of a Webhook message. */
+export function readSender(draft: Draft, problems: Map<string, string>) {
+  const { extraScheme, extraSecret } = draft;
+  return {
+    ...(extraScheme.provider !== Provider.UNSPECIFIED && {
+      extraSignature: { scheme: schemeToSend(extraScheme) as SignatureScheme, secret: extraSecret.trim() },
+    }),
+    eventHeaders: readHeaders(draft.eventHeaders, "webhook.event_headers", problems),
+    userAgent: draft.userAgent.trim(),
+  };
+}
+
+/** Their rows among a webhook's settings. */
+export function senderDetails(webhook: Webhook) {
+  const scheme = extraSchemeOf(webhook);
+  const format = scheme && formatOf(scheme);
+  const secret = webhook.extraSignature?.hasSecret ? "its own secret" : "the signing secret";
+  const headers = Object.entries(webhook.eventHeaders).map(([name, value]) => `${name}: ${value}`);
+  return [
+    ["Extra signature", scheme && `${PROVIDERS[scheme.provider].label}, with ${secret}`],
+    [
+      "Its header",
+      format && (
+        <code>
+          {format.header}: {format.value}
+        </code>
+      ),
+    ],
+    [
+      "It signs",
+      scheme?.provider === "custom" && format ? (
+        <>
+          <code>{format.signedText}</code> with {format.hash.toUpperCase()}, in {format.encoding}
+        </>
+      ) : undefined,
+    ],
+    ["Its timestamp", format?.timestampHeader && <code>{format.timestampHeader}</code>],
+    [
+      "Event headers",
+      headers.length > 0 ? <CodeBlock label="Event headers" text={headers.join("\n")} /> : undefined,
+    ],
+    ["User agent", webhook.userAgent],
+  ] as const;
+}
+
+/** Their fields, behind a checkbox. Clearing it removes them. */
+export function SenderFields(props: FieldsProps) {
+  const { draft, change } = props;
+  const [isShown, setShown] = useState(
+    draft.extraScheme.provider !== Provider.UNSPECIFIED ||
+      draft.eventHeaders.length > 0 ||
+      draft.userAgent !== "",
+  );
+  return (
+    <>
+      <Checkbox
+        label="Add another sender's signature, headers from the event, or a user agent"
+        checked={isShown}
+        onChange={(checked) => {
+          setShown(checked);
+          if (!checked) change(senderDraft(undefined));
+        }}
+      />
+      {isShown && <Fields {...props} />}
+    </>
+  );
+}
+
+function Fields(props: FieldsProps) {
+  const { draft, change, errorAt } = props;
+  const { extraScheme } = draft;
+  return (
+    <>
+      <div className="field-row">
+        <Select
+          label="Extra signature"
+          options={EXTRA_SIGNATURES}
+          value={String(extraScheme.provider)}
+          onChange={(provider) => change({ extraScheme: { ...extraScheme, provider: Number(provider) } })}
+          error={
+            extraScheme.provider === Provider.CUSTOM ? undefined : errorAt("webhook.extra_signature.scheme")
+          }
+        />
+        {extraScheme.provider !== Provider.UNSPECIFIED && (
+          <TextField
+            mono
+            label="Its secret"
+            placeholder={secretPlaceholder(props)}
+            value={draft.extraSecret}
+            onChange={(extraSecret) => change({ extraSecret })}
+            error={errorAt("webhook.extra_signature.secret")}
+          />
+        )}
+      </div>
+      <SchemeFields
+        scheme={extraScheme}
+        onChange={(scheme) => change({ extraScheme: scheme })}
+        errorAt={(field) => errorAt(`webhook.extra_signature.scheme.${field}`)}
+      />
+      <TextField
+        label="User agent"
+        placeholder="Weir"
+        value={draft.userAgent}
+        onChange={(userAgent) => change({ userAgent })}
+        error={errorAt("webhook.user_agent")}
+      />
+      <HeaderRows
+        label="Event headers"
+        noun="event header"
+        headers={draft.eventHeaders}
+        placeholderOf={() => "${type}"}
+        onChange={(eventHeaders) => change({ eventHeaders })}
+        error={errorAt("webhook.event_headers")}
+      />
+    </>
+  );
+}
+
+function secretPlaceholder({ draft, stored }: FieldsProps): string {
+  if (stored?.extraSignature?.hasSecret) return "Empty keeps the stored value";
+  return draft.signature === Signature.ED25519 ? "Required with Ed25519" : "Empty uses the signing secret";
+}
