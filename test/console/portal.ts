@@ -39,7 +39,7 @@ export interface PortalSuite {
 }
 
 /** Starts a branded Weir with public types, and the operator's site, for the tests of the calling file. */
-export async function usePortal(): Promise<PortalSuite> {
+export async function usePortal(env: Readonly<Record<string, string>> = {}): Promise<PortalSuite> {
   /** The operator's site. It has the logo, and a page that frames the address in its query and notes its messages. */
   const site = createServer(({ url = "" }, response) => {
     if (url === "/logo.svg")
@@ -63,6 +63,7 @@ export async function usePortal(): Promise<PortalSuite> {
       WEIR_PORTAL_COLOR: "#7048e8",
       WEIR_PORTAL_RETURN_URL: `${SITE}/settings`,
       WEIR_PORTAL_FRAME_ORIGINS: SITE,
+      ...env,
     },
   });
   let operator: Clients;

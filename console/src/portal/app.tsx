@@ -11,7 +11,7 @@ import { useParams } from "../lib/url-state.ts";
 import { tenantLabel } from "../tenants/names.ts";
 import { ErrorBoundary } from "../ui/error-boundary.tsx";
 import { EmptyState, ErrorNotice } from "../ui/feedback.tsx";
-import { type Account, AccountContext } from "./account.tsx";
+import { type Account, AccountContext, portalDefaults } from "./account.tsx";
 import { Brand, RETURN_URL } from "./brand.tsx";
 import { Header } from "./header.tsx";
 import { IS_EMBEDDED, rememberPage, returnToPage } from "./link.ts";
@@ -59,6 +59,7 @@ export function Portal() {
     label: displayName || tenantLabel(name),
     isReadOnly: data.token?.readOnly ?? true,
     maxEndpoints: effectiveLimits?.subscriptions ?? 0,
+    defaults: portalDefaults(data.webhookDefaults),
   };
   return (
     <AccountContext value={account}>

@@ -1,19 +1,20 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { keepPreviousData } from "@tanstack/react-query";
 
-import { SubscriptionService, type WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { SubscriptionService, type Webhook, type WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType } from "#sdk/event-types.ts";
 import { indentJson } from "../lib/json.ts";
 import { CodeBlock } from "../ui/details.tsx";
 import { Loaded } from "../ui/panel.tsx";
 
 interface RequestProps {
+  /** Unspecified for the default format of new endpoints. */
   readonly format: WebhookFormat;
   readonly template?: string;
-  /** Shows the request line and the headers too. */
+  /** Shows the request line and the headers too, of an endpoint that exists. */
   readonly head?: {
     readonly url: string;
-    readonly headers: Readonly<Record<string, string>>;
+    readonly webhook: Webhook;
     readonly id: string;
   };
   /** A stored event's name, or a type that has an example. */
@@ -24,7 +25,7 @@ interface RequestProps {
 export function RequestView({ format, template = "", head, sample }: RequestProps) {
   const query = useQuery(
     SubscriptionService.method.previewWebhook,
-    { webhook: { format, template, headers: { ...head?.headers } }, ...sample },
+    { webhook: head?.webhook ?? { format, template }, skipDefaults: head !== undefined, ...sample },
     { placeholderData: keepPreviousData },
   );
   return (

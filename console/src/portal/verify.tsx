@@ -1,77 +1,50 @@
-import { useState } from "react";
+import { use, useState } from "react";
 
+import { goSample } from "#core/signatures/samples/go.ts";
+import { nodeSample } from "#core/signatures/samples/node.ts";
+import { type Received } from "#core/signatures/samples/plan.ts";
+import { pythonSample } from "#core/signatures/samples/python.ts";
+import { formatOf } from "#core/signatures/scheme.ts";
+import { Signature, type Webhook, WebhookFormatSchema } from "#gen/weir/v1/subscription_pb.ts";
+import { extraSchemeOf } from "../subscriptions/destinations/webhook-sender.tsx";
 import { CodeBlock } from "../ui/details.tsx";
 import { Segmented } from "../ui/fields.tsx";
+import { AccountContext } from "./account.tsx";
 
-const SNIPPETS = {
-  "Node.js": `// npm install express standardwebhooks
-import express from "express";
-import { Webhook } from "standardwebhooks";
+const SAMPLES = { "Node.js": nodeSample, Python: pythonSample, Go: goSample } as const;
 
-const webhook = new Webhook(process.env.WEBHOOK_SECRET);
-const app = express();
+type Language = keyof typeof SAMPLES;
 
-app.post("/webhooks", express.raw({ type: "*/*", limit: "8mb" }), (request, response) => {
-  try {
-    const event = webhook.verify(request.body, request.headers);
-    console.log("verified", event.type, event.data);
-    response.sendStatus(204);
-  } catch {
-    response.sendStatus(401);
-  }
-});
-app.listen(3000);`,
-  Python: `# pip install flask standardwebhooks
-import os
-from flask import Flask, request
-from standardwebhooks import Webhook, WebhookVerificationError
+const LANGUAGES = (Object.keys(SAMPLES) as Language[]).map((value) => ({ value, label: value }));
 
-webhook = Webhook(os.environ["WEBHOOK_SECRET"])
-app = Flask(__name__)
-
-@app.post("/webhooks")
-def receive():
-    try:
-        event = webhook.verify(request.get_data(), dict(request.headers))
-    except WebhookVerificationError:
-        return "", 401
-    print("verified", event["type"], event.get("data"))
-    return "", 204`,
-  Go: `// go get github.com/standard-webhooks/standard-webhooks/libraries
-import standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
-
-func receive(w http.ResponseWriter, r *http.Request) {
-	webhook, err := standardwebhooks.NewWebhook(os.Getenv("WEBHOOK_SECRET"))
-	if err != nil {
-		http.Error(w, "WEBHOOK_SECRET is not valid", http.StatusInternalServerError)
-		return
-	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 8<<20))
-	if err != nil || webhook.Verify(body, r.Header) != nil {
-		w.WriteHeader(http.StatusUnauthorized)
-		return
-	}
-	log.Printf("verified %s", body)
-	w.WriteHeader(http.StatusNoContent)
-}`,
-} as const;
-
-type Language = keyof typeof SNIPPETS;
-
-const LANGUAGES = (Object.keys(SNIPPETS) as Language[]).map((value) => ({ value, label: value }));
-
-/** A receiver that verifies signatures, in a language of the reader's choice. */
-export function VerifyCode() {
+/** A receiver for a webhook's requests, or by default a new endpoint's, in a language of the reader's choice. */
+export function VerifyCode({ webhook }: { readonly webhook?: Webhook }) {
+  const { defaults } = use(AccountContext);
   const [language, setLanguage] = useState<Language>("Node.js");
+  const received = receivedBy(webhook ?? defaults);
+  const secret = webhook?.extraSignature?.hasSecret
+    ? `the secret of ${received.signature.header}`
+    : "the secret";
   return (
     <>
       <div className="row spread wrap">
         <p>
-          Set <code>WEBHOOK_SECRET</code> to the secret, and verify the raw body of each request.
+          Set <code>{received.isEd25519 ? "WEBHOOK_PUBLIC_KEY" : "WEBHOOK_SECRET"}</code> to{" "}
+          {received.isEd25519 ? "the public key" : secret}, and verify the raw body of each request.
         </p>
         <Segmented label="Language" options={LANGUAGES} value={language} onChange={setLanguage} />
       </div>
-      <CodeBlock highlight label="Code that verifies a request" text={SNIPPETS[language]} />
+      <CodeBlock highlight label="Code that verifies a request" text={SAMPLES[language](received)} />
     </>
   );
+}
+
+/** Of two signatures, the extra one is the one that the operator chose for its customers. */
+function receivedBy(webhook: Webhook): Received {
+  const extra = extraSchemeOf(webhook);
+  return {
+    signature: formatOf(extra ?? { provider: "standard" }),
+    isEd25519: extra === undefined && webhook.signature === Signature.ED25519,
+    format: WebhookFormatSchema.value[webhook.format]!.localName.toLowerCase() as Received["format"],
+  };
 }

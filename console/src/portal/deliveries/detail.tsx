@@ -97,7 +97,7 @@ function Request({ delivery, endpoint }: { readonly delivery: Delivery; readonly
           <RequestView
             format={webhook.format}
             template={webhook.template}
-            head={{ url: addressOf(endpoint), headers: webhook.headers, id: webhookId }}
+            head={{ url: addressOf(endpoint), webhook, id: webhookId }}
             sample={{ event }}
           />
         )

@@ -21,6 +21,7 @@ import { Loaded, Panel } from "../../ui/panel.tsx";
 import { Time } from "../../ui/time.tsx";
 import { IfWritable } from "../account.tsx";
 import { DeliveryList } from "../deliveries/list.tsx";
+import { VerifyCode } from "../verify.tsx";
 import { EndpointActions } from "./actions.tsx";
 import { addressOf, EndpointBadge, endpointLabel } from "./labels.tsx";
 import { ResendButton } from "./resend.tsx";
@@ -45,6 +46,7 @@ export default function EndpointPage() {
             <>
               <Problem endpoint={endpoint} />
               <Summary endpoint={endpoint} />
+              <Verification endpoint={endpoint} />
               <div className="stats">
                 {endpoint.health && <DeliveryStats subscription={endpoint} health={endpoint.health} />}
               </div>
@@ -88,11 +90,25 @@ function Summary({ endpoint }: { readonly endpoint: Subscription }) {
           ["Receives", types],
           ["Only if", condition && <code>{condition}</code>],
           ["Body", webhook?.format === WebhookFormat.TEMPLATE ? "From your template" : undefined],
-          ["Headers", Object.keys(webhook?.headers ?? {}).join(", ")],
+          ["Headers", Object.keys({ ...webhook?.headers, ...webhook?.eventHeaders }).join(", ")],
           ["Public key", publicKey],
         ]}
       />
     </Panel>
+  );
+}
+
+function Verification({ endpoint }: { readonly endpoint: Subscription }) {
+  const webhook = webhookOf(endpoint);
+  return (
+    webhook && (
+      <details className="advanced">
+        <summary>How to verify its requests</summary>
+        <Panel>
+          <VerifyCode webhook={webhook} />
+        </Panel>
+      </details>
+    )
   );
 }
 

@@ -71,7 +71,10 @@ interface FormProps {
 
 function Form({ types, type, back, ...props }: FormProps) {
   const [original] = useState(props.original);
-  const [draft, setDraft] = useState(() => (original ? draftOf(original) : newDraft()));
+  const { format: defaultFormat } = use(AccountContext).defaults;
+  const [draft, setDraft] = useState(() =>
+    original ? draftOf(original) : { ...newDraft(), ...presetOf("server", defaultFormat) },
+  );
   const [{ patterns, condition }, setSelection] = useState<Selection>(() =>
     original
       ? selectionOf(original.filter)
@@ -128,7 +131,7 @@ function Form({ types, type, back, ...props }: FormProps) {
               value={receiver}
               onChange={(value) => {
                 setReceiver(value);
-                change(presetOf(value));
+                change(presetOf(value, defaultFormat));
               }}
             />
           )}
@@ -213,7 +216,9 @@ function newDraft(): Draft {
   return { ...draftOf(), id: `ep-${Date.now().toString(36)}${random.toString(36)}`, retryAllStatuses: true };
 }
 
-function presetOf(receiver: Receiver): Partial<Draft> {
-  if (receiver === "server") return { format: WebhookFormat.JSON, template: "", secretUrl: false };
+function presetOf(receiver: Receiver, defaultFormat: WebhookFormat): Partial<Draft> {
+  // A draft with a template is for a chat tool, so the server is left to fill in the operator's.
+  const format = defaultFormat === WebhookFormat.TEMPLATE ? WebhookFormat.UNSPECIFIED : defaultFormat;
+  if (receiver === "server") return { format, template: "", secretUrl: false };
   return { format: WebhookFormat.TEMPLATE, template: STARTERS[receiver], secretUrl: true };
 }

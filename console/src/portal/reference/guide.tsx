@@ -1,34 +1,62 @@
+import { use } from "react";
+
+import { formatOf } from "#core/signatures/scheme.ts";
+import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { extraSchemeOf } from "../../subscriptions/destinations/webhook-sender.tsx";
 import { Details } from "../../ui/details.tsx";
 import { Panel } from "../../ui/panel.tsx";
+import { AccountContext } from "../account.tsx";
 import { VerifyCode } from "../verify.tsx";
+
+type Field = readonly [name: string, meaning: string];
+
+const ATTRIBUTES: readonly Field[] = [
+  ["id", "Identifies the event, together with source."],
+  ["type", "What happened. It decides the fields of data."],
+  ["subject", "What it happened to, if the event says."],
+  ["time", "When it happened. Events can arrive out of order."],
+];
+const DATA: Field = [
+  "data",
+  "The details. If they cannot be embedded as JSON, they are in data_base64 instead.",
+];
 
 /** What a developer must know to write a receiver. */
 export function Guide() {
+  const { defaults } = use(AccountContext);
+  const extra = extraSchemeOf(defaults);
+  const { body, fields } = describeFormat(defaults.format);
+  const headers = Object.entries(defaults.eventHeaders).map(
+    ([name, value]) =>
+      [
+        name,
+        <>
+          A header with <code>{value}</code>
+        </>,
+      ] as const,
+  );
   return (
     <>
       <Panel title="The request">
         <p>
-          We send each event to your endpoint as a <code>POST</code> request with a JSON body, in the
-          CloudEvents format.
+          We send each event to a new endpoint as a <code>POST</code> request {body}.
         </p>
-        <Details
-          items={[
-            ["id", "Identifies the event, together with source."],
-            ["type", "What happened. It decides the fields of data."],
-            ["subject", "What it happened to, if the event says."],
-            ["time", "When it happened. Events can arrive out of order."],
-            ["data", "The details. If they cannot be embedded as JSON, they are in data_base64 instead."],
-          ]}
-        />
+        <Details items={[...fields, ...headers]} />
       </Panel>
       <Panel title="Verify the signature">
         <p>
-          Requests are signed as the{" "}
+          {extra && (
+            <>
+              The header <code>{formatOf(extra).header}</code> has the signature that the code below
+              verifies.{" "}
+            </>
+          )}
+          Requests are {extra && "also "}signed as the{" "}
           <a href="https://www.standardwebhooks.com" target="_blank" rel="noreferrer">
             Standard Webhooks
           </a>{" "}
           specification describes, so its libraries can verify them. You get the secret when you add an
-          endpoint or rotate its key.
+          endpoint or rotate its key. An endpoint's own page has the code for its settings.
         </p>
         <VerifyCode />
       </Panel>
@@ -50,4 +78,17 @@ export function Guide() {
       </Panel>
     </>
   );
+}
+
+function describeFormat(format: WebhookFormat): { body: string; fields: readonly Field[] } {
+  if (format === WebhookFormat.TEMPLATE)
+    return { body: "with a JSON body, which each type's example shows", fields: [] };
+  if (format === WebhookFormat.BINARY) {
+    const fields = ATTRIBUTES.map(([name, meaning]): Field => [`ce-${name}`, meaning]);
+    return { body: "whose body is the event's data. Headers say the rest", fields };
+  }
+  const body = "with a JSON body, in the CloudEvents format";
+  return format === WebhookFormat.THIN
+    ? { body: `${body}, but without the event's data`, fields: ATTRIBUTES }
+    : { body, fields: [...ATTRIBUTES, DATA] };
 }

@@ -1,9 +1,9 @@
 import "../../event-types/event-types.css";
 
 import { Plus } from "lucide-react";
+import { use } from "react";
 import { Link } from "wouter";
 
-import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { type EventType } from "#sdk/event-types.ts";
 import { ListSearch } from "../../admin/list-search.tsx";
 import { DownloadButton } from "../../admin/bytes.tsx";
@@ -13,7 +13,7 @@ import { Badge, EmptyState } from "../../ui/feedback.tsx";
 import { Select } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
-import { IfWritable } from "../account.tsx";
+import { AccountContext, IfWritable } from "../account.tsx";
 import { useCatalogue } from "../queries.ts";
 import { RequestView } from "../request.tsx";
 import { Guide } from "./guide.tsx";
@@ -68,6 +68,7 @@ export default function ReferencePage() {
 }
 
 function TypeReference({ type: found }: { readonly type: EventType | undefined }) {
+  const { format, template } = use(AccountContext).defaults;
   if (found === undefined) return <EmptyState title="There is no such event type" />;
   const { type, description, schema, example, deprecated } = found;
   const download = (
@@ -99,7 +100,7 @@ function TypeReference({ type: found }: { readonly type: EventType | undefined }
       )}
       {example !== "" && (
         <Panel title="Example request">
-          <RequestView key={type} format={WebhookFormat.JSON} sample={{ eventType: type }} />
+          <RequestView key={type} format={format} template={template} sample={{ eventType: type }} />
         </Panel>
       )}
     </>
