@@ -30,8 +30,8 @@ export interface Driver<Kind extends PushKind = PushKind, Secrets extends object
   ): Plain<Kind, Secrets>;
   /** The reverse of `read`, with the credentials left empty. */
   toMessage(destination: DestinationOf<Kind>): DestinationMessage;
-  /** The origins besides that of its URL which get requests, by their names in an audit entry. */
-  otherOrigins?(destination: DestinationOf<Kind>): Readonly<Record<string, string | undefined>>;
+  /** What an audit entry says of where requests go, besides the origin of its URL. */
+  auditDetails?(destination: DestinationOf<Kind>): Readonly<Record<string, string | undefined>>;
   /**
    * Asks the receiver before a new or changed destination is stored, and returns what to store.
    *

@@ -11,7 +11,7 @@ import { addKey } from "./signing.ts";
 export const webhookDriver: Driver<"webhook", WebhookSecrets> = {
   read: readWebhook,
   toMessage: toWebhookMessage,
-  otherOrigins: ({ oauth }) => ({ tokenOrigin: oauth && originOf(oauth.tokenUrl) }),
+  auditDetails: ({ oauth }) => ({ tokenOrigin: oauth && originOf(oauth.tokenUrl) }),
   confirm: requestConsent,
   signing: { takesSecret: ({ signature }) => signature === "hmac", checkExtraSecret, addKey },
   createEndpoint,

@@ -2,8 +2,8 @@ import { classifyResponse } from "#core/deliveries/http-outcome.ts";
 import { retriedStatuses, type RetryPolicy } from "#core/subscriptions/subscription.ts";
 import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 
-import { type Endpoint, type Outbound, type Sent } from "../driver.ts";
-import { type Exchange } from "../http-client.ts";
+import { startAttempt } from "../attempt.ts";
+import { type Endpoint, type Outbound } from "../driver.ts";
 import { requesterFor } from "./requester.ts";
 import { type PlainWebhook } from "./secrets.ts";
 import { createRequestSigner } from "./signing.ts";
@@ -18,35 +18,20 @@ export function createEndpoint(webhook: PlainWebhook, outbound: Outbound, retry:
   const sign = createRequestSigner(secrets, destination.extraSignature?.scheme);
 
   return (id, event) => {
-    const now = Date.now();
-    const started = performance.now();
+    const attempt = startAttempt();
     const content = encoder.ok ? encoder.value(event) : encoder;
-    if (!content.ok) return notSent(now, content.violations[0].description);
+    if (!content.ok) return attempt.reject(content.violations[0].description);
     const { body } = content.value;
-    const headers = sign(id, content.value, now).flat();
+    const headers = sign(id, content.value, attempt.now).flat();
     if (event.traceParent !== undefined && tenant === undefined)
       headers.push("traceparent", event.traceParent);
     if (destination.handshake) headers.push("webhook-request-origin", origin);
 
     const { result, abort } = request({ method: "POST", headers, body });
-    const sent = result.then(({ status, headers: responseHeaders, preview, error, isOverloaded }): Sent => {
-      const retryAfter = responseHeaders?.["retry-after"];
-      const { outcome, retryAfterMs } = classifyResponse({ status, retryAfter }, retryStatuses, Date.now());
-      const isRedirect = status !== undefined && status >= 300 && status < 400;
-      const location = isRedirect ? responseHeaders?.location : undefined;
-      const [time, durationMs] = [BigInt(now) * 1_000n, performance.now() - started];
-      return {
-        attempt: { time, durationMs, outcome, httpStatus: status, responsePreview: preview, location, error },
-        retryAfterMs,
-        isOverloaded,
-      };
+    const sent = result.then((response) => {
+      const head = { status: response.status, retryAfter: response.headers?.["retry-after"] };
+      return attempt.end(response, classifyResponse(head, retryStatuses, Date.now()));
     });
     return { result: sent, abort };
   };
-}
-
-/** The event cannot be encoded, and a retry would not change that. */
-function notSent(now: number, error: string): Exchange<Sent> {
-  const attempt = { time: BigInt(now) * 1_000n, durationMs: 0, outcome: "REJECTED", error } as const;
-  return { result: Promise.resolve({ attempt }), abort: () => {} };
 }

@@ -1,7 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { type MessageInitShape } from "@bufbuild/protobuf";
-import { durationFromMs } from "@bufbuild/protobuf/wkt";
 
 import { toSchemeMessage } from "#core/signatures/scheme.ts";
 import { checkCustomHeader } from "#core/subscriptions/custom-headers.ts";
@@ -16,11 +15,11 @@ import { Signature, type Webhook, WebhookFormat, WebhookSchema } from "#gen/weir
 
 import { type AddressPolicy, originOf } from "../address-policy.ts";
 import { type Check, type DestinationMessage, type FieldChecks, type Outbound } from "../driver.ts";
+import { readLimits, toLimitFields } from "../limits.ts";
 import { checkCertificates, checkClientKey, checkTenantKey } from "./certificates.ts";
 import { readExtraKeys, readExtraScheme } from "./extra-signature.ts";
 import { type PlainWebhook, type WebhookCredentials } from "./secrets.ts";
 
-const TIMEOUT_RANGE = { min: 100, max: 60_000 };
 const MAX_HEADERS = 20;
 const MAX_OAUTH_LENGTH = 4_096;
 const MAX_USER_AGENT_LENGTH = 256;
@@ -33,16 +32,14 @@ const SIGNATURES: Readonly<Partial<Record<number, WebhookDestination["signature"
 
 /** Implements `Driver.toMessage`. */
 export function toWebhookMessage(webhook: WebhookDestination): DestinationMessage {
-  const { url, maxInFlight, handshake, oauth, tls, extraSignature } = webhook;
+  const { url, handshake, oauth, tls, extraSignature } = webhook;
   const value = {
     url,
     headers: Object.fromEntries(webhook.headerNames.map((name) => [name, ""])),
     format: (WEBHOOK_FORMATS.indexOf(webhook.format) + 1) as WebhookFormat,
     signature: webhook.signature === "hmac" ? Signature.HMAC : Signature.ED25519,
     publicKey: webhook.publicKey ?? "",
-    timeout: durationFromMs(webhook.timeoutMs),
-    maxInFlight,
-    maxPerSecond: webhook.maxPerSecond ?? 0,
+    ...toLimitFields(webhook),
     handshake,
     template: webhook.template ?? "",
     secretUrl: webhook.secretUrlId !== undefined,
@@ -63,10 +60,11 @@ export function toWebhookMessage(webhook: WebhookDestination): DestinationMessag
 /** Implements `Driver.read`. An update keeps the signing keys, and a new webhook has none yet. */
 export function readWebhook(
   message: Webhook,
-  { check, duration }: FieldChecks,
+  fields: FieldChecks,
   { tenant, policy }: Outbound,
   before?: PlainWebhook,
 ): PlainWebhook {
+  const { check } = fields;
   const { url, secretUrlId } = readUrl(message, before, check);
   check("url", policy.checkUrl(url));
   const oauth = readOAuth(message, policy, check);
@@ -83,13 +81,10 @@ export function readWebhook(
   const scheme = readExtraScheme(message, tenant, check);
   const extraKeys = scheme && readExtraKeys(message, scheme, check, before?.secrets.extraKeys);
 
-  const { maxInFlight, maxPerSecond, handshake, eventHeaders } = message;
+  const { handshake, eventHeaders } = message;
   const signature = SIGNATURES[message.signature];
   if (signature === undefined) check("signature", "Must be HMAC or Ed25519.");
-  if (maxInFlight < 0 || maxInFlight > 1_000) check("max_in_flight", "Must be from 1 to 1,000, or 0 for 50.");
-  if (maxPerSecond < 0 || maxPerSecond > 100_000)
-    check("max_per_second", "Must be from 1 to 100,000, or 0 for no limit.");
-  const timeoutMs = duration("timeout", message.timeout, TIMEOUT_RANGE) ?? 15_000;
+  const limits = readLimits(message, fields);
   const destination: WebhookDestination = {
     kind: "webhook",
     url: message.secretUrl ? originOf(url) : url,
@@ -98,9 +93,7 @@ export function readWebhook(
     ...readFormat(message, tenant, check, before?.destination.template),
     signature: signature ?? "hmac",
     publicKey: before?.destination.publicKey,
-    timeoutMs,
-    maxInFlight: maxInFlight || 50,
-    maxPerSecond: maxPerSecond || undefined,
+    ...limits,
     handshake,
     oauth,
     tls,

@@ -274,7 +274,7 @@ function auditOrigins(context: HandlerContext, destination: PushDestination, bef
   context.values.get(auditKey)!.outcome = {
     origin: originOf(destination.url),
     previousOrigin: before && originOf(before.url),
-    ...driverOf(destination.kind).otherOrigins?.(destination),
+    ...driverOf(destination.kind).auditDetails?.(destination),
     missingCredentials: destination.missingCredentials,
   };
 }
