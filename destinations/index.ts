@@ -7,9 +7,10 @@ import { createCache } from "./cache.ts";
 import { type Driver, type Endpoint, type Outbound } from "./driver.ts";
 import { createHttpClient } from "./http-client.ts";
 import { createKeyring, type Keyring } from "./keyring.ts";
+import { sqsDriver } from "./sqs/driver.ts";
 import { webhookDriver } from "./webhook/driver.ts";
 
-const DRIVERS: { readonly [Kind in PushKind]: Driver<Kind> } = { webhook: webhookDriver };
+const DRIVERS: { readonly [Kind in PushKind]: Driver<Kind> } = { webhook: webhookDriver, sqs: sqsDriver };
 
 /** The driver of a kind. Give it only destinations and messages of that kind. */
 export function driverOf(kind: PushKind): Driver {

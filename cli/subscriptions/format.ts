@@ -86,7 +86,7 @@ export function describeWait(subscription: Subscription): string {
   if (missingCredentialsOf(subscription)) return describeMissingCredentials(subscription);
   const until = health?.holdTime === undefined ? "" : ` Nothing is sent before ${time(health.holdTime)}.`;
   if (health?.circuit === CircuitState.OPEN) return `${waits} its subscription's circuit is open.${until}\n`;
-  return until === "" ? "" : `${waits} the endpoint sent Retry-After.${until}\n`;
+  return until === "" ? "" : `${waits} the endpoint sent Retry-After or is throttling.${until}\n`;
 }
 
 /** What to do about credentials that a change of origin erased, or "" if there are none. */
@@ -125,6 +125,8 @@ function addressOf({ destination: { case: kind, value } }: Subscription): string
       return "pull";
     case "webhook":
       return new URL(value.url).origin;
+    case "sqs":
+      return value.queueUrl;
   }
 }
 

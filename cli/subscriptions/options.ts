@@ -16,6 +16,7 @@ import { readSmallFile, readVariable } from "./option-values.ts";
 
 /** An option, and the field of a Subscription that it sets. */
 export interface Setting {
+  /** One that starts with "push." is a field of every destination that Weir sends to. */
   readonly path: string;
   readonly option: Option;
   /** Turns the option's value into the field's. Undefined leaves the field empty. */
@@ -59,6 +60,20 @@ export const SETTINGS: readonly Setting[] = [
     ),
     off: "show the URL, which must be given again",
   },
+  setting(
+    "sqs.queue_url",
+    flag("--sqs <queue-url>", "send each event to this Amazon SQS queue (see docs/sqs.md)").conflicts([
+      "webhook",
+      "webhookEnv",
+    ]),
+  ),
+  setting("sqs.region", flag("--sqs-region <region>", "the queue's region, if its URL names none")),
+  setting("sqs.access_key_id", flag("--sqs-access-key-id <id>", "the access key that may send to the queue")),
+  setting(
+    "sqs.secret_access_key",
+    flag("--sqs-secret-env <variable>", "the environment variable with that access key's secret"),
+    readVariable,
+  ),
   setting(
     "filter",
     flag("--filter <filter>", "the events to deliver (see docs/filter.md; empty: all events)"),
@@ -105,16 +120,16 @@ export const SETTINGS: readonly Setting[] = [
   setting("webhook.extra_signature.secret", EXTRA_SECRET_OPTION, readVariable),
   setting("webhook.user_agent", flag("--user-agent <text>", "the User-Agent header (empty: Weir)")),
   setting(
-    "webhook.timeout",
+    "push.timeout",
     flag("--timeout <duration>", "the time limit of each request (initially 15s)", duration),
     fromMillis,
   ),
   setting(
-    "webhook.max_in_flight",
+    "push.max_in_flight",
     flag("--max-in-flight <n>", "the most concurrent requests (initially 50)", integer(1, 1_000)),
   ),
   setting(
-    "webhook.max_per_second",
+    "push.max_per_second",
     flag("--max-per-second <n>", "the most requests per second (0: unlimited)", integer(0, 100_000)),
   ),
   {
@@ -171,6 +186,7 @@ export const SETTINGS: readonly Setting[] = [
 /** The options that choose each kind of destination. */
 export const KIND_OPTIONS: Readonly<Record<Kind, readonly string[]>> = {
   webhook: ["webhook", "webhookEnv"],
+  sqs: ["sqs"],
   pull: ["pull"],
 };
 
@@ -236,7 +252,7 @@ export function describeRetriedStatuses({ retry }: Subscription): string | undef
   return retry?.retryAllStatuses ? "every 4xx but 410" : retry?.retryStatuses.join(", ");
 }
 
-export function describeDestination({ destination: { case: kind, value } }: Subscription): Field[] {
+export function describeDestination({ ordered, destination: { case: kind, value } }: Subscription): Field[] {
   switch (kind) {
     case undefined:
       return [];
@@ -244,11 +260,34 @@ export function describeDestination({ destination: { case: kind, value } }: Subs
       return [["Pull", `lease ${formatDuration(value.lease)}${value.coalesce ? ", coalescing" : ""}`]];
     case "webhook":
       return describeWebhook(value);
+    case "sqs":
+      return [
+        ["SQS queue", value.queueUrl],
+        ["Region", value.region],
+        ["Access key", value.accessKeyId],
+        [
+          "Ordered",
+          !ordered && value.queueUrl.endsWith(".fifo") && "no, so the FIFO queue can get events out of order",
+        ],
+        ...describeSending(value),
+      ];
   }
 }
 
-function describeWebhook(value: Extract<Subscription["destination"], { case: "webhook" }>["value"]): Field[] {
+function describeSending(
+  value: Exclude<Subscription["destination"], { case: "pull" | undefined }>["value"],
+): Field[] {
   const rate = value.maxPerSecond > 0 ? `, ${formatCount(value.maxPerSecond)} per second` : "";
+  return [
+    ["Missing credentials", value.missingCredentials.join(", ")],
+    [
+      "Limits",
+      `timeout ${formatDuration(value.timeout)}, ${formatCount(value.maxInFlight)} in flight${rate}`,
+    ],
+  ];
+}
+
+function describeWebhook(value: Extract<Subscription["destination"], { case: "webhook" }>["value"]): Field[] {
   const extra = value.extraSignature;
   return [
     ["Webhook", value.secretUrl ? `${value.url}  (the rest of the URL is secret)` : value.url],
@@ -272,11 +311,7 @@ function describeWebhook(value: Extract<Subscription["destination"], { case: "we
     ["OAuth resource", value.oauth?.resource],
     ["CA", value.tls?.ca && describeCertificate(value.tls.ca)],
     ["Client certificate", value.tls?.clientCertificate && describeCertificate(value.tls.clientCertificate)],
-    ["Missing credentials", value.missingCredentials.join(", ")],
-    [
-      "Limits",
-      `timeout ${formatDuration(value.timeout)}, ${formatCount(value.maxInFlight)} in flight${rate}`,
-    ],
+    ...describeSending(value),
     ["Handshake", value.handshake && "yes"],
   ];
 }

@@ -30,13 +30,18 @@ export function addSettings(command: WeirCommand, action: "create" | "update"): 
 /** The kind of destination that the options of `create` choose. */
 export function kindOf(settings: Settings): Kind {
   const kind = KINDS.find((each) => KIND_OPTIONS[each].some((name) => settings[name] !== undefined));
-  if (kind === undefined) throw new UsageError("Give a destination: --webhook URL or --pull.");
+  if (kind === undefined) throw new UsageError("Give a destination: --webhook URL, --sqs URL or --pull.");
   return kind;
 }
 
+/** Whether any option sets a field. */
+export function hasSettings(settings: Settings): boolean {
+  return given(settings).length > 0;
+}
+
 /** The fields that the given options set, as paths for an update mask. */
-export function pathsOf(settings: Settings): string[] {
-  const paths = new Set(given(settings).map(({ path }) => path));
+export function pathsOf(settings: Settings, kind: Kind): string[] {
+  const paths = new Set(given(settings).map(({ path }) => pathIn(kind, path)));
   if (paths.has("webhook.template")) paths.add("webhook.format");
   return [...paths];
 }
@@ -51,14 +56,15 @@ export async function toSubscription(
   kind: Kind,
   stored?: Subscription["destination"],
 ): Promise<SubscriptionInit> {
-  const misplaced = given(settings).find(({ path }) =>
-    KINDS.some((other) => other !== kind && path.startsWith(`${other}.`)),
-  );
+  const foreign = [...KINDS.filter((other) => other !== kind), ...(kind === "pull" ? ["push"] : [])];
+  const misplaced = given(settings).find(({ path }) => foreign.some((other) => path.startsWith(`${other}.`)));
   if (misplaced !== undefined)
-    throw new UsageError(`${misplaced.option.long} does not apply to a ${kind} subscription.`);
+    throw new UsageError(
+      `${misplaced.option.long} does not apply to ${kind === "sqs" ? "an SQS" : `a ${kind}`} subscription.`,
+    );
   const fields: Fields = {};
   for (const { path, option, read } of given(settings))
-    setField(fields, path, await read(settings[option.attributeName()] as never, option.long!));
+    setField(fields, pathIn(kind, path), await read(settings[option.attributeName()] as never, option.long!));
   if (kind === "webhook") {
     const { headers = {}, eventHeaders = {} } = stored?.case === kind ? stored.value : {};
     const combined = {
@@ -71,6 +77,10 @@ export async function toSubscription(
   }
   const { [kind]: value = {}, ...common } = fields;
   return { ...common, destination: { case: kind, value } } as SubscriptionInit;
+}
+
+function pathIn(kind: Kind, path: string): string {
+  return path.replace(/^push\./, `${kind}.`);
 }
 
 function given(settings: Settings): Setting[] {

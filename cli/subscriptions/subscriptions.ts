@@ -32,7 +32,7 @@ import {
 } from "./format.ts";
 import { listSubscriptions } from "./list.ts";
 import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
-import { addSettings, kindOf, pathsOf, type Settings, toSubscription } from "./settings.ts";
+import { addSettings, hasSettings, kindOf, pathsOf, type Settings, toSubscription } from "./settings.ts";
 import {
   ANY_PRINCIPAL_OPTION,
   expandSource,
@@ -64,7 +64,7 @@ const ACTIONS = [
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Manage subscriptions, which deliver matching events to a webhook or to pull clients. See docs/webhooks.md.",
+      "Manage subscriptions, which deliver matching events to a webhook, an SQS queue or pull clients. See docs/webhooks.md.",
     )
     .defaultSubcommand("list")
     .helpCommand(false)
@@ -123,13 +123,13 @@ export function define(command: WeirCommand): void {
     rotateSecret,
   );
   handle(
-    add("test", "Send one signed test event to a webhook now")
+    add("test", "Send one test event to a webhook or queue now")
       .option("--event <name>", "send this stored event instead (needs the scope events.read)")
       .option("--event-type <type>", "send this event type's example instead (needs the scope events.read)"),
     WRITE_SCOPE,
     test,
     {
-      1: "the request failed, or there is no such webhook",
+      1: "the request failed, or there is no such webhook or queue",
     },
   );
   handle(
@@ -191,12 +191,12 @@ async function update(
   { client, options, print }: Context<Settings & FilterOptions & ConnectionOptions>,
   id: string,
 ): Promise<void> {
-  const paths = pathsOf(options);
-  if (paths.length === 0) throw new UsageError("Give at least one setting to change.");
+  if (!hasSettings(options)) throw new UsageError("Give at least one setting to change.");
   const current = await client.subscriptions.getSubscription({ name: subscriptionName(id, options) });
   const { name, etag, filter, destination } = current.subscription!;
   if (destination.case === undefined)
     throw new UsageError(`This version of weir does not know the destination of ${name}. Upgrade it.`);
+  const paths = pathsOf(options, destination.case);
   const changes = await toSubscription(keepSource(options, filter), destination.case, destination);
   const { subscription } = await client.subscriptions.updateSubscription(
     { subscription: { ...changes, name, etag }, updateMask: { paths } },

@@ -29,9 +29,9 @@ export function retriedStatuses({ statuses, allStatuses }: RetryPolicy): readonl
 export type Destination = PushDestination | PullDestination;
 
 /** A destination that Weir sends to. Each kind has a folder in destinations/. */
-export type PushDestination = WebhookDestination;
+export type PushDestination = WebhookDestination | SqsDestination;
 
-export const PUSH_KINDS = ["webhook"] as const;
+export const PUSH_KINDS = ["webhook", "sqs"] as const;
 
 export type PushKind = (typeof PUSH_KINDS)[number];
 
@@ -102,6 +102,13 @@ export interface WebhookOAuth {
 export interface WebhookTls {
   readonly ca?: string | undefined;
   readonly clientCertificate?: string | undefined;
+}
+
+/** `url` is the queue's. The secret of the access key is among the subscription's encrypted secrets. */
+export interface SqsDestination extends PushSettings {
+  readonly kind: "sqs";
+  readonly region: string;
+  readonly accessKeyId: string;
 }
 
 export interface PullDestination {

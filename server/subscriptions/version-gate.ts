@@ -26,6 +26,8 @@ function newestFeatureOf(destination: Destination): GatedFeature | undefined {
   switch (destination.kind) {
     case "pull":
       return undefined;
+    case "sqs":
+      return "Amazon SQS";
     case "webhook": {
       const { template, oauth, extraSignature, eventHeaders, userAgent } = destination;
       if (oauth?.audience || oauth?.resource || (template && hasModifiers(template)))

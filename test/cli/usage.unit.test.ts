@@ -58,7 +58,7 @@ test.each([
   [["tail", "--from", "now-1y"], "such as now-1h"],
   [["publish", "--source", "/a", "--type", "t", "--data", "{a:1}"], "--data is not valid JSON"],
   [["publish", "--source", "/a", "--type", "t", "--ext", "id=1"], "id is a standard attribute"],
-  [["subscriptions", "create", "a"], "--webhook URL or --pull"],
+  [["subscriptions", "create", "a"], "--webhook URL, --sqs URL or --pull"],
   [
     ["subscriptions", "create", "a", "--pull", "--max-in-flight", "5"],
     "--max-in-flight does not apply to a pull",

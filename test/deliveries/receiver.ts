@@ -27,7 +27,23 @@ export interface Receiver extends AsyncDisposable {
   respond: Respond;
 }
 
-export async function startReceiver(respond: Respond = () => 200): Promise<Receiver> {
+/** How a receiver differs from a webhook's. */
+interface Protocol {
+  eventIdOf(body: Buffer, headers: IncomingHttpHeaders): string;
+  /** Sends the status that `respond` gave. */
+  answer(request: Received, response: ServerResponse, status: number): void;
+}
+
+const WEBHOOK: Protocol = {
+  eventIdOf: (body, headers) =>
+    String(headers["ce-id"] ?? (body.at(0) === 0x7b ? JSON.parse(String(body)).id : "")),
+  answer: (_, response, status) => void response.writeHead(status).end(),
+};
+
+export async function startReceiver(
+  respond: Respond = () => 200,
+  protocol: Protocol = WEBHOOK,
+): Promise<Receiver> {
   const requests: Received[] = [];
   const open = { now: 0, max: 0 };
   const server = createServer((request, response) => {
@@ -36,11 +52,11 @@ export async function startReceiver(respond: Respond = () => 200): Promise<Recei
     void buffer(request)
       .then(async (body) => {
         const { method = "", url: path = "", headers } = request;
-        const eventId = String(headers["ce-id"] ?? (body.at(0) === 0x7b ? JSON.parse(String(body)).id : ""));
+        const eventId = protocol.eventIdOf(body, headers);
         const received = { method, path, headers, body, eventId };
         requests.push(received);
         const status = await receiver.respond(received, response);
-        if (typeof status === "number") response.writeHead(status).end();
+        if (typeof status === "number") protocol.answer(received, response, status);
       })
       .catch(() => response.destroy());
   });

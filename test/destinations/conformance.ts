@@ -25,7 +25,7 @@ export interface Harness {
 }
 
 interface Options {
-  /** The value of a credential. Without it, the destination needs none, or keeps the stored one. */
+  /** The value of a credential, or "" to keep the stored one. */
   readonly credential?: string;
   readonly timeout?: ReturnType<typeof millis>;
   readonly maxInFlight?: number;
@@ -168,7 +168,9 @@ export function testDestination({ startReceiver, at, contentOf }: Harness): void
     const stored = (await subscriptions.getSubscription({ name })).subscription!.destination;
     expect(inspect(stored, { depth: null })).not.toContain(credential);
 
-    await subscriptions.updateSubscription({ subscription: { name, destination: at(second.url) } });
+    await subscriptions.updateSubscription({
+      subscription: { name, destination: at(second.url, { credential: "" }) },
+    });
     expect(await errorOf(subscriptions.testSubscription({ name }))).toMatchObject({
       reason: "CREDENTIALS_MISSING",
     });

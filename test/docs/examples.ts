@@ -113,6 +113,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     ...runBy("test/server/pages.test.ts", "/TailEvents"),
   ],
+  "docs/sqs.md": [
+    {
+      before: "export QUEUE_SECRET=example",
+      replace: {
+        "https://sqs.eu-west-1.amazonaws.com": "http://127.0.0.1:1",
+        "--sqs-secret-env": "--sqs-region eu-west-1 --dry-run --sqs-secret-env",
+      },
+      prints: /SQS queue +http\S+orders/,
+    },
+  ],
   "docs/webhooks.md": [
     ...runBy("test/cli/webhooks.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
     {

@@ -97,6 +97,7 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
   "@opensearch-project/opensearch": [],
   undici: [],
   "ipaddr.js": ["destinations"],
+  aws4: ["destinations"],
   "drizzle-orm": ["postgres", "event-store"],
   "drizzle-orm/pg-core": ["postgres", "event-store"],
   commander: ["cli"],

@@ -67,7 +67,7 @@ test.each([
   ["subscriptions: {}\nsubscription: {}", "line 2: subscription: Unknown key"],
   ["subscriptions: {}\n---\nsubscriptions: {}", "another starts at line 2"],
   ["subscriptions:\n  a: {pull: {}}\n  a: {pull: {}}", "unique at line 3"],
-  ["subscriptions:\n  a: {}", "line 2: subscriptions.a: Give a destination: webhook or pull"],
+  ["subscriptions:\n  a: {}", "line 2: subscriptions.a: Give a destination: webhook, pull or sqs"],
   ['tenants:\n  "-": {subscriptions: {}}', "line 2: tenants.-: This is not a tenant's id"],
   ["tenants:\n  acme:\n    a: {pull: {}}", "line 3: tenants.acme.a: Unknown key"],
   [one("webhook: {}"), "line 4: subscriptions.a.pull: Give either this or webhook"],

@@ -130,7 +130,7 @@ export function readSettings(members: unknown, report: Report): FileSettings {
   const json = readMessage(SubscriptionSchema, members, [], SIGNING_SECRET);
   const given = isObject(members) ? members : {};
   if (isObject(members) && !KINDS.some((kind) => kind in given))
-    report([], `Give a destination: ${KINDS.join(" or ")}.`);
+    report([], `Give a destination: ${KINDS.slice(0, -1).join(", ")} or ${KINDS.at(-1)}.`);
   const secret = "secret" in given ? readText(given["secret"], SIGNING_SECRET, true) : undefined;
 
   const { url, secret_url: isSecretUrl } = (json["webhook"] ?? {}) as JsonObject;

@@ -6,7 +6,7 @@ import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../../admin/clients.ts";
 import { href } from "../../lib/url-state.ts";
 import { PauseButton } from "../../subscriptions/pause-button.tsx";
-import { destinationOf, webhookOf } from "../../subscriptions/destinations/kinds.ts";
+import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
 import { RotateDialog } from "../../subscriptions/secret.tsx";
 import { formatBacklog } from "../../subscriptions/status.tsx";
 import { Button } from "../../ui/button.tsx";
@@ -31,7 +31,7 @@ export function EndpointActions({ endpoint }: { readonly endpoint: Subscription 
           Send example
         </Button>
       )}
-      {webhookOf(endpoint) && (
+      {isPush && (
         <Link className="button button-default" href={href("/edit", { name })}>
           <Pencil />
           Edit
@@ -55,7 +55,7 @@ export function EndpointActions({ endpoint }: { readonly endpoint: Subscription 
       {dialog === "delete" && (
         <ConfirmDialog
           title={`Delete ${endpointLabel(endpoint)}`}
-          description="It stops receiving events, and its signing secret is lost. This cannot be undone."
+          description={`It stops receiving events${hasSigningKey ? ", and its signing secret is lost" : ""}. This cannot be undone.`}
           plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
           phrase="delete"
           action="Delete endpoint"

@@ -159,7 +159,7 @@ function Problem({ endpoint }: { readonly endpoint: Subscription }) {
       </strong>{" "}
       {health.lastError && `Last error: ${health.lastError.replace(/\.?$/, ".")} `}
       {health.backlog > 0n && "We keep retrying. "}
-      {webhookOf(endpoint) && "Examples do not count as deliveries."}
+      {destinationOf(endpoint).isPush && "Examples do not count as deliveries."}
     </Notice>
   );
 }

@@ -8,7 +8,9 @@ import { typesNamedIn } from "#sdk/event-types/unknown-types.ts";
 import { Choices } from "../../admin/plan.tsx";
 import { problemsOf } from "../../filter/conditions.ts";
 import { useParams } from "../../lib/url-state.ts";
-import { RateField, STARTERS, TemplateField, UrlField } from "../../subscriptions/destinations/webhook.tsx";
+import { RateField } from "../../subscriptions/destinations/limits.tsx";
+import { isFifo, QueueFields } from "../../subscriptions/destinations/sqs.tsx";
+import { STARTERS, TemplateField, UrlField } from "../../subscriptions/destinations/webhook.tsx";
 import { CredentialFields } from "../../subscriptions/destinations/webhook-credentials.tsx";
 import { type Draft, draftOf } from "../../subscriptions/form/draft.ts";
 import { useDebounced } from "../../subscriptions/form/use-debounced.ts";
@@ -37,6 +39,7 @@ const RECEIVERS = [
     hint: "To a workflow",
     url: "The URL of a workflow that a webhook starts",
   },
+  { value: "sqs", label: "Amazon SQS", hint: "To a queue", url: "" },
 ] as const;
 
 type Receiver = (typeof RECEIVERS)[number]["value"];
@@ -84,7 +87,9 @@ function Form({ types, type, back, ...props }: FormProps) {
   const [, navigate] = useLocation();
 
   const problems = new Map<string, string>();
-  if (draft.url.trim() === "") problems.set("webhook.url", "Enter the URL that receives the events.");
+  const isQueue = draft.kind === "sqs";
+  if (!isQueue && draft.url.trim() === "")
+    problems.set("webhook.url", "Enter the URL that receives the events.");
   if (patterns.length === 0) problems.set("types", "Choose at least one event type.");
   else if (problemsOf(filterOf(patterns)).length > 0)
     problems.set("types", "These are too many single types for one endpoint. Choose whole groups instead.");
@@ -99,9 +104,9 @@ function Form({ types, type, back, ...props }: FormProps) {
   const open = (name: string): void => navigate(endpointHref(name), { replace: true });
   const form = useSubscriptionForm({
     original,
-    draft: { ...draft, filter: filterOf(patterns, condition) },
+    draft: { ...draft, filter: filterOf(patterns, condition), ordered: original?.ordered ?? isFifo(draft) },
     setDraft,
-    paths: ["description", "filter", "webhook"],
+    paths: ["description", "filter", draft.kind],
     problems,
     // Chat tools do not verify signatures.
     needsSecret: !isChat,
@@ -135,16 +140,25 @@ function Form({ types, type, back, ...props }: FormProps) {
               }}
             />
           )}
-          <UrlField
-            fields={fields}
-            type="url"
-            placeholder={RECEIVERS.find(({ value }) => value === receiver)?.url}
-            hint={
-              draft.secretUrl
-                ? "Anyone who has this URL can post to it, so we store it encrypted and never show it again."
-                : "It must be public, and use HTTPS."
-            }
-          />
+          {isQueue ? (
+            <QueueFields {...fields} />
+          ) : (
+            <UrlField
+              fields={fields}
+              type="url"
+              placeholder={RECEIVERS.find(({ value }) => value === receiver)?.url}
+              hint={
+                draft.secretUrl
+                  ? "Anyone who has this URL can post to it, so we store it encrypted and never show it again."
+                  : "It must be public, and use HTTPS."
+              }
+            />
+          )}
+          {original === undefined && isFifo(draft) && (
+            <Notice>
+              We send related events to a FIFO queue one at a time, so that they arrive in order.
+            </Notice>
+          )}
           <TextField
             label="Name"
             placeholder="Optional, such as Production"
@@ -163,7 +177,9 @@ function Form({ types, type, back, ...props }: FormProps) {
           {errorAt("types") && <small className="text-danger">{errorAt("types")}</small>}
         </Panel>
         <details className="advanced" open={hasAdvanced || errorAt("filter") !== undefined || undefined}>
-          <summary>Advanced: filter, rate limit and credentials</summary>
+          <summary>
+            Advanced: {isQueue ? "filter and rate limit" : "filter, rate limit and credentials"}
+          </summary>
           <div className="stack">
             <Panel title="Filter and rate limit">
               <TextField
@@ -176,7 +192,7 @@ function Form({ types, type, back, ...props }: FormProps) {
               />
               <RateField {...fields} />
             </Panel>
-            <CredentialFields {...fields} />
+            {!isQueue && <CredentialFields {...fields} />}
           </div>
         </details>
         {unknownTypes.map(({ text }) => (
@@ -195,7 +211,7 @@ function Form({ types, type, back, ...props }: FormProps) {
         </div>
       </form>
       {sample && (
-        <Panel title="Example request" description={sample.type}>
+        <Panel title={isQueue ? "Example message" : "Example request"} description={sample.type}>
           <RequestView
             format={draft.format}
             template={isChat ? template : ""}
@@ -219,6 +235,7 @@ function newDraft(): Draft {
 function presetOf(receiver: Receiver, defaultFormat: WebhookFormat): Partial<Draft> {
   // A draft with a template is for a chat tool, so the server is left to fill in the operator's.
   const format = defaultFormat === WebhookFormat.TEMPLATE ? WebhookFormat.UNSPECIFIED : defaultFormat;
-  if (receiver === "server") return { format, template: "", secretUrl: false };
-  return { format: WebhookFormat.TEMPLATE, template: STARTERS[receiver], secretUrl: true };
+  if (receiver === "server" || receiver === "sqs")
+    return { kind: receiver === "sqs" ? "sqs" : "webhook", format, template: "", secretUrl: false };
+  return { kind: "webhook", format: WebhookFormat.TEMPLATE, template: STARTERS[receiver], secretUrl: true };
 }

@@ -5,9 +5,11 @@ import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
 import { statusOf } from "../../subscriptions/status.tsx";
 import { Badge } from "../../ui/feedback.tsx";
 
-/** What the tenant calls an endpoint: its description, or else its host. */
+/** What the tenant calls an endpoint: its description, or else its queue's name or its host. */
 export function endpointLabel(endpoint: Subscription): string {
-  return endpoint.description || (URL.parse(destinationOf(endpoint).address)?.host ?? idOf(endpoint.name));
+  const url = URL.parse(destinationOf(endpoint).address);
+  const name = endpoint.destination.case === "sqs" ? url?.pathname.split("/").at(-1) : url?.host;
+  return endpoint.description || (name ?? idOf(endpoint.name));
 }
 
 /** An endpoint's URL, as far as it is not secret. */

@@ -60,7 +60,7 @@ export default function EndpointsPage() {
   return (
     <Page
       title="Endpoints"
-      description="The URLs to which we send your events."
+      description="The URLs and queues to which we send your events."
       actions={query.data?.length ? add : undefined}
     >
       <Panel flush query={query}>
@@ -74,7 +74,7 @@ export default function EndpointsPage() {
             empty={
               <EmptyState icon={Webhook} title="No endpoints yet" action={add}>
                 An endpoint gets a signed request whenever something happens in your account. It can be your
-                own server, or a channel in Slack, Discord or Teams.{" "}
+                own server, a queue in Amazon SQS, or a channel in Slack, Discord or Teams.{" "}
                 <Link href="/reference">How it works</Link>
               </EmptyState>
             }

@@ -6,6 +6,7 @@ import { type Subscription, type SubscriptionSchema, type Webhook } from "#gen/w
 import type { Draft, FieldsProps } from "../form/draft.ts";
 import { type Parser } from "../form/values.ts";
 import { PULL } from "./pull.tsx";
+import { SQS } from "./sqs.tsx";
 import { WEBHOOK } from "./webhook.tsx";
 
 type Destination = Exclude<Subscription["destination"], { case: undefined }>;
@@ -34,6 +35,7 @@ export interface DestinationKind<Message = Destination["value"]> {
 
 export const KINDS: { readonly [Each in Destination as Each["case"]]: DestinationKind<Each["value"]> } = {
   webhook: WEBHOOK,
+  sqs: SQS,
   pull: PULL,
 };
 
@@ -54,11 +56,12 @@ export function destinationOf({ destination }: Subscription) {
   };
 }
 
-/** A subscription's webhook, for the views that only webhooks have, such as the portal's form. */
+/** A subscription's webhook, for the views that only webhooks have, such as a request's headers. */
 export function webhookOf(subscription: Subscription | undefined): Webhook | undefined {
   switch (subscription?.destination.case) {
     case "webhook":
       return subscription.destination.value;
+    case "sqs":
     case "pull":
     case undefined:
       return undefined;

@@ -2,14 +2,14 @@ import { type ComponentProps } from "react";
 
 import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { labelOf } from "../../admin/values.tsx";
-import { formatCount } from "../../lib/format.ts";
 import { Button, CopyButton } from "../../ui/button.tsx";
 import { CodeBlock } from "../../ui/details.tsx";
 import { Checkbox, Select, TextArea, TextField } from "../../ui/fields.tsx";
 import type { Draft, FieldsProps } from "../form/draft.ts";
-import { formatExact, type Parser } from "../form/values.ts";
+import { type Parser } from "../form/values.ts";
 import { readHeaders } from "./header-rows.tsx";
 import type { DestinationKind } from "./kinds.ts";
+import { limitDetails, LimitFields, readLimits } from "./limits.tsx";
 import { CredentialFields } from "./webhook-credentials.tsx";
 import { RequestPreview } from "./webhook-preview.tsx";
 import { readSender, senderDetails, senderDraft, SenderFields } from "./webhook-sender.tsx";
@@ -80,15 +80,13 @@ export function webhookDraft(webhook: Webhook | undefined) {
     format: (webhook ? webhook.format || WebhookFormat.STRUCTURED : WebhookFormat.JSON) as WebhookFormat,
     template: webhook?.template ?? "",
     signature: webhook?.signature || Signature.HMAC,
-    timeout: formatExact(webhook?.timeout),
-    maxInFlight: String(webhook?.maxInFlight || ""),
-    maxPerSecond: String(webhook?.maxPerSecond || ""),
     handshake: webhook?.handshake ?? false,
     ...senderDraft(webhook),
   };
 }
 
-function read(draft: Draft, { problems, integer, duration }: Parser) {
+function read(draft: Draft, parser: Parser) {
+  const { problems } = parser;
   const value = {
     url: draft.url.trim(),
     headers: readHeaders(draft.headers, "webhook.headers", problems),
@@ -98,18 +96,15 @@ function read(draft: Draft, { problems, integer, duration }: Parser) {
     format: draft.format,
     template: draft.format === WebhookFormat.TEMPLATE ? draft.template : "",
     signature: draft.signature,
-    maxInFlight: integer("webhook.max_in_flight", draft.maxInFlight),
-    maxPerSecond: integer("webhook.max_per_second", draft.maxPerSecond),
     handshake: draft.handshake,
     ...readSender(draft, problems),
-    ...(draft.timeout !== "" && { timeout: duration("webhook.timeout", draft.timeout) }),
+    ...readLimits(draft, parser),
   };
   return { case: "webhook", value } as const;
 }
 
 function details(webhook: Webhook) {
-  const { url, format, signature, publicKey, headers, timeout, maxInFlight, maxPerSecond, handshake } =
-    webhook;
+  const { url, format, signature, publicKey, headers, handshake } = webhook;
   const { template, oauth, tls } = webhook;
   return [
     [
@@ -140,17 +135,13 @@ function details(webhook: Webhook) {
       "Certificates",
       [tls?.ca && "Own authority", tls?.clientCertificate && "Client certificate"].filter(Boolean).join(", "),
     ],
-    ["Timeout", formatExact(timeout)],
-    [
-      "Limits",
-      `${formatCount(maxInFlight)} concurrent requests${maxPerSecond > 0 ? `, ${formatCount(maxPerSecond)} per second` : ""}`,
-    ],
+    ...limitDetails(webhook),
     ["Handshake", handshake ? "On" : "Off"],
   ] as const;
 }
 
 function WebhookFields(props: FieldsProps) {
-  const { draft, isNew, change, errorAt } = props;
+  const { draft, isNew, change } = props;
   return (
     <>
       <UrlField fields={props} placeholder="https://example.com/webhooks" />
@@ -175,23 +166,7 @@ function WebhookFields(props: FieldsProps) {
         />
       </div>
       {draft.format === WebhookFormat.TEMPLATE && <TemplateField {...props} />}
-      <div className="field-row">
-        <TextField
-          label="Timeout"
-          placeholder="15s"
-          value={draft.timeout}
-          onChange={(timeout) => change({ timeout })}
-          error={errorAt("webhook.timeout")}
-        />
-        <TextField
-          label="Concurrent requests"
-          placeholder="50"
-          value={draft.maxInFlight}
-          onChange={(maxInFlight) => change({ maxInFlight })}
-          error={errorAt("webhook.max_in_flight")}
-        />
-        <RateField {...props} />
-      </div>
+      <LimitFields {...props} />
       <Checkbox
         label="Ask the endpoint for consent first (CloudEvents handshake)"
         checked={draft.handshake}
@@ -222,18 +197,6 @@ export function UrlField({
           : hint
       }
       error={errorAt("webhook.url")}
-    />
-  );
-}
-
-export function RateField({ draft, change, errorAt }: FieldsProps) {
-  return (
-    <TextField
-      label="Requests per second"
-      placeholder="Unlimited"
-      value={draft.maxPerSecond}
-      onChange={(maxPerSecond) => change({ maxPerSecond })}
-      error={errorAt("webhook.max_per_second")}
     />
   );
 }

@@ -1,7 +1,9 @@
 import { type Subscription, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { idOf } from "../../admin/values.tsx";
 import { KINDS, webhookOf } from "../destinations/kinds.ts";
+import { limitsDraft } from "../destinations/limits.tsx";
 import { pullDraft } from "../destinations/pull.tsx";
+import { sqsDraft } from "../destinations/sqs.tsx";
 import { webhookDraft } from "../destinations/webhook.tsx";
 import { readRetry, retryDraft } from "./retry.tsx";
 import { createParser } from "./values.ts";
@@ -38,6 +40,8 @@ export function draftOf(subscription?: Subscription) {
     ordered,
     ...retryDraft(retry),
     ...webhookDraft(webhookOf(subscription)),
+    ...sqsDraft(destination?.case === "sqs" ? destination.value : undefined),
+    ...limitsDraft(destination?.case === "pull" ? undefined : destination?.value),
     ...pullDraft(destination?.case === "pull" ? destination.value : undefined),
   };
 }

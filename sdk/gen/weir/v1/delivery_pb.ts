@@ -175,7 +175,8 @@ export type Attempt = Message<"weir.v1.Attempt"> & {
   responsePreview: string;
 
   /**
-   * The network error, or the error that a pull client reported. The latter is shown only with the scope events.read.
+   * The network error, what an error of SQS means, or the error that a pull client reported. The last is shown only with
+   * the scope events.read.
    *
    * @generated from field: string error = 6;
    */
@@ -1280,14 +1281,14 @@ export const AttemptOutcome = {
   RETRYABLE: 2,
 
   /**
-   * A 4xx status that is not retried, or a template whose output is too large to be sent.
+   * A 4xx status that is not retried, or a template's output or an SQS message that is too large to be sent.
    *
    * @generated from enum value: ATTEMPT_OUTCOME_REJECTED = 3;
    */
   REJECTED: 3,
 
   /**
-   * The endpoint returned 429 or 503 with Retry-After, which pauses the subscription.
+   * The endpoint returned 429 or 503 with Retry-After, or SQS throttled the request. That pauses the subscription.
    *
    * @generated from enum value: ATTEMPT_OUTCOME_THROTTLED = 4;
    */

@@ -17,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/subscription.proto.
  */
 export const file_weir_v1_subscription: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSKHBAoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASFQoHb3JkZXJlZBgGIAEoCEIEmOcYAhIjCgVyZXRyeRgHIAEoCzIULndlaXIudjEuUmV0cnlQb2xpY3kSLwoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlQgSY5xgBEh0KD2Rpc2FibGVkX3JlYXNvbhgJIAEoCUIEmOcYARI2CgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEjEKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoQgSY5xgBEjUKC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARI1Cgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESDAoEZXRhZxgOIAEoCUINCgtkZXN0aW5hdGlvbiLIBQoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARI3CgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIHgAEBmOcYAxImCgZmb3JtYXQYAyABKA4yFi53ZWlyLnYxLldlYmhvb2tGb3JtYXQSKwoJc2lnbmF0dXJlGAQgASgOMhIud2Vpci52MS5TaWduYXR1cmVCBJjnGAISGAoKcHVibGljX2tleRgFIAEoCUIEmOcYARIqCgd0aW1lb3V0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW1heF9pbl9mbGlnaHQYByABKAUSFgoObWF4X3Blcl9zZWNvbmQYCCABKAUSEQoJaGFuZHNoYWtlGAkgASgIEhAKCHRlbXBsYXRlGAogASgJEhIKCnNlY3JldF91cmwYCyABKAgSJAoFb2F1dGgYDCABKAsyFS53ZWlyLnYxLldlYmhvb2tPQXV0aBIgCgN0bHMYDSABKAsyEy53ZWlyLnYxLldlYmhvb2tUbHMSIQoTbWlzc2luZ19jcmVkZW50aWFscxgOIAMoCUIEmOcYARIwCg9leHRyYV9zaWduYXR1cmUYDyABKAsyFy53ZWlyLnYxLkV4dHJhU2lnbmF0dXJlEjkKDWV2ZW50X2hlYWRlcnMYECADKAsyIi53ZWlyLnYxLldlYmhvb2suRXZlbnRIZWFkZXJzRW50cnkSEgoKdXNlcl9hZ2VudBgRIAEoCRIeChBkZWZhdWx0ZWRfZmllbGRzGBIgAygJQgSY5xgBGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGjMKEUV2ZW50SGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiewoORXh0cmFTaWduYXR1cmUSKAoGc2NoZW1lGAEgASgLMhgud2Vpci52MS5TaWduYXR1cmVTY2hlbWUSJQoGc2VjcmV0GAIgASgJQhWAAQGY5xgDoucYCmhhc19zZWNyZXQSGAoKaGFzX3NlY3JldBgDIAEoCEIEmOcYASKMAQoMV2ViaG9va09BdXRoEhYKCXRva2VuX3VybBgBIAEoCUIDgAEBEhEKCWNsaWVudF9pZBgCIAEoCRIeCg1jbGllbnRfc2VjcmV0GAMgASgJQgeAAQGY5xgDEg0KBXNjb3BlGAQgASgJEhAKCGF1ZGllbmNlGAUgASgJEhAKCHJlc291cmNlGAYgASgJInEKCldlYmhvb2tUbHMSDwoCY2EYASABKAlCA4ABARIfChJjbGllbnRfY2VydGlmaWNhdGUYAiABKAlCA4ABARIxCgpjbGllbnRfa2V5GAMgASgJQh2AAQGY5xgDoucYEmNsaWVudF9jZXJ0aWZpY2F0ZSJICgRQdWxsEigKBWxlYXNlGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKCGNvYWxlc2NlGAIgASgIQgSY5xgCImwKC1JldHJ5UG9saWN5EikKBmRlbGF5cxgBIAMoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIWCg5yZXRyeV9zdGF0dXNlcxgCIAMoBRIaChJyZXRyeV9hbGxfc3RhdHVzZXMYAyABKAgiiwQKElN1YnNjcmlwdGlvbkhlYWx0aBImCgdjaXJjdWl0GAEgASgOMhUud2Vpci52MS5DaXJjdWl0U3RhdGUSGwoEbGFuZRgCIAEoDjINLndlaXIudjEuTGFuZRIPCgdiYWNrbG9nGAMgASgDEjcKE29sZGVzdF9wZW5kaW5nX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjEKDWZhaWxpbmdfc2luY2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjUKEWxhc3Rfc3VjY2Vzc190aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCg5iYWNrbG9nX2NhcHBlZBgHIAEoCBItCglob2xkX3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBndvcmtlchgJIAEoCRIOCgZmYWlsZWQYCiABKAMSFQoNZmFpbGVkX2NhcHBlZBgLIAEoCBI1ChFsYXN0X2ZhaWx1cmVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKbGFzdF9lcnJvchgNIAEoCRIzCg9sYXN0X2Vycm9yX3RpbWUYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrYBChlDcmVhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EhcKD3N1YnNjcmlwdGlvbl9pZBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIVCg12YWxpZGF0ZV9vbmx5GAMgASgIEhMKBnNlY3JldBgEIAEoCUIDgAEBEg4KBnBhcmVudBgFIAEoCRIXCg9kaXNhYmxlZF9yZWFzb24YBiABKAkiWQoaQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SDgoGc2VjcmV0GAIgASgJIiYKFkdldFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJGChdHZXRTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiKcAQoYTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg0KBXF1ZXJ5GAMgASgJEikKBXN0YXRlGAQgASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZRIPCgdmYWlsaW5nGAUgASgIEg4KBnBhcmVudBgGIAEoCSJ2ChlMaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlEiwKDXN1YnNjcmlwdGlvbnMYASADKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEgoKdG90YWxfc2l6ZRgDIAEoBSKBAQobR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXF1ZXN0EgwKBG5hbWUYASABKAkSKQoFc2luY2UYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJyChxHZXRTdWJzY3JpcHRpb25TdGF0c1Jlc3BvbnNlEiUKB2J1Y2tldHMYASADKAsyFC53ZWlyLnYxLlN0YXRzQnVja2V0EisKCGludGVydmFsGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIsEBCgtTdGF0c0J1Y2tldBIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglzdWNjZWVkZWQYAiABKAMSDgoGZmFpbGVkGAMgASgDEjMKEHR5cGljYWxfZHVyYXRpb24YBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMAoNc2xvd19kdXJhdGlvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJ5ChlVcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayJJChpVcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiKBAQohVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXF1ZXN0EisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayJRCiJWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIk4KGURlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIVCg12YWxpZGF0ZV9vbmx5GAIgASgIEgwKBGV0YWcYAyABKAkiSQoaRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKAoYUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSAoZUGF1c2VTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIpChlSZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSQoaUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24ifwoTUm90YXRlU2VjcmV0UmVxdWVzdBIMCgRuYW1lGAEgASgJEioKB292ZXJsYXAYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoGc2VjcmV0GAMgASgJQgOAAQESGQoMZXh0cmFfc2VjcmV0GAQgASgJQgOAAQEijAEKFFJvdGF0ZVNlY3JldFJlc3BvbnNlEg4KBnNlY3JldBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhI3ChNvbGRfa2V5X2V4cGlyZV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJKChdUZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkiPQoYVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlEiEKB2F0dGVtcHQYASABKAsyEC53ZWlyLnYxLkF0dGVtcHQihAEKFVByZXZpZXdXZWJob29rUmVxdWVzdBIhCgd3ZWJob29rGAEgASgLMhAud2Vpci52MS5XZWJob29rEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkSDgoGcGFyZW50GAQgASgJEhUKDXNraXBfZGVmYXVsdHMYBSABKAgiuAEKFlByZXZpZXdXZWJob29rUmVzcG9uc2USPQoHaGVhZGVycxgBIAMoCzIsLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZS5IZWFkZXJzRW50cnkSDAoEYm9keRgCIAEoCRIhCgd3ZWJob29rGAMgASgLMhAud2Vpci52MS5XZWJob29rGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBKpYBChFTdWJzY3JpcHRpb25TdGF0ZRIiCh5TVUJTQ1JJUFRJT05fU1RBVEVfVU5TUEVDSUZJRUQQABIdChlTVUJTQ1JJUFRJT05fU1RBVEVfQUNUSVZFEAESHQoZU1VCU0NSSVBUSU9OX1NUQVRFX1BBVVNFRBACEh8KG1NVQlNDUklQVElPTl9TVEFURV9ESVNBQkxFRBADKnwKDENpcmN1aXRTdGF0ZRIdChlDSVJDVUlUX1NUQVRFX1VOU1BFQ0lGSUVEEAASGAoUQ0lSQ1VJVF9TVEFURV9DTE9TRUQQARIWChJDSVJDVUlUX1NUQVRFX09QRU4QAhIbChdDSVJDVUlUX1NUQVRFX0hBTEZfT1BFThADKjoKBExhbmUSFAoQTEFORV9VTlNQRUNJRklFRBAAEg0KCUxBTkVfRkFTVBABEg0KCUxBTkVfU0xPVxACKrgBCg1XZWJob29rRm9ybWF0Eh4KGldFQkhPT0tfRk9STUFUX1VOU1BFQ0lGSUVEEAASHQoZV0VCSE9PS19GT1JNQVRfU1RSVUNUVVJFRBABEhkKFVdFQkhPT0tfRk9STUFUX0JJTkFSWRACEhcKE1dFQkhPT0tfRk9STUFUX1RISU4QAxIXChNXRUJIT09LX0ZPUk1BVF9KU09OEAQSGwoXV0VCSE9PS19GT1JNQVRfVEVNUExBVEUQBSpRCglTaWduYXR1cmUSGQoVU0lHTkFUVVJFX1VOU1BFQ0lGSUVEEAASEgoOU0lHTkFUVVJFX0hNQUMQARIVChFTSUdOQVRVUkVfRUQyNTUxORACMt0LChNTdWJzY3JpcHRpb25TZXJ2aWNlEnoKEkNyZWF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJzCg9HZXRTdWJzY3JpcHRpb24SHy53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlcXVlc3QaIC53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJ5ChFMaXN0U3Vic2NyaXB0aW9ucxIhLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0GiIud2Vpci52MS5MaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARKCAQoUR2V0U3Vic2NyaXB0aW9uU3RhdHMSJC53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblN0YXRzUmVxdWVzdBolLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESegoSVXBkYXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEpUBChpWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZRIqLndlaXIudjEuVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXF1ZXN0Gisud2Vpci52MS5WYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlc3BvbnNlIh6QAgGK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISegoSRGVsZXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEncKEVBhdXNlU3Vic2NyaXB0aW9uEiEud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QaIi53ZWlyLnYxLlBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ6ChJSZXN1bWVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISaAoMUm90YXRlU2VjcmV0Ehwud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXF1ZXN0Gh0ud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnQKEFRlc3RTdWJzY3JpcHRpb24SIC53ZWlyLnYxLlRlc3RTdWJzY3JpcHRpb25SZXF1ZXN0GiEud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJwCg5QcmV2aWV3V2ViaG9vaxIeLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXF1ZXN0Gh8ud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYAWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
+  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSKpBAoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASIAoDc3FzGBQgASgLMhEud2Vpci52MS5TcXNRdWV1ZUgAEhUKB29yZGVyZWQYBiABKAhCBJjnGAISIwoFcmV0cnkYByABKAsyFC53ZWlyLnYxLlJldHJ5UG9saWN5Ei8KBXN0YXRlGAggASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZUIEmOcYARIdCg9kaXNhYmxlZF9yZWFzb24YCSABKAlCBJjnGAESNgoMZGlzYWJsZV90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARIxCgZoZWFsdGgYCyABKAsyGy53ZWlyLnYxLlN1YnNjcmlwdGlvbkhlYWx0aEIEmOcYARI1CgtjcmVhdGVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESNQoLdXBkYXRlX3RpbWUYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEgwKBGV0YWcYDiABKAlCDQoLZGVzdGluYXRpb24iyAUKB1dlYmhvb2sSEAoDdXJsGAEgASgJQgOAAQESNwoHaGVhZGVycxgCIAMoCzIdLndlaXIudjEuV2ViaG9vay5IZWFkZXJzRW50cnlCB4ABAZjnGAMSJgoGZm9ybWF0GAMgASgOMhYud2Vpci52MS5XZWJob29rRm9ybWF0EisKCXNpZ25hdHVyZRgEIAEoDjISLndlaXIudjEuU2lnbmF0dXJlQgSY5xgCEhgKCnB1YmxpY19rZXkYBSABKAlCBJjnGAESKgoHdGltZW91dBgGIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1tYXhfaW5fZmxpZ2h0GAcgASgFEhYKDm1heF9wZXJfc2Vjb25kGAggASgFEhEKCWhhbmRzaGFrZRgJIAEoCBIQCgh0ZW1wbGF0ZRgKIAEoCRISCgpzZWNyZXRfdXJsGAsgASgIEiQKBW9hdXRoGAwgASgLMhUud2Vpci52MS5XZWJob29rT0F1dGgSIAoDdGxzGA0gASgLMhMud2Vpci52MS5XZWJob29rVGxzEiEKE21pc3NpbmdfY3JlZGVudGlhbHMYDiADKAlCBJjnGAESMAoPZXh0cmFfc2lnbmF0dXJlGA8gASgLMhcud2Vpci52MS5FeHRyYVNpZ25hdHVyZRI5Cg1ldmVudF9oZWFkZXJzGBAgAygLMiIud2Vpci52MS5XZWJob29rLkV2ZW50SGVhZGVyc0VudHJ5EhIKCnVzZXJfYWdlbnQYESABKAkSHgoQZGVmYXVsdGVkX2ZpZWxkcxgSIAMoCUIEmOcYARouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARozChFFdmVudEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInsKDkV4dHJhU2lnbmF0dXJlEigKBnNjaGVtZRgBIAEoCzIYLndlaXIudjEuU2lnbmF0dXJlU2NoZW1lEiUKBnNlY3JldBgCIAEoCUIVgAEBmOcYA6LnGApoYXNfc2VjcmV0EhgKCmhhc19zZWNyZXQYAyABKAhCBJjnGAEijAEKDFdlYmhvb2tPQXV0aBIWCgl0b2tlbl91cmwYASABKAlCA4ABARIRCgljbGllbnRfaWQYAiABKAkSHgoNY2xpZW50X3NlY3JldBgDIAEoCUIHgAEBmOcYAxINCgVzY29wZRgEIAEoCRIQCghhdWRpZW5jZRgFIAEoCRIQCghyZXNvdXJjZRgGIAEoCSJxCgpXZWJob29rVGxzEg8KAmNhGAEgASgJQgOAAQESHwoSY2xpZW50X2NlcnRpZmljYXRlGAIgASgJQgOAAQESMQoKY2xpZW50X2tleRgDIAEoCUIdgAEBmOcYA6LnGBJjbGllbnRfY2VydGlmaWNhdGUi8AEKCFNxc1F1ZXVlEhYKCXF1ZXVlX3VybBgBIAEoCUIDgAEBEg4KBnJlZ2lvbhgCIAEoCRIaCg1hY2Nlc3Nfa2V5X2lkGAMgASgJQgOAAQESIgoRc2VjcmV0X2FjY2Vzc19rZXkYBCABKAlCB4ABAZjnGAMSKgoHdGltZW91dBgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1tYXhfaW5fZmxpZ2h0GAYgASgFEhYKDm1heF9wZXJfc2Vjb25kGAcgASgFEiEKE21pc3NpbmdfY3JlZGVudGlhbHMYCCADKAlCBJjnGAEiSAoEUHVsbBIoCgVsZWFzZRgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIWCghjb2FsZXNjZRgCIAEoCEIEmOcYAiJsCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIIosEChJTdWJzY3JpcHRpb25IZWFsdGgSJgoHY2lyY3VpdBgBIAEoDjIVLndlaXIudjEuQ2lyY3VpdFN0YXRlEhsKBGxhbmUYAiABKA4yDS53ZWlyLnYxLkxhbmUSDwoHYmFja2xvZxgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIxCg1mYWlsaW5nX3NpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI1ChFsYXN0X3N1Y2Nlc3NfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOYmFja2xvZ19jYXBwZWQYByABKAgSLQoJaG9sZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ3b3JrZXIYCSABKAkSDgoGZmFpbGVkGAogASgDEhUKDWZhaWxlZF9jYXBwZWQYCyABKAgSNQoRbGFzdF9mYWlsdXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhc3RfZXJyb3IYDSABKAkSMwoPbGFzdF9lcnJvcl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCK2AQoZQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIXCg9zdWJzY3JpcHRpb25faWQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFQoNdmFsaWRhdGVfb25seRgDIAEoCBITCgZzZWNyZXQYBCABKAlCA4ABARIOCgZwYXJlbnQYBSABKAkSFwoPZGlzYWJsZWRfcmVhc29uGAYgASgJIlkKGkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEg4KBnNlY3JldBgCIAEoCSImChZHZXRTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiRgoXR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24inAEKGExpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCRINCgVxdWVyeRgDIAEoCRIpCgVzdGF0ZRgEIAEoDjIaLndlaXIudjEuU3Vic2NyaXB0aW9uU3RhdGUSDwoHZmFpbGluZxgFIAEoCBIOCgZwYXJlbnQYBiABKAkidgoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIsCg1zdWJzY3JpcHRpb25zGAEgAygLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhIKCnRvdGFsX3NpemUYAyABKAUigQEKG0dldFN1YnNjcmlwdGlvblN0YXRzUmVxdWVzdBIMCgRuYW1lGAEgASgJEikKBXNpbmNlGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAicgocR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXNwb25zZRIlCgdidWNrZXRzGAEgAygLMhQud2Vpci52MS5TdGF0c0J1Y2tldBIrCghpbnRlcnZhbBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiLBAQoLU3RhdHNCdWNrZXQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJc3VjY2VlZGVkGAIgASgDEg4KBmZhaWxlZBgDIAEoAxIzChB0eXBpY2FsX2R1cmF0aW9uGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjAKDXNsb3dfZHVyYXRpb24YBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ieQoZVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siSQoaVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24igQEKIVZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siUQoiVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiJOChlEZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkSFQoNdmFsaWRhdGVfb25seRgCIAEoCBIMCgRldGFnGAMgASgJIkkKGkRlbGV0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIigKGFBhdXNlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkgKGVBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKQoZUmVzdW1lU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkkKGlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIn8KE1JvdGF0ZVNlY3JldFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIqCgdvdmVybGFwGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKBnNlY3JldBgDIAEoCUIDgAEBEhkKDGV4dHJhX3NlY3JldBgEIAEoCUIDgAEBIowBChRSb3RhdGVTZWNyZXRSZXNwb25zZRIOCgZzZWNyZXQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SNwoTb2xkX2tleV9leHBpcmVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiSgoXVGVzdFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRINCgVldmVudBgCIAEoCRISCgpldmVudF90eXBlGAMgASgJIj0KGFRlc3RTdWJzY3JpcHRpb25SZXNwb25zZRIhCgdhdHRlbXB0GAEgASgLMhAud2Vpci52MS5BdHRlbXB0IoQBChVQcmV2aWV3V2ViaG9va1JlcXVlc3QSIQoHd2ViaG9vaxgBIAEoCzIQLndlaXIudjEuV2ViaG9vaxINCgVldmVudBgCIAEoCRISCgpldmVudF90eXBlGAMgASgJEg4KBnBhcmVudBgEIAEoCRIVCg1za2lwX2RlZmF1bHRzGAUgASgIIrgBChZQcmV2aWV3V2ViaG9va1Jlc3BvbnNlEj0KB2hlYWRlcnMYASADKAsyLC53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVzcG9uc2UuSGVhZGVyc0VudHJ5EgwKBGJvZHkYAiABKAkSIQoHd2ViaG9vaxgDIAEoCzIQLndlaXIudjEuV2ViaG9vaxouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASqWAQoRU3Vic2NyaXB0aW9uU3RhdGUSIgoeU1VCU0NSSVBUSU9OX1NUQVRFX1VOU1BFQ0lGSUVEEAASHQoZU1VCU0NSSVBUSU9OX1NUQVRFX0FDVElWRRABEh0KGVNVQlNDUklQVElPTl9TVEFURV9QQVVTRUQQAhIfChtTVUJTQ1JJUFRJT05fU1RBVEVfRElTQUJMRUQQAyp8CgxDaXJjdWl0U3RhdGUSHQoZQ0lSQ1VJVF9TVEFURV9VTlNQRUNJRklFRBAAEhgKFENJUkNVSVRfU1RBVEVfQ0xPU0VEEAESFgoSQ0lSQ1VJVF9TVEFURV9PUEVOEAISGwoXQ0lSQ1VJVF9TVEFURV9IQUxGX09QRU4QAyo6CgRMYW5lEhQKEExBTkVfVU5TUEVDSUZJRUQQABINCglMQU5FX0ZBU1QQARINCglMQU5FX1NMT1cQAiq4AQoNV2ViaG9va0Zvcm1hdBIeChpXRUJIT09LX0ZPUk1BVF9VTlNQRUNJRklFRBAAEh0KGVdFQkhPT0tfRk9STUFUX1NUUlVDVFVSRUQQARIZChVXRUJIT09LX0ZPUk1BVF9CSU5BUlkQAhIXChNXRUJIT09LX0ZPUk1BVF9USElOEAMSFwoTV0VCSE9PS19GT1JNQVRfSlNPThAEEhsKF1dFQkhPT0tfRk9STUFUX1RFTVBMQVRFEAUqUQoJU2lnbmF0dXJlEhkKFVNJR05BVFVSRV9VTlNQRUNJRklFRBAAEhIKDlNJR05BVFVSRV9ITUFDEAESFQoRU0lHTkFUVVJFX0VEMjU1MTkQAjLdCwoTU3Vic2NyaXB0aW9uU2VydmljZRJ6ChJDcmVhdGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScwoPR2V0U3Vic2NyaXB0aW9uEh8ud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXF1ZXN0GiAud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESeQoRTGlzdFN1YnNjcmlwdGlvbnMSIS53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBoiLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESggEKFEdldFN1YnNjcmlwdGlvblN0YXRzEiQud2Vpci52MS5HZXRTdWJzY3JpcHRpb25TdGF0c1JlcXVlc3QaJS53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblN0YXRzUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEnoKElVwZGF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhKVAQoaVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGUSKi53ZWlyLnYxLlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVxdWVzdBorLndlaXIudjEuVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXNwb25zZSIekAIBiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnoKEkRlbGV0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ3ChFQYXVzZVN1YnNjcmlwdGlvbhIhLndlaXIudjEuUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0GiIud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISegoSUmVzdW1lU3Vic2NyaXB0aW9uEiIud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmgKDFJvdGF0ZVNlY3JldBIcLndlaXIudjEuUm90YXRlU2VjcmV0UmVxdWVzdBodLndlaXIudjEuUm90YXRlU2VjcmV0UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ0ChBUZXN0U3Vic2NyaXB0aW9uEiAud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBohLndlaXIudjEuVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScAoOUHJldmlld1dlYmhvb2sSHi53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVxdWVzdBofLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
 
 /**
  * A standing request for the events that match a filter.
@@ -67,6 +67,14 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
      */
     value: Pull;
     case: "pull";
+  } | {
+    /**
+     * Weir sends each event to a queue of Amazon SQS.
+     *
+     * @generated from field: weir.v1.SqsQueue sqs = 20;
+     */
+    value: SqsQueue;
+    case: "sqs";
   } | { case: undefined; value?: undefined };
 
   /**
@@ -427,6 +435,82 @@ export const WebhookTlsSchema: GenMessage<WebhookTls> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 4);
 
 /**
+ * A standard or FIFO queue of Amazon SQS, or of a server with the same JSON API. A message's body is the event as structured
+ * JSON, and its attribute "webhook-id" is the same in every repeat. In a FIFO queue, that is also the deduplication id, and
+ * the event's partition key is the group. Only with `ordered` are the events of a group sent in log order.
+ *
+ * What this API says of a webhook's circuit, lane, tests and missing credentials holds for a queue too. Creating one fails
+ * with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.3 is running.
+ *
+ * @generated from message weir.v1.SqsQueue
+ */
+export type SqsQueue = Message<"weir.v1.SqsQueue"> & {
+  /**
+   * Such as "https://sqs.eu-west-1.amazonaws.com/123456789012/orders". A name that ends in ".fifo" is a FIFO queue's.
+   * Requests go to its origin, and the rules for a webhook's URL apply.
+   *
+   * @generated from field: string queue_url = 1;
+   */
+  queueUrl: string;
+
+  /**
+   * The region to sign for. Default: the one in queue_url. Required if that names none.
+   *
+   * @generated from field: string region = 2;
+   */
+  region: string;
+
+  /**
+   * Required. A long-term key that is allowed sqs:SendMessage. Weir never uses the AWS credentials of its own process.
+   *
+   * @generated from field: string access_key_id = 3;
+   */
+  accessKeyId: string;
+
+  /**
+   * Input only. Required. In an update that keeps access_key_id, an empty value keeps the stored one.
+   *
+   * @generated from field: string secret_access_key = 4;
+   */
+  secretAccessKey: string;
+
+  /**
+   * The limit for one whole exchange, from 100 ms to 60 s. Default 15 s.
+   *
+   * @generated from field: google.protobuf.Duration timeout = 5;
+   */
+  timeout?: Duration | undefined;
+
+  /**
+   * The most requests in flight across all workers, at most 1,000. Default 50.
+   *
+   * @generated from field: int32 max_in_flight = 6;
+   */
+  maxInFlight: number;
+
+  /**
+   * The most requests per second across all workers, at most 100,000. Default: unlimited.
+   *
+   * @generated from field: int32 max_per_second = 7;
+   */
+  maxPerSecond: number;
+
+  /**
+   * Output only. "secret_access_key" if that was erased because the origin changed. Deliveries wait until it is entered again.
+   *
+   * @generated from field: repeated string missing_credentials = 8;
+   */
+  missingCredentials: string[];
+};
+
+/**
+ * Describes the message weir.v1.SqsQueue.
+ * Use `create(SqsQueueSchema)` to create a new message.
+ */
+export const SqsQueueSchema: GenMessage<SqsQueue> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 5);
+
+/**
  * A queue that clients read with PullDeliveries.
  *
  * @generated from message weir.v1.Pull
@@ -453,7 +537,7 @@ export type Pull = Message<"weir.v1.Pull"> & {
  * Use `create(PullSchema)` to create a new message.
  */
 export const PullSchema: GenMessage<Pull> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 5);
+  messageDesc(file_weir_v1_subscription, 6);
 
 /**
  * The retry schedule of a subscription.
@@ -489,7 +573,7 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
  * Use `create(RetryPolicySchema)` to create a new message.
  */
 export const RetryPolicySchema: GenMessage<RetryPolicy> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 6);
+  messageDesc(file_weir_v1_subscription, 7);
 
 /**
  * How well a subscription keeps up.
@@ -608,7 +692,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
  * Use `create(SubscriptionHealthSchema)` to create a new message.
  */
 export const SubscriptionHealthSchema: GenMessage<SubscriptionHealth> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 7);
+  messageDesc(file_weir_v1_subscription, 8);
 
 /**
  * The request of CreateSubscription.
@@ -666,7 +750,7 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
  * Use `create(CreateSubscriptionRequestSchema)` to create a new message.
  */
 export const CreateSubscriptionRequestSchema: GenMessage<CreateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 8);
+  messageDesc(file_weir_v1_subscription, 9);
 
 /**
  * The response of CreateSubscription.
@@ -694,7 +778,7 @@ export type CreateSubscriptionResponse = Message<"weir.v1.CreateSubscriptionResp
  * Use `create(CreateSubscriptionResponseSchema)` to create a new message.
  */
 export const CreateSubscriptionResponseSchema: GenMessage<CreateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 9);
+  messageDesc(file_weir_v1_subscription, 10);
 
 /**
  * The request of GetSubscription.
@@ -715,7 +799,7 @@ export type GetSubscriptionRequest = Message<"weir.v1.GetSubscriptionRequest"> &
  * Use `create(GetSubscriptionRequestSchema)` to create a new message.
  */
 export const GetSubscriptionRequestSchema: GenMessage<GetSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 10);
+  messageDesc(file_weir_v1_subscription, 11);
 
 /**
  * The response of GetSubscription.
@@ -736,7 +820,7 @@ export type GetSubscriptionResponse = Message<"weir.v1.GetSubscriptionResponse">
  * Use `create(GetSubscriptionResponseSchema)` to create a new message.
  */
 export const GetSubscriptionResponseSchema: GenMessage<GetSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 11);
+  messageDesc(file_weir_v1_subscription, 12);
 
 /**
  * The request of ListSubscriptions.
@@ -793,7 +877,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
  * Use `create(ListSubscriptionsRequestSchema)` to create a new message.
  */
 export const ListSubscriptionsRequestSchema: GenMessage<ListSubscriptionsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 12);
+  messageDesc(file_weir_v1_subscription, 13);
 
 /**
  * The response of ListSubscriptions.
@@ -828,7 +912,7 @@ export type ListSubscriptionsResponse = Message<"weir.v1.ListSubscriptionsRespon
  * Use `create(ListSubscriptionsResponseSchema)` to create a new message.
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 13);
+  messageDesc(file_weir_v1_subscription, 14);
 
 /**
  * The request of GetSubscriptionStats.
@@ -863,7 +947,7 @@ export type GetSubscriptionStatsRequest = Message<"weir.v1.GetSubscriptionStatsR
  * Use `create(GetSubscriptionStatsRequestSchema)` to create a new message.
  */
 export const GetSubscriptionStatsRequestSchema: GenMessage<GetSubscriptionStatsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 14);
+  messageDesc(file_weir_v1_subscription, 15);
 
 /**
  * The response of GetSubscriptionStats.
@@ -891,7 +975,7 @@ export type GetSubscriptionStatsResponse = Message<"weir.v1.GetSubscriptionStats
  * Use `create(GetSubscriptionStatsResponseSchema)` to create a new message.
  */
 export const GetSubscriptionStatsResponseSchema: GenMessage<GetSubscriptionStatsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 15);
+  messageDesc(file_weir_v1_subscription, 16);
 
 /**
  * The attempts that began in one interval.
@@ -940,7 +1024,7 @@ export type StatsBucket = Message<"weir.v1.StatsBucket"> & {
  * Use `create(StatsBucketSchema)` to create a new message.
  */
 export const StatsBucketSchema: GenMessage<StatsBucket> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 16);
+  messageDesc(file_weir_v1_subscription, 17);
 
 /**
  * The request of UpdateSubscription.
@@ -968,7 +1052,7 @@ export type UpdateSubscriptionRequest = Message<"weir.v1.UpdateSubscriptionReque
  * Use `create(UpdateSubscriptionRequestSchema)` to create a new message.
  */
 export const UpdateSubscriptionRequestSchema: GenMessage<UpdateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 17);
+  messageDesc(file_weir_v1_subscription, 18);
 
 /**
  * The response of UpdateSubscription.
@@ -989,7 +1073,7 @@ export type UpdateSubscriptionResponse = Message<"weir.v1.UpdateSubscriptionResp
  * Use `create(UpdateSubscriptionResponseSchema)` to create a new message.
  */
 export const UpdateSubscriptionResponseSchema: GenMessage<UpdateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 18);
+  messageDesc(file_weir_v1_subscription, 19);
 
 /**
  * The request of ValidateSubscriptionUpdate.
@@ -1017,7 +1101,7 @@ export type ValidateSubscriptionUpdateRequest = Message<"weir.v1.ValidateSubscri
  * Use `create(ValidateSubscriptionUpdateRequestSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateRequestSchema: GenMessage<ValidateSubscriptionUpdateRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 19);
+  messageDesc(file_weir_v1_subscription, 20);
 
 /**
  * The response of ValidateSubscriptionUpdate.
@@ -1038,7 +1122,7 @@ export type ValidateSubscriptionUpdateResponse = Message<"weir.v1.ValidateSubscr
  * Use `create(ValidateSubscriptionUpdateResponseSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateResponseSchema: GenMessage<ValidateSubscriptionUpdateResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 20);
+  messageDesc(file_weir_v1_subscription, 21);
 
 /**
  * The request of DeleteSubscription.
@@ -1073,7 +1157,7 @@ export type DeleteSubscriptionRequest = Message<"weir.v1.DeleteSubscriptionReque
  * Use `create(DeleteSubscriptionRequestSchema)` to create a new message.
  */
 export const DeleteSubscriptionRequestSchema: GenMessage<DeleteSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 21);
+  messageDesc(file_weir_v1_subscription, 22);
 
 /**
  * The response of DeleteSubscription.
@@ -1094,7 +1178,7 @@ export type DeleteSubscriptionResponse = Message<"weir.v1.DeleteSubscriptionResp
  * Use `create(DeleteSubscriptionResponseSchema)` to create a new message.
  */
 export const DeleteSubscriptionResponseSchema: GenMessage<DeleteSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 22);
+  messageDesc(file_weir_v1_subscription, 23);
 
 /**
  * The request of PauseSubscription.
@@ -1115,7 +1199,7 @@ export type PauseSubscriptionRequest = Message<"weir.v1.PauseSubscriptionRequest
  * Use `create(PauseSubscriptionRequestSchema)` to create a new message.
  */
 export const PauseSubscriptionRequestSchema: GenMessage<PauseSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 23);
+  messageDesc(file_weir_v1_subscription, 24);
 
 /**
  * The response of PauseSubscription.
@@ -1136,7 +1220,7 @@ export type PauseSubscriptionResponse = Message<"weir.v1.PauseSubscriptionRespon
  * Use `create(PauseSubscriptionResponseSchema)` to create a new message.
  */
 export const PauseSubscriptionResponseSchema: GenMessage<PauseSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 24);
+  messageDesc(file_weir_v1_subscription, 25);
 
 /**
  * The request of ResumeSubscription.
@@ -1157,7 +1241,7 @@ export type ResumeSubscriptionRequest = Message<"weir.v1.ResumeSubscriptionReque
  * Use `create(ResumeSubscriptionRequestSchema)` to create a new message.
  */
 export const ResumeSubscriptionRequestSchema: GenMessage<ResumeSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 25);
+  messageDesc(file_weir_v1_subscription, 26);
 
 /**
  * The response of ResumeSubscription.
@@ -1178,7 +1262,7 @@ export type ResumeSubscriptionResponse = Message<"weir.v1.ResumeSubscriptionResp
  * Use `create(ResumeSubscriptionResponseSchema)` to create a new message.
  */
 export const ResumeSubscriptionResponseSchema: GenMessage<ResumeSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 26);
+  messageDesc(file_weir_v1_subscription, 27);
 
 /**
  * The request of RotateSecret.
@@ -1221,7 +1305,7 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
  * Use `create(RotateSecretRequestSchema)` to create a new message.
  */
 export const RotateSecretRequestSchema: GenMessage<RotateSecretRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 27);
+  messageDesc(file_weir_v1_subscription, 28);
 
 /**
  * The response of RotateSecret.
@@ -1256,7 +1340,7 @@ export type RotateSecretResponse = Message<"weir.v1.RotateSecretResponse"> & {
  * Use `create(RotateSecretResponseSchema)` to create a new message.
  */
 export const RotateSecretResponseSchema: GenMessage<RotateSecretResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 28);
+  messageDesc(file_weir_v1_subscription, 29);
 
 /**
  * The request of TestSubscription.
@@ -1291,7 +1375,7 @@ export type TestSubscriptionRequest = Message<"weir.v1.TestSubscriptionRequest">
  * Use `create(TestSubscriptionRequestSchema)` to create a new message.
  */
 export const TestSubscriptionRequestSchema: GenMessage<TestSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 29);
+  messageDesc(file_weir_v1_subscription, 30);
 
 /**
  * The response of TestSubscription.
@@ -1312,7 +1396,7 @@ export type TestSubscriptionResponse = Message<"weir.v1.TestSubscriptionResponse
  * Use `create(TestSubscriptionResponseSchema)` to create a new message.
  */
 export const TestSubscriptionResponseSchema: GenMessage<TestSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 30);
+  messageDesc(file_weir_v1_subscription, 31);
 
 /**
  * The request of PreviewWebhook.
@@ -1362,7 +1446,7 @@ export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
  * Use `create(PreviewWebhookRequestSchema)` to create a new message.
  */
 export const PreviewWebhookRequestSchema: GenMessage<PreviewWebhookRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 31);
+  messageDesc(file_weir_v1_subscription, 32);
 
 /**
  * The response of PreviewWebhook.
@@ -1398,7 +1482,7 @@ export type PreviewWebhookResponse = Message<"weir.v1.PreviewWebhookResponse"> &
  * Use `create(PreviewWebhookResponseSchema)` to create a new message.
  */
 export const PreviewWebhookResponseSchema: GenMessage<PreviewWebhookResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 32);
+  messageDesc(file_weir_v1_subscription, 33);
 
 /**
  * Whether a subscription sends its deliveries. It collects them in every state.
@@ -1642,7 +1726,7 @@ export const SignatureSchema: GenEnum<Signature> = /*@__PURE__*/
 
 /**
  * Manages subscriptions. A subscription gets exactly one delivery for each matching event that is stored after it was
- * created. Weir posts the deliveries to a webhook, or hands them to clients that pull them (DeliveryService).
+ * created. Weir sends the deliveries to a webhook or an SQS queue, or hands them to clients that pull them (DeliveryService).
  *
  * A subscription is the operator's own, "subscriptions/{id}", or a tenant's, "tenants/{tenant}/subscriptions/{id}". Every
  * field that takes the first form takes the second too. A tenant's subscription gets only that tenant's events of public
@@ -1710,7 +1794,7 @@ export const SubscriptionService: GenService<{
    * events.read.
    *
    * Stored credentials go only to the origin (scheme, host and port) that they were entered for. An update that changes
-   * the origin erases those that it does not enter again, and lists them in `webhook.missing_credentials`.
+   * the origin erases those that it does not enter again, and lists them in the destination's `missing_credentials`.
    *
    * Errors: ABORTED (ETAG_MISMATCH) if subscription.etag is set and out of date; otherwise as CreateSubscription.
    *

@@ -1,0 +1,12 @@
+import { type Driver } from "../driver.ts";
+import { createEndpoint } from "./endpoint.ts";
+import { readSqs, type SqsSecrets, toSqsMessage } from "./message.ts";
+
+/** Sends events to a queue of Amazon SQS. */
+export const sqsDriver: Driver<"sqs", SqsSecrets> = {
+  read: readSqs,
+  toMessage: toSqsMessage,
+  // All queues of a region have the same origin.
+  auditDetails: ({ url }) => ({ queueUrl: url }),
+  createEndpoint,
+};

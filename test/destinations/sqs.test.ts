@@ -1,0 +1,12 @@
+import { testDestination } from "./conformance.ts";
+import { messageOf, queueAt, startStandIn } from "./sqs-stand-in.ts";
+
+testDestination({
+  startReceiver: startStandIn,
+  at: (url, { credential, ...limits } = {}) =>
+    queueAt(url, { ...(credential !== undefined && { secretAccessKey: credential }), ...limits }),
+  contentOf(request) {
+    const { MessageBody, MessageAttributes } = messageOf(request);
+    return { event: MessageBody, webhookId: MessageAttributes["webhook-id"]?.StringValue };
+  },
+});
