@@ -150,7 +150,7 @@ async function planUpdate(
     if (!is.has(key)) report(path, "This has no effect with the other settings. Remove it, or change them.");
   }
   for (const [key, { path, isSecret }] of is) {
-    if (isSecret && !given.has(key))
+    if (isSecret && !given.has(key) && !includesPath(unavailable, path))
       report(path, "Weir has this secret, and would keep it. Name its variable, as in {env: NAME}.");
   }
 
