@@ -123,6 +123,14 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /SQS queue +http\S+orders/,
     },
   ],
+  "docs/signatures.md": [
+    { has: "create legacy", prints: /Extra signature +github, with its own secret/ },
+    {
+      has: "update legacy",
+      after: "weir subscriptions delete legacy --yes",
+      prints: /X-Acme-Signature: t=\$\{timestamp\}/,
+    },
+  ],
   "docs/webhooks.md": [
     ...runBy("test/cli/webhooks.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
     {
