@@ -40,7 +40,7 @@ export function readAddedHeaders(
   function take(field: string, name: string, owner: string): void {
     const other = owners.get(name.toLowerCase());
     if (other === undefined) owners.set(name.toLowerCase(), owner);
-    else if (other === "Weir") check(field, "Only a custom header can replace User-Agent.");
+    else if (other === "Weir") check(field, "To replace User-Agent, set user_agent.");
     else check(field, `The header ${name} is already set by ${other}. Remove one of them.`);
   }
 

@@ -178,7 +178,7 @@ it("says what is wrong with a signature or a header", async () => {
     [{ ...signed(Provider.SVIX), signature: Signature.ED25519 }, /^extra_signature.secret: .*Ed25519/],
     [custom(""), /^extra_signature.scheme.header: Give a header name/],
     [custom("Webhook-Signature"), /^extra_signature.scheme.header: Weir sets this header/],
-    [custom("User-Agent"), /^extra_signature.scheme.header: Only a custom header/],
+    [custom("User-Agent"), /^extra_signature.scheme.header: To replace User-Agent/],
     [{ ...custom("Authorization"), oauth }, /^extra_signature.scheme.header: .* set by OAuth/],
     [{ ...signed(Provider.STRIPE), headers: { "stripe-signature": "1" } }, /scheme: .* by a custom header/],
     [{ ...signed(Provider.SVIX), headers: { "Svix-Id": "1" } }, /scheme: .* by a custom header/],
