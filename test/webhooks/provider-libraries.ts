@@ -2,7 +2,6 @@ import { verifyWebhook } from "@clerk/backend/webhooks";
 import { verify } from "@octokit/webhooks-methods";
 import { Paddle } from "@paddle/paddle-node-sdk";
 import { ApiVersion, LogSeverity, shopifyApi } from "@shopify/shopify-api";
-// oxlint-disable-next-line import/no-unassigned-import
 import "@shopify/shopify-api/adapters/web-api";
 import { isValidSlackRequest } from "@slack/bolt";
 import Stripe from "stripe";
