@@ -115,6 +115,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/sqs.md": [
     {
+      has: "create queue",
       before: "export QUEUE_SECRET=example",
       replace: {
         "https://sqs.eu-west-1.amazonaws.com": "http://127.0.0.1:1",
