@@ -104,7 +104,9 @@ describe("the package, installed from a tarball without install scripts", () => 
     const { dependencies } = JSON.parse(readFileSync(join(installed, "package.json"), "utf8")) as {
       readonly dependencies: object;
     };
-    const files = globSync("dist/**/*.js", { cwd: installed, exclude: ["dist/console/**"] });
+    // The samples are text for receivers, with imports of their own.
+    const exclude = ["dist/console/**", "dist/core/signatures/samples/**"];
+    const files = globSync("dist/**/*.js", { cwd: installed, exclude });
     const library = /(?:\sfrom |\b(?:import|require)\()"((?:@[\w-]+\/)?\w[\w.-]*)(?:\/[^"]*)?"[;)]/g;
     const loaded = new Set(
       files.flatMap((file) =>
