@@ -18,12 +18,16 @@ export interface Signed {
 /** Returns one secret's signature, as it is written in the header. */
 export type Signer = (signed: Signed) => string;
 
+/** Splits a format's text at its placeholders, whose names are at the odd positions of the result. */
+export function partsOf(text: string): string[] {
+  return text.split(/\$\{(\w+)\}/);
+}
+
 /** @param secret one that `checkSecret` accepts. */
 export function createSigner(format: SignatureFormat, secret: string, createHmac: CreateHmac): Signer {
   if (format.secret === "token") return () => secret;
   const key = keyOf(format, secret)!;
-  // The names of the placeholders are at the odd positions.
-  const parts = format.signedText.split(/\$\{(\w+)\}/);
+  const parts = partsOf(format.signedText);
   return (signed) => {
     const hmac = createHmac(format.hash, key);
     for (const [at, part] of parts.entries())

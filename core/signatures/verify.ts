@@ -1,6 +1,6 @@
 import { PROVIDERS, type SignatureFormat } from "./providers.ts";
 import { keyOf } from "./scheme.ts";
-import { type CreateHmac } from "./signer.ts";
+import { type CreateHmac, partsOf } from "./signer.ts";
 
 /** How far a signed timestamp may be from the server's clock, in either direction. */
 export const TOLERANCE_SECONDS = 300;
@@ -111,8 +111,7 @@ function createValueReader(format: SignatureFormat): (value: string) => HeaderVa
 }
 
 function toPattern(template: string): RegExp {
-  // The names of the placeholders are at the odd positions.
-  const parts = template.split(/\$\{(\w+)\}/).map((part, at) => {
+  const parts = partsOf(template).map((part, at) => {
     if (at % 2 === 0) return part.replaceAll(/\W/g, "\\$&");
     return `(?<${part}>${part === "timestamp" ? SECONDS : ".+"})`;
   });

@@ -1,5 +1,6 @@
 import { type WebhookDestination } from "../../subscriptions/subscription.ts";
 import { type SignatureFormat } from "../providers.ts";
+import { partsOf } from "../signer.ts";
 
 /** What a sample receiver gets. */
 export interface Received {
@@ -28,9 +29,6 @@ export interface Plan extends Pick<SignatureFormat, "hash" | "encoding">, Pick<R
   /** Where the request has the event: in an envelope, with or without its data; in headers and the body; or as a template says. */
   readonly body: "event" | "thin" | "binary" | "template";
 }
-
-/** How old a signed request may be. */
-export const TOLERANCE_SECONDS = 300;
 
 /** The expressions of the result use the variables `webhookId`, `timestamp` and `signature`, unless `idVariable` renames the first. */
 export function planOf({ signature, isEd25519, format }: Received, idVariable = "webhookId"): Plan {
@@ -64,11 +62,6 @@ export function lines(...all: readonly (string | false | undefined)[]): string {
 function literal(text: string): string {
   // Go allows no byte order mark in its source.
   return JSON.stringify(text).replaceAll("\ufeff", "\\ufeff");
-}
-
-/** The names of the placeholders are at the odd positions. */
-function partsOf(text: string): string[] {
-  return text.split(/\$\{(\w+)\}/);
 }
 
 function concatenation(text: string, idVariable: string): string | undefined {

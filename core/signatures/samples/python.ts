@@ -1,4 +1,5 @@
-import { lines, type Plan, planOf, type Received, TOLERANCE_SECONDS } from "./plan.ts";
+import { TOLERANCE_SECONDS } from "../verify.ts";
+import { lines, type Plan, planOf, type Received } from "./plan.ts";
 
 const READ: Readonly<Record<Plan["body"], string>> = {
   event: `    event = request.get_json()
