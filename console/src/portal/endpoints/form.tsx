@@ -235,7 +235,8 @@ function newDraft(): Draft {
 function presetOf(receiver: Receiver, defaultFormat: WebhookFormat): Partial<Draft> {
   // A draft with a template is for a chat tool, so the server is left to fill in the operator's.
   const format = defaultFormat === WebhookFormat.TEMPLATE ? WebhookFormat.UNSPECIFIED : defaultFormat;
-  if (receiver === "server" || receiver === "sqs")
-    return { kind: receiver === "sqs" ? "sqs" : "webhook", format, template: "", secretUrl: false };
+  if (receiver === "server") return { kind: "webhook", format, template: "", secretUrl: false };
+  // The format chooses the example, and a queue gets the whole event whatever the defaults for webhooks are.
+  if (receiver === "sqs") return { kind: "sqs", format: WebhookFormat.JSON, template: "", secretUrl: false };
   return { kind: "webhook", format: WebhookFormat.TEMPLATE, template: STARTERS[receiver], secretUrl: true };
 }
