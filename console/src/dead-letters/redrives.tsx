@@ -133,7 +133,7 @@ export function RedriveDetail({ name }: { readonly name: string }) {
     >
       {current?.waitingFor && <Notice>{current.waitingFor}</Notice>}
       {current?.error && <Notice tone="warning">The last chunk failed: {current.error}</Notice>}
-      <div className="admin-split" data-stretch>
+      <div className="admin-split" data-equal-height>
         <Panel title="Progress" query={query}>
           {({ redrive }) =>
             redrive && (

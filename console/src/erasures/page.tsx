@@ -101,7 +101,7 @@ function ErasureDetail({ name }: { readonly name: string }) {
       }
     >
       {current && <ErasureNotices erasure={current} />}
-      <div className="admin-split" data-stretch>
+      <div className="admin-split" data-equal-height>
         <Panel
           title={current?.dryRun ? "Would be erased" : "Erased"}
           description="Backups, the database's log files and receivers can still hold copies."

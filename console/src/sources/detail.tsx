@@ -37,7 +37,7 @@ export function SourceDetail({ name }: { readonly name: string }) {
           source && (
             <>
               {onlyRejects(source) && <OnlyRejects source={source} />}
-              <div className="admin-split" data-stretch>
+              <div className="admin-split" data-equal-height>
                 <Endpoint source={source} />
                 <RejectionCounts counts={source.health?.rejectedCounts ?? {}} />
               </div>
