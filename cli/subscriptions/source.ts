@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { createWeirAdminClient, type Source } from "../../sdk/admin.ts";
-import { WebhookFormat } from "../../sdk/deliveries.ts";
+import { type Subscription, WebhookFormat } from "../../sdk/deliveries.ts";
 import { Provider, SignatureEncoding, SignatureHash } from "../../sdk/gen/weir/v1/signature_pb.ts";
 import {
   type Forwarding,
@@ -25,6 +25,7 @@ export interface SourceOptions
   extends ConnectionOptions, FormatOptions, HeaderOptions, ExtraSignatureOptions, SecretOptions {
   readonly source?: string;
   readonly filter?: string;
+  readonly retryStatuses?: unknown;
 }
 
 /** The options of `update` that decide on the filter. */
@@ -70,9 +71,10 @@ export async function expandSource<Options extends SourceOptions>(
   const filter = restrictToSource(options.filter ?? "", source!.name);
   if (!isWebhook) return { ...options, filter };
 
-  const { secret, webhook } = readForwarding(source!, readVariable(secretEnv!, "--secret-env"));
+  const { secret, retry, webhook } = readForwarding(source!, readVariable(secretEnv!, "--secret-env"));
   const scheme = webhook.extraSignature?.scheme;
   return {
+    ...(options.retryStatuses === undefined && retry),
     ...(others as Options),
     filter,
     format: nameOf(WebhookFormat, webhook.format),
@@ -104,6 +106,12 @@ export function keepSource<Options extends FilterOptions>(options: Options, stor
   if (sourceRequiredBy(filter) !== undefined) return options;
   process.stderr.write("The filter keeps its condition on the source. To drop that, add --any-principal.\n");
   return { ...options, filter: restrictToSource(filter, source) };
+}
+
+/** Whether a subscription forwards a source to a handler that checks the extra signature, with a secret of its own. */
+export function signsAsProvider({ filter, destination }: Subscription): boolean {
+  const hasOwnSecret = destination.case === "webhook" && destination.value.extraSignature?.hasSecret === true;
+  return hasOwnSecret && sourceRequiredBy(filter) !== undefined;
 }
 
 function readForwarding(source: Source, secret: string): Forwarding {

@@ -38,6 +38,7 @@ import {
   expandSource,
   type FilterOptions,
   keepSource,
+  signsAsProvider,
   SOURCE_OPTION,
   type SourceOptions,
 } from "./source.ts";
@@ -213,12 +214,14 @@ async function rotateSecret(
   id: string,
 ): Promise<void> {
   const overlap = options.overlap === undefined ? undefined : fromMillis(options.overlap);
-  const response = await client.subscriptions.rotateSecret({
-    name: subscriptionName(id, options),
-    overlap,
-    secret: readSecret(options) ?? "",
-    extraSecret: readExtraSecret(options) ?? "",
-  });
+  const name = subscriptionName(id, options);
+  let [secret = "", extraSecret = ""] = [readSecret(options), readExtraSecret(options)];
+  // With --source, the same option gave the handler's secret.
+  if (secret !== "" && extraSecret === "") {
+    const { subscription } = await client.subscriptions.getSubscription({ name });
+    if (signsAsProvider(subscription!)) [secret, extraSecret] = ["", secret];
+  }
+  const response = await client.subscriptions.rotateSecret({ name, overlap, secret, extraSecret });
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
   if (options.json) return;
@@ -229,7 +232,7 @@ async function rotateSecret(
   );
   const { destination } = response.subscription!;
   const extra = destination.case === "webhook" ? destination.value.extraSignature : undefined;
-  if (extra?.hasSecret && options.extraSecretEnv === undefined)
+  if (extra?.hasSecret && extraSecret === "")
     process.stderr.write("The extra signature keeps its own secret. Replace that with --extra-secret-env.\n");
   else if (extra !== undefined && options.overlap !== 0)
     process.stderr.write("An extra signature that has room for only one uses the old key until then.\n");

@@ -15,6 +15,7 @@ import { WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
 export interface Forwarding {
   /** The subscription's signing secret, or "" for a random one. */
   readonly secret: string;
+  readonly retry: { readonly retryAllStatuses: boolean };
   readonly webhook: {
     readonly format: WebhookFormat;
     readonly eventHeaders: Record<string, string>;
@@ -42,15 +43,17 @@ export function forwardingOf(source: Source, handlerSecret: string): Forwarding 
   const kept = Object.entries(inboundOf(provider, source.locations).headers);
   const eventHeaders = Object.fromEntries(kept.map(([header, name]) => [header, `\${ext.${name}}`]));
   const webhook = { format: WebhookFormat.BINARY, eventHeaders, headers: {} };
+  // A handler answers 400 while it has the wrong secret, and counts on its provider to retry that.
+  const retry = { retryAllStatuses: true };
   // Every webhook has this signature already.
-  if (provider === "standard") return { secret: handlerSecret, webhook };
+  if (provider === "standard") return { secret: handlerSecret, retry, webhook };
   const { value, idHeader } = PROVIDERS[provider].format;
   if (provider === "token") {
     const token = (scheme.value || value).replace("${signature}", () => handlerSecret);
-    return { secret: "", webhook: { ...webhook, headers: { [scheme.header]: token } } };
+    return { secret: "", retry, webhook: { ...webhook, headers: { [scheme.header]: token } } };
   }
   if (idHeader !== undefined) eventHeaders[idHeader] = "${id}";
-  return { secret: "", webhook: { ...webhook, extraSignature: { scheme, secret: handlerSecret } } };
+  return { secret: "", retry, webhook: { ...webhook, extraSignature: { scheme, secret: handlerSecret } } };
 }
 
 /**

@@ -6,6 +6,7 @@ import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Violation } from "#core/reason.ts";
+import { sourceIdIn } from "#core/sources/name.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
 import { ALL_EVENTS, isVisible, type Visibility } from "#core/tenants/visibility.ts";
 import { type ExplainDeliveryRequest } from "#gen/weir/v1/delivery_pb.ts";
@@ -164,5 +165,7 @@ async function describeDuplicates(
   const own = duplicates.filter(({ eventTime }) => eventTime === key.time);
   if (own.length === 0) return [];
   const content = own.some(({ differs }) => differs) ? " with other content" : "";
-  return [`The event was sent again${content}, but a duplicate is never delivered. Give it a new id.`];
+  // A provider's ids are not the user's to choose.
+  const advice = sourceIdIn(key.source) === undefined ? "Give it a new id." : "Use a recovery instead.";
+  return [`The event was sent again${content}, but a duplicate is never delivered. ${advice}`];
 }

@@ -19,7 +19,7 @@ type Headers = Record<string, string>;
 const [PROVIDER_SECRET, HANDLER_SECRET] = [newSecret(), newSecret()];
 /** Parsing and serialising it again would change it. */
 const bodyOf = (id: string): string =>
-  `{\n  "id": "${id}", "type": "invoice.paid", "action": "opened", "big": 12345678901234567890, "text": "grün"\n}\n`;
+  `{\n  "id": "${id}", "event_id": "${id}", "type": "invoice.paid", "action": "opened", "big": 12345678901234567890, "text": "grün"\n}\n`;
 
 let fixture: DeliveryFixture;
 let env: Record<string, string>;
@@ -163,6 +163,14 @@ interface Ends {
 const hmac = (secret: string, text: string, hash = "sha512"): string =>
   createHmac(hash, secret).update(text).digest("base64");
 
+const hexHmac = (secret: string, text: string): string =>
+  createHmac("sha256", secret).update(text).digest("hex");
+
+const unixTime = (): string => String(Math.floor(Date.now() / 1_000));
+
+const paddleSignature = (secret: string, time: string, body: string): string =>
+  `ts=${time};h1=${hexHmac(secret, `${time}:${body}`)}`;
+
 /** Shopify's library rejects a request that lacks one of these. */
 const shopifyHeaders = (id: string): Headers => ({
   "x-shopify-webhook-id": id,
@@ -197,6 +205,23 @@ const ENDS: Readonly<Record<string, Ends>> = {
     verify: (body, headers) => headers["x-shopify-hmac-sha256"] === hmac(HANDLER_SECRET, body, "sha256"),
     kept: shopifyHeaders("real"),
   },
+  slack: {
+    provider: "slack",
+    sign(_, body) {
+      const time = unixTime();
+      const signature = `v0=${hexHmac(PROVIDER_SECRET, `v0:${time}:${body}`)}`;
+      return { "x-slack-request-timestamp": time, "x-slack-signature": signature };
+    },
+    verify: (body, headers) =>
+      headers["x-slack-signature"] ===
+      `v0=${hexHmac(HANDLER_SECRET, `v0:${headers["x-slack-request-timestamp"]}:${body}`)}`,
+  },
+  paddle: {
+    provider: "paddle",
+    sign: (_, body) => ({ "paddle-signature": paddleSignature(PROVIDER_SECRET, unixTime(), body) }),
+    verify: (body, { "paddle-signature": header = "" }) =>
+      header === paddleSignature(HANDLER_SECRET, /^ts=(\d+)/.exec(header)![1]!, body),
+  },
   standard: {
     provider: "standard",
     sign: (id, body) => standardHeaders("webhook", id, body),
@@ -216,7 +241,7 @@ const ENDS: Readonly<Record<string, Ends>> = {
       "custom --signature-header X-Sig --signature-value v=${signature} --signed-text ${timestamp}:${body} " +
       "--timestamp-header X-Time --signature-hash sha512 --signature-encoding base64 --id-from body:id",
     sign(_, body) {
-      const time = String(Math.floor(Date.now() / 1_000));
+      const time = unixTime();
       return { "x-time": time, "x-sig": `v=${hmac(PROVIDER_SECRET, `${time}:${body}`)}` };
     },
     verify: (body, headers) =>
@@ -283,6 +308,27 @@ describe("--source", () => {
     60_000,
   );
 
+  test("a handler's 400 is retried, and rotate-secret replaces the secret that it checks", async () => {
+    const isValid = ({ body, headers }: Received): boolean => {
+      try {
+        return Boolean(ENDS["stripe"]!.verify(String(body), headers as Headers));
+      } catch {
+        return false;
+      }
+    };
+    await using handler = await startReceiver((request) => (isValid(request) ? 204 : 400));
+    await output("sources create rotated --provider stripe --secret-env PROVIDER_SECRET");
+    await output(
+      `subscriptions create rotated --source rotated --secret-env PROVIDER_SECRET --webhook ${handler.url} --retry-delays 1s,1s,1s,5s,5s,30s`,
+    );
+    expect(await post("rotated", bodyOf("real"), stripeHeaders(bodyOf("real")))).toBe(true);
+    await expect.poll(() => handler.requests.length).toBeGreaterThan(0);
+
+    await output("subscriptions rotate-secret rotated --secret-env HANDLER_SECRET --overlap 0");
+
+    await expect.poll(() => handler.requests.some(isValid)).toBe(true);
+  });
+
   test("a new filter stays within the source, unless it names another or --any-principal is given", async () => {
     await output("sources create kept --provider stripe");
     await output("subscriptions create kept --pull --source kept");
@@ -325,6 +371,9 @@ test("the guide's handler gets a replayed event that arrived before it ran, and 
 
   expect(await send("evt_1")).toBe(true);
   await expect.poll(() => output("where /sources/payments evt_1")).toMatch(/duplicate/i);
+  expect(await output("where /sources/payments evt_1 --subscription billing")).toContain(
+    "Use a recovery instead.",
+  );
   expect(await output("deliveries list billing --json")).toBe("");
   await output("deliveries recover billing --since now-1h --mode all --yes");
   await expect.poll(() => printed).toBe("listening\nverified evt_1 invoice.paid\n");

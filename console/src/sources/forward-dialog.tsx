@@ -26,11 +26,12 @@ export function ForwardDialog({
   const [, navigate] = useLocation();
   const [problem] = problemsOf(filter);
   const create = () => {
-    const { secret, webhook } = forwardingOf(source, handlerSecret.trim());
+    const { secret, retry, webhook } = forwardingOf(source, handlerSecret.trim());
     return api.subscriptions.createSubscription({
       subscriptionId: id,
       subscription: {
         filter: restrictToSource(filter.trim(), source.name),
+        retry,
         destination: { case: "webhook", value: { ...webhook, url: url.trim() } },
       },
       secret,
