@@ -63,6 +63,7 @@ function describeEndpoint(plan: EndpointPlan): string[] {
   const { destination, filter } = withoutUrlPath(after);
   return [
     `Create ${id} for ${destination.case === "webhook" ? destination.value.url : ""}`,
+    ...(after.description === "" ? [] : [`  Description: ${excerpt(after.description)}`]),
     `  Filter: ${excerpt(filter) || "(all events)"}`,
     ...(disabledReason === "" ? [] : [`  Disabled: ${disabledReason}`]),
     ...warnings.map((warning) => `  Warning: ${warning}`),

@@ -187,7 +187,10 @@ test("what cannot be carried over arrives disabled with its reason, and sends no
 });
 
 test("the plan names the types to make public, and nothing changes without consent", async () => {
-  const [some, all] = [endpoint({ filterTypes: [PAID, "user.archived"] }), endpoint()];
+  const [some, all] = [
+    endpoint({ filterTypes: [PAID, "user.archived"] }),
+    endpoint({ description: "CRM\u001b" }),
+  ];
   const app = application({ uid: "planned", name: "Evil\u001b]0;\u202e\nLtd" }, [some, all]);
   await using svix = await startSvixServer([app], [PAID, SENT, "user.created"]);
   const plan = [
@@ -196,6 +199,7 @@ test("the plan names the types to make public, and nothing changes without conse
     `  Create ${subscriptionIdOf(some.id)} for https://hooks.example`,
     `    Filter: type = "${PAID}" OR type = "user.archived"`,
     `  Create ${subscriptionIdOf(all.id)} for https://hooks.example`,
+    "    Description: CRM\ufffd",
     "    Filter: (all events)",
     "1 application with 2 endpoints: 2 to create active, 0 to create disabled, 0 already imported, 0 skipped.",
     "Tenants get only public types. Make these public with `weir types push` before the cut-over:",
