@@ -133,7 +133,7 @@ async function rotateSecret(
     overlap: options.overlap === undefined ? undefined : fromMillis(options.overlap),
   });
   await print([source!], describeSource(source!));
-  process.stderr.write("The new secret reaches every server within a few seconds.\n");
+  process.stderr.write("The new secret works now.\n");
 }
 
 async function listRejections(

@@ -94,7 +94,7 @@ export function describeMissingCredentials(subscription: Subscription): string {
   const missing = missingCredentialsOf(subscription);
   return (
     missing &&
-    `Deliveries wait, because the origin changed and credentials do not move with it. Enter these again, or remove them, with weir subscriptions update: ${missing}\n`
+    `Deliveries wait, because the origin changed and credentials do not move with it. With weir subscriptions update, enter these again, or remove those that are optional: ${missing}\n`
   );
 }
 

@@ -1346,7 +1346,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.SubscriptionHealth.failing_since": "Every attempt that ended after this time has failed. It is never before last_success_time, and is absent if the last\nattempt succeeded. Requests of TestSubscription do not count.\n\nExcept for a tenant token, it is also set while a worker lacks the key to the webhook's secrets, even if other\nworkers send it. last_error then names that worker.",
   "weir.v1.SubscriptionHealth.last_success_time": "When an attempt last succeeded.",
   "weir.v1.SubscriptionHealth.backlog_capped": "Counting stopped at a limit: the real backlog is larger. The limit is 1,000,000, or 100,000 for a tenant token. The\nsubscriptions of one page share it.",
-  "weir.v1.SubscriptionHealth.hold_time": "Nothing is sent before this time, because the circuit is open or the endpoint sent Retry-After.",
+  "weir.v1.SubscriptionHealth.hold_time": "Nothing is sent before this time, because the circuit is open, or the endpoint sent Retry-After or is throttling.",
   "weir.v1.SubscriptionHealth.worker": "The worker that sends this webhook's requests. Empty if none does, which is normal while nothing is due, and for a\ntenant token.",
   "weir.v1.SubscriptionHealth.failed": "The number of failed deliveries that are still kept, and so can be retried.",
   "weir.v1.SubscriptionHealth.failed_capped": "Counting stopped at a limit: more deliveries have failed.",

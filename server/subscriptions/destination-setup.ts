@@ -117,7 +117,7 @@ export function createDestinationSetup(
       if (destination.missingCredentials !== undefined)
         throw failedPrecondition(
           "CREDENTIALS_MISSING",
-          `The destination's origin changed. Enter these credentials again, or remove them: ${destination.missingCredentials.join(", ")}.`,
+          `The destination's origin changed. Enter these credentials again, or remove those that are optional: ${destination.missingCredentials.join(", ")}.`,
         );
       // Not the id of the event's delivery, which a receiver would skip as a repeat, now or when it arrives.
       const { attempt } = await run(id, signal, () => send(webhookId(uid, "", randomUUID(), 0n), event));

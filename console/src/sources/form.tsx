@@ -114,7 +114,7 @@ export function EditDialog({ source, onClose }: { readonly source: Source; reado
   return (
     <FormDialog
       title={`Edit ${idOf(name)}`}
-      description="Changes apply to new requests within a few seconds."
+      description="Changes apply to new requests within ten seconds."
       action="Save changes"
       values={draft}
       run={() =>

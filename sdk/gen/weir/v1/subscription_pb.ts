@@ -636,7 +636,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   backlogCapped: boolean;
 
   /**
-   * Nothing is sent before this time, because the circuit is open or the endpoint sent Retry-After.
+   * Nothing is sent before this time, because the circuit is open, or the endpoint sent Retry-After or is throttling.
    *
    * @generated from field: google.protobuf.Timestamp hold_time = 8;
    */
