@@ -91,6 +91,8 @@ describe("the Events page", () => {
     const page = await openEvents();
     await page.getByRole("group", { name: "Type" }).waitFor();
     await page.keyboard.press("/");
+    // The editor is loaded on first use, and until then a plain input underlines nothing.
+    await page.locator(".cm-focused").waitFor();
     await page.keyboard.type("typ = x\n");
     await page.getByText('Unknown field "typ". Did you mean type?').waitFor();
     expect(await page.locator(".filter-error").allTextContents()).toEqual(["typ"]);
