@@ -49,6 +49,15 @@ it("describes the operator's defaults, and a new endpoint gets them", async () =
   });
 });
 
+it("shows the whole event as the example for a queue, which has no format", async () => {
+  const page = await openPortal("umbrella");
+  await button(page, "Add endpoint").click();
+  await page.getByRole("radio", { name: "Amazon SQS" }).check();
+  await expect
+    .poll(() => page.getByRole("group", { name: "Request body" }).textContent())
+    .toContain("specversion");
+});
+
 it("shows the code for an endpoint's own settings, and keeps them through an edit", async () => {
   await using receiver = await startReceiver();
   const { subscriptions } = operator();
