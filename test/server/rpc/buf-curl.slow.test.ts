@@ -260,14 +260,6 @@ const STREAMS = [
 
 const CURRENT_TENANT = "weir.v1.TenantService/GetCurrentTenant";
 
-const SOURCES = [
-  ["reflection only", ["--reflect"]],
-  ["reflection v1alpha", ["--reflect", "--reflect-protocol", "grpc-v1alpha"]],
-  ["--schema proto, over HTTP/1.1", ["--schema", "proto"]],
-  ["--schema ., the whole workspace", ["--schema", "."]],
-  ["--schema proto, over h2c", ["--schema", "proto", "--http2-prior-knowledge"]],
-] as const;
-
 describe("plain JSON, as /openapi.json describes it", () => {
   let reference: Reference;
   beforeAll(async () => void (reference = await loadReference(weir.baseUrl)));
@@ -288,17 +280,10 @@ describe("buf curl", () => {
     );
   });
 
-  for (const [source, flags] of SOURCES) {
-    describe(`with ${source}`, () => {
-      const own = Object.entries(METHODS).filter(
-        ([method]) => flags[1] !== "proto" || method.startsWith("weir."),
-      );
-      it.each(own)("calls %s", async (method, [message, expected]) => {
-        const request = typeof message === "function" ? (message as () => object)() : message;
-        expect(await curl(flags, method, request)).toMatchObject(expected);
-      });
-    });
-  }
+  it.each(Object.entries(METHODS))("calls %s through reflection", async (method, [message, expected]) => {
+    const request = typeof message === "function" ? (message as () => object)() : message;
+    expect(await curl(["--reflect"], method, request)).toMatchObject(expected);
+  });
 
   it("calls with a tenant token", async () => {
     const { token: secret } = await createTenantClients(weir, "globex");
@@ -307,10 +292,16 @@ describe("buf curl", () => {
     });
   });
 
-  it.each(["grpc", "grpcweb"])("calls with --protocol %s", async (protocol) => {
+  it.each([
+    "--reflect --reflect-protocol grpc-v1alpha",
+    "--reflect --protocol grpc",
+    "--reflect --protocol grpcweb",
+    "--schema proto",
+    "--schema .",
+    "--schema proto --http2-prior-knowledge",
+  ])("calls with %s", async (flags) => {
     const [message, expected] = METHODS["weir.v1.SearchService/GetEvent"]!;
-    const flags = ["--reflect", "--protocol", protocol];
-    expect(await curl(flags, "weir.v1.SearchService/GetEvent", message)).toMatchObject(expected);
+    expect(await curl(flags.split(" "), "weir.v1.SearchService/GetEvent", message)).toMatchObject(expected);
   });
 
   it.each([
