@@ -40,12 +40,18 @@ export type Verifier = (
 const SECONDS = "[1-9]\\d{0,14}";
 const IS_SECONDS = new RegExp(`^${SECONDS}$`);
 
-/** Creates the verifier of a format. A timestamp that is not signed proves nothing, so it is not checked. */
+/**
+ * Creates the verifier of a format. A timestamp that is not signed proves nothing, so it is not checked. It keeps the key
+ * of each secret that it is given, so create another when the secrets change.
+ */
 export function createVerifier(format: SignatureFormat, createHmac: CreateHmac): Verifier {
   const { idHeader, timestampHeader } = format;
   const readValue = createValueReader(format);
   const isTimed = format.signedText.includes("${timestamp}");
-  const [before = "", after = ""] = format.signedText.split("${body}");
+  const [before = [], after = []] = format.signedText.split("${body}").map(partsOf);
+  const keys = new Map<string, Uint8Array>();
+  const keyFor = (secret: string): Uint8Array =>
+    keys.get(secret) ?? keys.set(secret, keyOf(format, secret)!).get(secret)!;
 
   return (header, secrets, now) => {
     const value = header(format.header);
@@ -62,9 +68,9 @@ export function createVerifier(format: SignatureFormat, createHmac: CreateHmac):
     const id = (idHeader && header(idHeader)) ?? "";
     if (idHeader !== undefined && id === "") return malformed(`The header ${idHeader} is missing.`);
 
-    const fill = (text: string): string =>
-      text.replaceAll(/\$\{(?:(id)|timestamp)\}/g, (_, isId?: string) => (isId ? id : timestamp));
-    const hmacs = secrets.map((secret) => createHmac(format.hash, keyOf(format, secret)!));
+    const fill = (parts: readonly string[]): string =>
+      parts.map((part, at) => (at % 2 === 0 ? part : part === "id" ? id : timestamp)).join("");
+    const hmacs = secrets.map((secret) => createHmac(format.hash, keyFor(secret)));
     const update = (data: string | Uint8Array): void => {
       if (data.length > 0) for (const hmac of hmacs) hmac.update(data);
     };
