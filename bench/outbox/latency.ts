@@ -13,6 +13,8 @@ export const LATENCY_POSTGRES_SETTINGS: Readonly<Record<string, string>> = { tra
 /** The rate at which events are recorded. */
 export const EVENTS_PER_SECOND = 100;
 
+const WARM_UP_ROUNDS = 3;
+
 const COMMIT_MS = "date_part('epoch', pg_xact_commit_timestamp(xmin)) * 1000 as time";
 
 /** Reports the time from an application's commit to the commit of the stored event, with NOTIFY and with polling. */
@@ -43,7 +45,8 @@ export async function reportLatency(platform: Platform, seconds: number, deadRow
   }
 
   async function report(mode: string): Promise<void> {
-    await measure(EVENTS_PER_SECOND);
+    // The dead rows of an hour appear at once, and the relay needs a few claims to move its positions past them.
+    for (let round = 0; round < WARM_UP_ROUNDS; round += 1) await measure(EVENTS_PER_SECOND);
     const latencies = await measure(seconds * EVENTS_PER_SECOND);
     const [p50, p99] = [0.5, 0.99].map((share) => percentile(latencies, share).toFixed(0).padStart(5));
     process.stdout.write(`          p50 ${p50} ms, p99 ${p99} ms  ${mode}\n`);

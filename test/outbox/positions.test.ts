@@ -67,3 +67,25 @@ it("passes old numbers beside a reader's snapshot, and finds a requeued entry in
   clock += positions.fullPassInMs;
   expect(await drain()).toEqual(["requeued"]);
 });
+
+it("moves on even if each entry is committed only after the highest numbers were read", async () => {
+  async function relayLate(id: string): Promise<{ seq: bigint; from: readonly bigint[] }> {
+    return db.transaction(async (tx) => {
+      let isFirst = true;
+      const query = async (statement: Parameters<typeof tx.query>[0]): Promise<unknown> => {
+        const result = await tx.query(statement);
+        if (isFirst) await record(shop.app, { id });
+        isFirst = false;
+        return result;
+      };
+      const from = (await positions.next({ ...tx, query } as typeof tx))!;
+      const [entry] = await claimEntries(tx, { firstBucket: 0, limit: 1, positions: from });
+      await tx.query({ text: "delete from weir.outbox where ctid = $1", values: [entry!.rowId] });
+      return { seq: BigInt(entry!.seq), from };
+    });
+  }
+
+  const { seq } = await relayLate("a");
+  const { from } = await relayLate("b");
+  expect(new Set(from)).toEqual(new Set([seq + 1n]));
+});

@@ -28,6 +28,8 @@ const min = (a: bigint, b: bigint): bigint => (a < b ? a : b);
 /** Creates positions at the start of every bucket. `now` is a clock in milliseconds. */
 export function createClaimPositions(now: () => number = () => performance.now()): ClaimPositions {
   let positions = START;
+  /** The highest number that has been read. */
+  let seen = 0n;
   /** The highest number that was taken before the writers were last listed. */
   let taken = 0n;
   /** For each open writer, a number below all of its own. */
@@ -37,17 +39,21 @@ export function createClaimPositions(now: () => number = () => performance.now()
   let [advanceAt, fullPassAt, wasFullPass] = [0, 0, false];
 
   function reset(): void {
-    [positions, taken, floors, horizon, advanceAt, fullPassAt] = [START, 0n, new Map(), 0n, 0, 0];
+    [positions, seen, taken, floors, horizon, advanceAt, fullPassAt] = [START, 0n, 0n, new Map(), 0n, 0, 0];
+  }
+
+  function see(numbers: readonly (bigint | undefined)[]): void {
+    for (const seq of numbers) if (seq !== undefined && seq > seen) seen = seq;
   }
 
   async function advanceHorizon(tx: Tx): Promise<void> {
-    const ends = (await readPendingEnds(tx, "highest", positions)).filter((seq) => seq !== undefined);
-    if (ends.length === 0) return;
+    see(await readPendingEnds(tx, "highest", positions));
+    if (horizon === seen) return;
     const writers = await readOpenWriters(tx);
     floors = new Map(
       writers.map(({ id, isPrepared }) => [id, floors.get(id) ?? (isPrepared ? horizon : taken)]),
     );
-    taken = ends.reduce((a, b) => (a > b ? a : b), taken);
+    taken = seen;
     horizon = [...floors.values()].reduce(min, taken);
   }
 
@@ -63,6 +69,8 @@ export function createClaimPositions(now: () => number = () => performance.now()
         fullPassAt = advanceAt + Math.min((now() - began) * FULL_PASS_PAUSE, MAX_FULL_PASS_PAUSE_MS);
       // The sequence may have been set back, and then the numbers that were seen say nothing about later ones.
       if (lowest.some((seq, bucket) => seq !== undefined && seq < positions[bucket]!)) reset();
+      // Among many dead rows each read takes seconds, so an entry often arrives after the first, and is claimed before the next.
+      else see(lowest);
       positions = lowest.map((seq) => min(seq ?? horizon + 1n, horizon + 1n));
       return lowest.some((seq) => seq !== undefined) ? positions : undefined;
     },
