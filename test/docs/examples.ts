@@ -176,7 +176,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /delivered .*stripe\.invoice\.paid|stripe\.invoice\.paid.* delivered/,
     },
     { has: "create stripe-live", prints: /weir sources rotate-secret stripe-live/ },
-    { has: "sources rotate-secret", before: STRIPE_SECRET, prints: /The new secret reaches/ },
+    { has: "sources rotate-secret", before: STRIPE_SECRET, prints: /The new secret works now/ },
     { has: "weir listen", before: STRIPE_SECRET, isEndless: true, prints: /Ready/ },
   ],
   "docs/subscription-files.md": [
