@@ -214,7 +214,7 @@ async function measureBatches(broker: BenchBroker, plan: Plan): Promise<void> {
 
 async function compareProcesses(broker: BenchBroker, plan: Plan): Promise<void> {
   await using one = await startServer(broker);
-  const metricsPort = await freePort();
+  const metricsPort = await freePort(2);
   await using two = await startServer(broker, {
     WEIR_SERVER_PROCESSES: "2",
     WEIR_METRICS_PORT: String(metricsPort),

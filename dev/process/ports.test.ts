@@ -1,8 +1,10 @@
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
 import { freePort, rememberedPorts, listenError } from "./ports.ts";
@@ -16,6 +18,22 @@ beforeEach(() => {
 });
 
 afterEach(() => rmSync(folder, { recursive: true }));
+
+it("are never given out twice, in this process or in another", async () => {
+  // Among this many ports that were chosen at random, several would be the same.
+  const count = 200;
+  const ports: number[] = [];
+  for (let index = 0; index < count; index += 1) {
+    const first = await freePort(2);
+    ports.push(first, first + 1);
+  }
+  const script = `const { freePort } = await import(${JSON.stringify(import.meta.resolve("./ports.ts"))});
+    for (let index = 0; index < ${count}; index += 1) console.log(String(await freePort()));`;
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", script]);
+  ports.push(...stdout.trim().split("\n").map(Number));
+  expect(new Set(ports).size).toBe(3 * count);
+  expect(await listenError(ports[0]!, "127.0.0.1")).toBeUndefined();
+});
 
 it("are distinct, and the same the next time", async () => {
   const ports = await rememberedPorts(file, ["kafka", "postgres"]);

@@ -1,4 +1,5 @@
 import { randomInt } from "node:crypto";
+import { createSocket } from "node:dgram";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { z } from "zod";
@@ -11,19 +12,35 @@ const PORTS = { first: 20_000, last: 32_767 } as const;
 const TRIES = 100;
 
 /**
- * Returns the first of `count` consecutive ports on 127.0.0.1 that are free now. Throws with the last error if it finds
- * none.
+ * Returns the first of `count` consecutive TCP ports on 127.0.0.1 that are free now. Until this process exits, no other
+ * call returns them, in any process. Throws with the last error if it finds none.
  */
 export async function freePort(count = 1): Promise<number> {
   let reason: string | undefined;
   for (let tries = 0; tries < TRIES; tries += 1) {
     const first = randomInt(PORTS.first, PORTS.last + 2 - count);
     const ports = Array.from({ length: count }, (_, index) => first + index);
-    const reasons = await Promise.all(ports.map((port) => listenError(port, "127.0.0.1")));
+    const reasons = await Promise.all(
+      ports.map(async (port) => (await lock(port)) ?? listenError(port, "127.0.0.1")),
+    );
     reason = reasons.find((each) => each !== undefined);
     if (reason === undefined) return first;
   }
   throw new Error(`No free port was found from ${PORTS.first} to ${PORTS.last}: ${reason}.`);
+}
+
+/**
+ * Returns an error code if the port is locked already. A port can stay unbound for seconds while its server starts or
+ * restarts. The UDP port of the same number serves as its lock: all processes see it, and it is released on exit.
+ */
+function lock(port: number): Promise<string | undefined> {
+  const socket = createSocket("udp4").unref();
+  return new Promise((resolve) => {
+    socket.once("error", (error: NodeJS.ErrnoException) =>
+      socket.close(() => resolve(error.code ?? error.message)),
+    );
+    socket.bind(port, "127.0.0.1", () => resolve(undefined));
+  });
 }
 
 /** Returns the error code that prevents listening here, such as `EADDRINUSE`, or undefined if the port is free. */
