@@ -1,6 +1,8 @@
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 
+import { freePort } from "../../dev/process/ports.ts";
+
 /** A TCP proxy that injects faults. It starts in "pass" mode. */
 export interface Proxy extends AsyncDisposable {
   readonly address: string;
@@ -59,9 +61,10 @@ export async function startProxy(target: number): Promise<Proxy> {
     });
     return undefined;
   });
-  server.listen(0, "127.0.0.1");
+  // Another socket could take an ephemeral port while the proxy is down.
+  const port = await freePort();
+  server.listen(port, "127.0.0.1");
   await once(server, "listening");
-  const { port } = server.address() as { port: number };
   const proxy: Proxy = {
     address: `127.0.0.1:${port}`,
     mode: "pass",

@@ -7,6 +7,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { createDatabase, type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
 
+import { freePort } from "../../dev/process/ports.ts";
 import { createTestDatabase, type TestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
 
@@ -136,12 +137,13 @@ export async function createProxy(url: string): Promise<Proxy> {
       else if (!silent && !silenced.has(client)) client.write(chunk);
     });
   });
-  const listen = async (port: number): Promise<void> => {
+  // Another socket could take an ephemeral port while the proxy is cut.
+  const port = await freePort();
+  const listen = async (): Promise<void> => {
     server.listen(port, "127.0.0.1");
     await once(server, "listening");
   };
-  await listen(0);
-  const { port } = server.address() as { port: number };
+  await listen();
   const cut = async (): Promise<void> => {
     if (!server.listening) return;
     const closed = once(server, "close");
@@ -158,7 +160,7 @@ export async function createProxy(url: string): Promise<Proxy> {
     async restore() {
       if (silent) for (const socket of sockets) silenced.add(socket);
       silent = false;
-      if (!server.listening) await listen(port);
+      if (!server.listening) await listen();
     },
     silence: () => (silent = true),
     breakAt: (text, when) => (breakpoint = { text, when }),
