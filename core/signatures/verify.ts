@@ -25,35 +25,34 @@ export interface Verification {
 }
 
 /**
- * Begins to verify a request, or says why its headers rule that out. Any of its signatures may match any of the secrets.
+ * Begins to verify a request, or says why its headers rule that out.
  *
- * @param secrets those that `checkSecret` accepts.
  * @param now in milliseconds since 1970.
  */
-export type Verifier = (
-  header: HeaderOf,
-  secrets: readonly string[],
-  now: number,
-) => Verification | Unverified;
+export type Verifier = (header: HeaderOf, now: number) => Verification | Unverified;
 
 // With a leading zero, a digit could move between the timestamp and a body that is signed next to it.
 const SECONDS = "[1-9]\\d{0,14}";
 const IS_SECONDS = new RegExp(`^${SECONDS}$`);
 
 /**
- * Creates the verifier of a format. A timestamp that is not signed proves nothing, so it is not checked. It keeps the key
- * of each secret that it is given, so create another when the secrets change.
+ * Creates the verifier of a format. Any of a request's signatures may match any of the secrets. A timestamp that is not
+ * signed proves nothing, so it is not checked.
+ *
+ * @param secrets those that `checkSecret` accepts.
  */
-export function createVerifier(format: SignatureFormat, createHmac: CreateHmac): Verifier {
+export function createVerifier(
+  format: SignatureFormat,
+  secrets: readonly string[],
+  createHmac: CreateHmac,
+): Verifier {
   const { idHeader, timestampHeader } = format;
   const readValue = createValueReader(format);
   const isTimed = format.signedText.includes("${timestamp}");
   const [before = [], after = []] = format.signedText.split("${body}").map(partsOf);
-  const keys = new Map<string, Uint8Array>();
-  const keyFor = (secret: string): Uint8Array =>
-    keys.get(secret) ?? keys.set(secret, keyOf(format, secret)!).get(secret)!;
+  const keys = secrets.map((secret) => keyOf(format, secret)!);
 
-  return (header, secrets, now) => {
+  return (header, now) => {
     const value = header(format.header);
     if (!value) return missing(format, header);
     const { signatures, timestamp: inValue } = readValue(value);
@@ -70,7 +69,7 @@ export function createVerifier(format: SignatureFormat, createHmac: CreateHmac):
 
     const fill = (parts: readonly string[]): string =>
       parts.map((part, at) => (at % 2 === 0 ? part : part === "id" ? id : timestamp)).join("");
-    const hmacs = secrets.map((secret) => createHmac(format.hash, keyFor(secret)));
+    const hmacs = keys.map((key) => createHmac(format.hash, key));
     const update = (data: string | Uint8Array): void => {
       if (data.length > 0) for (const hmac of hmacs) hmac.update(data);
     };

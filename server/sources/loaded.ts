@@ -48,12 +48,14 @@ function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
   const secrets = decryptSecrets(keyring, row);
   if (secrets === undefined) return { ...source, verify: undefined };
   const { secret, oldSecret } = secrets;
-  const verifier = createVerifier(formatOf(scheme), createHmac);
+  const format = formatOf(scheme);
+  const withCurrent = createVerifier(format, [secret], createHmac);
+  const withBoth = oldSecret ? createVerifier(format, [secret, oldSecret], createHmac) : withCurrent;
   return {
     ...source,
     verify(header) {
       const now = Date.now();
-      return verifier(header, oldSecret && isRotating(row, now) ? [secret, oldSecret] : [secret], now);
+      return (isRotating(row, now) ? withBoth : withCurrent)(header, now);
     },
   };
 }

@@ -11,7 +11,7 @@ const hmac = (secret: string, text: string): string =>
 /** Passes the body on one byte at a time. */
 function verify(format: SignatureFormat, value: string, secrets = ["new"], body = BODY): string {
   const header = (name: string): string | undefined => (name === format.header ? value : undefined);
-  const verification = createVerifier(format, createHmac)(header, secrets, NOW * 1_000);
+  const verification = createVerifier(format, secrets, createHmac)(header, NOW * 1_000);
   if ("reason" in verification) return verification.reason;
   for (const byte of Buffer.from(body)) verification.update(Uint8Array.of(byte));
   return verification.finish()?.reason ?? "verified";
