@@ -36,6 +36,11 @@ export const PROVIDER_NAMES = [
 
 export type ProviderName = (typeof PROVIDER_NAMES)[number];
 
+/** The providers of an extra signature. */
+export const EXTRA_PROVIDERS: readonly ProviderName[] = PROVIDER_NAMES.filter(
+  (name) => name !== "standard" && name !== "token",
+);
+
 /** A provider's row in {@link PROVIDERS}. */
 export interface ProviderRow {
   /** The name in messages and forms. */

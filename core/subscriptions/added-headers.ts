@@ -1,4 +1,4 @@
-import { PROVIDER_NAMES, type SignatureFormat } from "../signatures/providers.ts";
+import { EXTRA_PROVIDERS, PROVIDER_NAMES, type SignatureFormat } from "../signatures/providers.ts";
 import { formatOf, readScheme, type Scheme, type SchemeMessage } from "../signatures/scheme.ts";
 import { checkCustomHeader } from "./custom-headers.ts";
 import { eventHeaderField, parseEventHeaders } from "./event-headers.ts";
@@ -14,11 +14,6 @@ export interface AddedHeaders {
 }
 
 type Check = (field: string, problem: string | undefined) => void;
-
-/** The providers of an extra signature. */
-export const EXTRA_PROVIDERS: readonly string[] = PROVIDER_NAMES.filter(
-  (name) => name !== "standard" && name !== "token",
-);
 
 const SCHEME_FIELD = "extra_signature.scheme";
 

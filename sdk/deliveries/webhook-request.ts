@@ -9,12 +9,13 @@ import { type WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
 
 // `weir listen` follows a webhook's rules with these. They are not exports of the package.
 export { classifyResponse } from "../../core/deliveries/http-outcome.ts";
-export { PROVIDERS } from "../../core/signatures/providers.ts";
+export { EXTRA_PROVIDERS, PROVIDERS } from "../../core/signatures/providers.ts";
 export { checkSecret, formatOf } from "../../core/signatures/scheme.ts";
 export { createSigner, type Signing, withSignatures } from "../../core/signatures/signer.ts";
-export { EXTRA_PROVIDERS, readAddedHeaders } from "../../core/subscriptions/added-headers.ts";
+export { readAddedHeaders } from "../../core/subscriptions/added-headers.ts";
 export { checkCustomHeader } from "../../core/subscriptions/custom-headers.ts";
 export { checkSigningSecret } from "../../core/subscriptions/signing-secret.ts";
+export { retriedStatuses } from "../../core/subscriptions/subscription.ts";
 
 /** The content of a webhook request, before it is signed. */
 export interface WebhookRequest {

@@ -44,16 +44,16 @@ export function forwardingOf(source: Source, handlerSecret: string): Forwarding 
   const eventHeaders = Object.fromEntries(kept.map(([header, name]) => [header, `\${ext.${name}}`]));
   const webhook = { format: WebhookFormat.BINARY, eventHeaders, headers: {} };
   // A handler answers 400 while it has the wrong secret, and counts on its provider to retry that.
-  const retry = { retryAllStatuses: true };
+  const base = { secret: "", retry: { retryAllStatuses: true }, webhook };
   // Every webhook has this signature already.
-  if (provider === "standard") return { secret: handlerSecret, retry, webhook };
+  if (provider === "standard") return { ...base, secret: handlerSecret };
   const { value, idHeader } = PROVIDERS[provider].format;
   if (provider === "token") {
     const token = (scheme.value || value).replace("${signature}", () => handlerSecret);
-    return { secret: "", retry, webhook: { ...webhook, headers: { [scheme.header]: token } } };
+    return { ...base, webhook: { ...webhook, headers: { [scheme.header]: token } } };
   }
   if (idHeader !== undefined) eventHeaders[idHeader] = "${id}";
-  return { secret: "", retry, webhook: { ...webhook, extraSignature: { scheme, secret: handlerSecret } } };
+  return { ...base, webhook: { ...webhook, extraSignature: { scheme, secret: handlerSecret } } };
 }
 
 /**

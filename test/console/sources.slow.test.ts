@@ -7,7 +7,6 @@ import { beforeAll, expect, test } from "vitest";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
 import { createWeirAdminClient, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
-import { createWeirClient } from "../../sdk/index.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { createClients } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
@@ -124,10 +123,7 @@ test("a handler gets a source's events with a signature from its own secret, and
   await review(page, "source-forward");
   await button(page, "Create subscription").click();
   await button(page, "Send test").waitFor();
-  const { subscriptions } = createWeirClient({
-    baseUrl: suite.weir.baseUrl,
-    token: await suite.weir.token(),
-  });
+  const { subscriptions } = createClients(suite.weir.baseUrl, await suite.weir.token());
   expect((await subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
     { retry: { retryAllStatuses: true } },
   ]);

@@ -1,6 +1,6 @@
 import { useState } from "react";
 
-import { PROVIDER_NAMES, PROVIDERS } from "#core/signatures/providers.ts";
+import { EXTRA_PROVIDERS, PROVIDERS } from "#core/signatures/providers.ts";
 import { formatOf, readScheme, type Scheme, type SchemeMessage } from "#core/signatures/scheme.ts";
 import { Provider, type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
 import { Signature, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
@@ -14,7 +14,7 @@ import { NO_SCHEME, providerOptions, SchemeFields, schemeToSend } from "./scheme
 
 const EXTRA_SIGNATURES = [
   { value: String(Provider.UNSPECIFIED), label: "None" },
-  ...providerOptions(PROVIDER_NAMES.filter((name) => name !== "standard" && name !== "token")),
+  ...providerOptions(EXTRA_PROVIDERS),
 ];
 
 /** The scheme of a webhook's extra signature, if it has one. */
