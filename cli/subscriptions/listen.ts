@@ -14,6 +14,7 @@ import {
   formatOf,
   PROVIDERS,
   readAddedHeaders,
+  retriedStatuses,
   type Signing,
 } from "../../sdk/deliveries/webhook-request.ts";
 import { type Webhook, WebhookSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
@@ -117,6 +118,7 @@ async function listen(given: Options, givenFilter = ""): Promise<number> {
   const output = openOutput(stop.signal);
   const signal = AbortSignal.any([stop.signal, output.closed]);
 
+  const retried = retriedStatuses({ statuses: [], allStatuses: options.retryAllStatuses });
   const handler: ConsumeHandler = async (event, delivery) => {
     const { isSent, ...result } = await forward(target, delivery, signal);
     const { attempt } = delivery;
@@ -124,7 +126,7 @@ async function listen(given: Options, givenFilter = ""): Promise<number> {
       ? jsonLine({ event: event.name, type: event.type, attempt, ...result })
       : describeResult(event, attempt, result);
     if (!signal.aborted) await output.write(line).catch((error: OutputError) => stop.abort(error));
-    if (isSent && classifyResponse({ status: result.status }, [], 0).outcome === "RETRYABLE")
+    if (isSent && classifyResponse({ status: result.status }, retried, 0).outcome === "RETRYABLE")
       throw new Error(result.error ?? `HTTP ${result.status}: ${result.response}`);
   };
 

@@ -26,6 +26,7 @@ export interface SourceOptions
   readonly source?: string;
   readonly filter?: string;
   readonly retryStatuses?: unknown;
+  readonly retryAllStatuses?: boolean;
 }
 
 /** The options of `update` that decide on the filter. */

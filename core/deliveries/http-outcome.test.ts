@@ -42,7 +42,7 @@ it.each([302, 408, 500, 502])("Retry-After on a %d only delays its delivery", (s
 });
 
 it("retry_all_statuses retries every 4xx but 410", () => {
-  const retried = retriedStatuses({ delaysMs: [], statuses: [], allStatuses: true });
+  const retried = retriedStatuses({ statuses: [], allStatuses: true });
   const outcomes = [400, 404, 410, 499].map((status) => classifyResponse({ status }, retried, NOW).outcome);
   expect(outcomes).toEqual(["RETRYABLE", "RETRYABLE", "GONE", "RETRYABLE"]);
 });

@@ -22,7 +22,7 @@ export interface RetryPolicy {
 const ALL_4XX: readonly number[] = Array.from({ length: 100 }, (_, index) => 400 + index);
 
 /** The 4xx statuses that a policy retries. */
-export function retriedStatuses({ statuses, allStatuses }: RetryPolicy): readonly number[] {
+export function retriedStatuses({ statuses, allStatuses }: Omit<RetryPolicy, "delaysMs">): readonly number[] {
   return allStatuses ? ALL_4XX : statuses;
 }
 

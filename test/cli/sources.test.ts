@@ -12,6 +12,7 @@ import { freePort } from "../../dev/process/ports.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { type Received, startReceiver } from "../deliveries/receiver.ts";
 import { blocksOf, ROOT } from "../docs/markdown.ts";
+import { LIBRARIES } from "../webhooks/provider-libraries.ts";
 import { type Run, runInProcess, startCommand } from "./command.ts";
 
 type Headers = Record<string, string>;
@@ -160,16 +161,13 @@ interface Ends {
   readonly kept?: Headers;
 }
 
-const hmac = (secret: string, text: string, hash = "sha512"): string =>
-  createHmac(hash, secret).update(text).digest("base64");
-
-const hexHmac = (secret: string, text: string): string =>
-  createHmac("sha256", secret).update(text).digest("hex");
+const hmac = (secret: string, text: string, encoding: "hex" | "base64", hash = "sha256"): string =>
+  createHmac(hash, secret).update(text).digest(encoding);
 
 const unixTime = (): string => String(Math.floor(Date.now() / 1_000));
 
 const paddleSignature = (secret: string, time: string, body: string): string =>
-  `ts=${time};h1=${hexHmac(secret, `${time}:${body}`)}`;
+  `ts=${time};h1=${hmac(secret, `${time}:${body}`, "hex")}`;
 
 /** Shopify's library rejects a request that lacks one of these. */
 const shopifyHeaders = (id: string): Headers => ({
@@ -200,21 +198,21 @@ const ENDS: Readonly<Record<string, Ends>> = {
     provider: "shopify",
     sign: (id, body) => ({
       ...shopifyHeaders(id),
-      "x-shopify-hmac-sha256": hmac(PROVIDER_SECRET, body, "sha256"),
+      "x-shopify-hmac-sha256": hmac(PROVIDER_SECRET, body, "base64"),
     }),
-    verify: (body, headers) => headers["x-shopify-hmac-sha256"] === hmac(HANDLER_SECRET, body, "sha256"),
+    verify: (body, headers) => headers["x-shopify-hmac-sha256"] === hmac(HANDLER_SECRET, body, "base64"),
     kept: shopifyHeaders("real"),
   },
   slack: {
     provider: "slack",
     sign(_, body) {
       const time = unixTime();
-      const signature = `v0=${hexHmac(PROVIDER_SECRET, `v0:${time}:${body}`)}`;
+      const signature = `v0=${hmac(PROVIDER_SECRET, `v0:${time}:${body}`, "hex")}`;
       return { "x-slack-request-timestamp": time, "x-slack-signature": signature };
     },
     verify: (body, headers) =>
       headers["x-slack-signature"] ===
-      `v0=${hexHmac(HANDLER_SECRET, `v0:${headers["x-slack-request-timestamp"]}:${body}`)}`,
+      `v0=${hmac(HANDLER_SECRET, `v0:${headers["x-slack-request-timestamp"]}:${body}`, "hex")}`,
   },
   paddle: {
     provider: "paddle",
@@ -242,10 +240,10 @@ const ENDS: Readonly<Record<string, Ends>> = {
       "--timestamp-header X-Time --signature-hash sha512 --signature-encoding base64 --id-from body:id",
     sign(_, body) {
       const time = unixTime();
-      return { "x-time": time, "x-sig": `v=${hmac(PROVIDER_SECRET, `${time}:${body}`)}` };
+      return { "x-time": time, "x-sig": `v=${hmac(PROVIDER_SECRET, `${time}:${body}`, "base64", "sha512")}` };
     },
     verify: (body, headers) =>
-      headers["x-sig"] === `v=${hmac(HANDLER_SECRET, `${headers["x-time"]}:${body}`)}`,
+      headers["x-sig"] === `v=${hmac(HANDLER_SECRET, `${headers["x-time"]}:${body}`, "base64", "sha512")}`,
   },
   token: {
     provider: "token --signature-header X-Token --signature-value t=${signature} --id-from header:X-Id",
@@ -309,14 +307,9 @@ describe("--source", () => {
   );
 
   test("a handler's 400 is retried, and rotate-secret replaces the secret that it checks", async () => {
-    const isValid = ({ body, headers }: Received): boolean => {
-      try {
-        return Boolean(ENDS["stripe"]!.verify(String(body), headers as Headers));
-      } catch {
-        return false;
-      }
-    };
-    await using handler = await startReceiver((request) => (isValid(request) ? 204 : 400));
+    const isValid = ({ body, headers }: Received): Promise<boolean> =>
+      LIBRARIES.stripe(HANDLER_SECRET, headers as Headers, String(body));
+    await using handler = await startReceiver(async (request) => ((await isValid(request)) ? 204 : 400));
     await output("sources create rotated --provider stripe --secret-env PROVIDER_SECRET");
     await output(
       `subscriptions create rotated --source rotated --secret-env PROVIDER_SECRET --webhook ${handler.url} --retry-delays 1s,1s,1s,5s,5s,30s`,
@@ -326,7 +319,23 @@ describe("--source", () => {
 
     await output("subscriptions rotate-secret rotated --secret-env HANDLER_SECRET --overlap 0");
 
-    await expect.poll(() => handler.requests.some(isValid)).toBe(true);
+    await expect.poll(() => isValid(handler.requests.at(-1)!)).toBe(true);
+  });
+
+  test("weir listen retries a handler's 400 too", async () => {
+    await using handler = await startReceiver(() => (handler.requests.length === 1 ? 400 : 204));
+    await output("sources create retried --provider stripe --secret-env PROVIDER_SECRET");
+    const args = `listen --source retried --secret-env HANDLER_SECRET --forward-to ${handler.url}`;
+    const listening = startCommand(args.split(" "), { cwd: tmpdir(), env });
+    onTestFinished(async () => {
+      listening.kill("SIGINT");
+      await listening.ended;
+    });
+    await expect.poll(() => listenerOf("retried")).toBeDefined();
+
+    expect(await post("retried", bodyOf("real"), stripeHeaders(bodyOf("real")))).toBe(true);
+
+    await expect.poll(() => handler.eventIds()).toEqual(["real", "real"]);
   });
 
   test("a new filter stays within the source, unless it names another or --any-principal is given", async () => {
