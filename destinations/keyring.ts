@@ -68,7 +68,8 @@ export function createKeyring(keys: readonly string[]): Keyring {
   };
 }
 
-function ownerName(owner: Owner): string {
+/** The resource name of a subscription or source. */
+export function ownerName(owner: Owner): string {
   return typeof owner === "string" ? formatSubscriptionName(owner) : sourceName(owner.source);
 }
 

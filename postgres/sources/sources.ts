@@ -1,4 +1,4 @@
-import { and, count, eq, gt, ne, type SQL, sql } from "../db/drizzle.ts";
+import { and, count, eq, gt, type SQL, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
@@ -121,30 +121,4 @@ export async function listSourceKeys(db: Database): Promise<readonly Uint8Array[
     .selectDistinct({ keyId: sql<Uint8Array>`substr(${sources.secrets}, 1, 8)` })
     .from(sources);
   return rows.map(({ keyId }) => keyId);
-}
-
-/**
- * Rewrites the secrets whose ciphertext does not start with `keyId`.
- *
- * @param reencrypt returns undefined if it cannot decrypt them.
- */
-export async function reencryptSources(
-  db: Database,
-  keyId: Uint8Array,
-  reencrypt: (secrets: Uint8Array, sourceId: string) => Uint8Array | undefined,
-): Promise<void> {
-  const { id, secrets } = sources;
-  const stale = await orm(db.pool)
-    .select({ id, secrets })
-    .from(sources)
-    .where(ne(sql`substr(${secrets}, 1, ${keyId.length})`, keyId));
-  for (const row of stale) {
-    const next = reencrypt(row.secrets, row.id);
-    if (next === undefined) continue;
-    // Unless they were changed meanwhile.
-    await orm(db.pool)
-      .update(sources)
-      .set({ secrets: next })
-      .where(and(eq(id, row.id), eq(secrets, row.secrets)));
-  }
 }

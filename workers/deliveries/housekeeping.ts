@@ -1,6 +1,4 @@
-import { sourceName } from "#core/sources/name.ts";
-import { formatSubscriptionName } from "#core/subscriptions/name.ts";
-import { type Keyring, type Owner } from "#destinations/keyring.ts";
+import { type Keyring, ownerName } from "#destinations/keyring.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   applyRetention,
@@ -11,8 +9,7 @@ import {
   removeDeletedTenants,
 } from "#postgres/deliveries/cleanup.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
-import { reencryptSources } from "#postgres/sources/sources.ts";
-import { reencryptSecrets } from "#postgres/subscriptions/reencrypt.ts";
+import { reencryptSecrets, type SecretsKind } from "#postgres/subscriptions/reencrypt.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
@@ -37,20 +34,12 @@ export function createHousekeeping(
   );
   let retainedUpTo = 0;
 
-  function reencrypt(secrets: Uint8Array, owner: Owner): Uint8Array | undefined {
+  function reencrypt(secrets: Uint8Array, kind: SecretsKind, id: string): Uint8Array | undefined {
+    const owner = kind === "source" ? { source: id } : id;
     try {
       return keyring.encrypt(keyring.decrypt(secrets, owner), owner);
     } catch (error) {
-      if (typeof owner === "string")
-        log.warn("The secrets of a subscription cannot be re-encrypted", {
-          subscription: formatSubscriptionName(owner),
-          error,
-        });
-      else
-        log.warn("The secrets of a source cannot be re-encrypted", {
-          source: sourceName(owner.source),
-          error,
-        });
+      log.warn(`The secrets of a ${kind} cannot be re-encrypted`, { [kind]: ownerName(owner), error });
       return undefined;
     }
   }
@@ -71,9 +60,7 @@ export function createHousekeeping(
     }),
     createPeriodicTask("Re-encrypting secrets", MINUTE_MS, log, async () => {
       const keyId = keyring.currentKeyId;
-      if (keyId === undefined) return;
-      await reencryptSecrets(db, keyId, reencrypt);
-      await reencryptSources(db, keyId, (secrets, source) => reencrypt(secrets, { source }));
+      if (keyId !== undefined) await reencryptSecrets(db, keyId, reencrypt);
     }),
   ];
 }
