@@ -1,8 +1,7 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Config } from "#runtime/config.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { OperatorError, type Service } from "#runtime/service.ts";
 import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
@@ -63,7 +62,7 @@ export function createChoiceWatch(
     ready: ready.promise,
     async run(signal) {
       let unchecked = configured;
-      while (!signal.aborted) {
+      await repeat({ intervalMs: CHECK_INTERVAL_MS, signal }, async () => {
         let isUnavailable = false;
         const noteFailure = (error: unknown): undefined =>
           void (isUnavailable = classify(error) === "unavailable");
@@ -76,9 +75,8 @@ export function createChoiceWatch(
         // Waiting would hide any other failure, such as a missing right, which the roles report.
         hasStarted ||= startsUnchecked || !isUnavailable;
         if (hasStarted) ready.resolve();
-        const delayMs = hasReadLog ? CHECK_INTERVAL_MS : FIRST_CHECK_RETRY_MS;
-        await sleep(delayMs, undefined, { signal }).catch(() => undefined);
-      }
+        return hasReadLog ? undefined : { waitMs: FIRST_CHECK_RETRY_MS };
+      });
     },
   };
 }

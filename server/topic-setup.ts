@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { EventLogError, TopicMismatchError } from "#event-log/errors.ts";
 import { type EventLog } from "#event-log/log.ts";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 
 /** Makes sure that the topics exist, however late the log becomes available. */
@@ -63,11 +64,10 @@ export function createTopicSetup({ eventLog, log }: TopicSetupOptions): TopicSet
           await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
         }
       }
-      while (!signal.aborted) {
-        await sleep(CHECK_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+      await repeat({ intervalMs: CHECK_INTERVAL_MS, signal, waitsFirst: true }, async () => {
         // The readiness probe reports an unavailable log.
-        if (!signal.aborted) warnings = await eventLog.inspectTopics(log).catch(() => warnings);
-      }
+        warnings = await eventLog.inspectTopics(log).catch(() => warnings);
+      });
     },
     get checked() {
       return unhealthyReason !== NOT_CHECKED;

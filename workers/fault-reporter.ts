@@ -1,8 +1,8 @@
 import { reportFaults } from "#postgres/consumers/worker-faults.ts";
+import { createPeriodicTask } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 
 import { type WorkerContext } from "./context.ts";
-import { createPeriodicTask } from "./periodic.ts";
 import { type Role } from "./role.ts";
 
 const INTERVAL_MS = 2_000;

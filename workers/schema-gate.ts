@@ -4,6 +4,7 @@ import { compareSchema, listMigrations, type SchemaDifference } from "#postgres/
 import { type Database } from "#postgres/db/pool.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 
 const RETRY_MS = 1_000;
@@ -72,11 +73,10 @@ export function createSchemaGate(
         await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
       }
       ready.resolve();
-      while (!signal.aborted) {
-        await sleep(checkIntervalMs, undefined, { signal }).catch(() => undefined);
-        // From here on, the roles report an unavailable database.
-        if (!signal.aborted) await compareSchema(db).then(warnIfAhead, () => undefined);
-      }
+      // From here on, the roles report an unavailable database.
+      await repeat({ intervalMs: checkIntervalMs, signal, waitsFirst: true }, () =>
+        compareSchema(db).then(warnIfAhead, () => undefined),
+      );
     },
   };
 }

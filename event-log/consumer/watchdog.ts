@@ -1,7 +1,8 @@
+import { repeat } from "#runtime/periodic.ts";
+
 import { type PartitionReader } from "./partition-reader.ts";
 import { type LogRange } from "../log.ts";
 import { EventLogError } from "../errors.ts";
-import { pause } from "../waiting.ts";
 
 /** Options for a watchdog. */
 export interface WatchdogOptions {
@@ -70,9 +71,7 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
 
   return {
     async watch(readers, signal) {
-      while (!signal.aborted) {
-        await pause(stuckMs / 4, signal);
-        if (signal.aborted) continue;
+      await repeat({ intervalMs: stuckMs / 4, signal, waitsFirst: true }, async () => {
         const ranges = await logRanges().catch(() => undefined);
         throwIfRecreated(readers(), ranges);
         noteIdle(readers(), ranges);
@@ -87,7 +86,7 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
             `${topic} partition ${partition}: nothing fetched at offset ${offset} for ${seconds} s although the log has more records`,
           );
         }
-      }
+      });
     },
   };
 }

@@ -1,3 +1,4 @@
+import { repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
 import { type Member, type MembershipOptions } from "../consumer/member.ts";
@@ -65,10 +66,9 @@ export function openMember(
 
   async function keepAlive(stopped: AbortSignal): Promise<void> {
     await inTurn(`Joining group ${group}`, () => membership.join());
-    while (!closed.signal.aborted) {
-      await inTurn(`The heartbeat in group ${group}`, () => rebalance(stopped));
-      await changed.wait(HEARTBEAT_MS, closed.signal);
-    }
+    await repeat({ intervalMs: HEARTBEAT_MS, signal: closed.signal, wakeup: changed }, () =>
+      inTurn(`The heartbeat in group ${group}`, () => rebalance(stopped)),
+    );
   }
 
   return {

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type StoredLog, type LogProgress } from "#core/store/log.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 import { type Listener } from "../db/listener.ts";
 import { PROGRESS_CHANNEL } from "./progress-hints.ts";
@@ -74,17 +75,15 @@ export function createProgress(options: ProgressOptions): Progress {
       };
     },
     async run(signal) {
-      while (!signal.aborted) {
-        if (followers.size > 0) {
-          listening.open();
-          await lookUp();
-          await sleep(MIN_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
-          await wakeup.wait(pollMs, signal);
-        } else {
-          await wakeup.wait(LINGER_MS, signal);
-          if (followers.size === 0) listening.close();
-        }
-      }
+      let wasIdle = false;
+      await repeat({ intervalMs: pollMs, signal, wakeup }, async () => {
+        if (wasIdle && followers.size === 0) listening.close();
+        wasIdle = followers.size === 0;
+        if (wasIdle) return { waitMs: LINGER_MS };
+        listening.open();
+        await lookUp();
+        return sleep(MIN_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+      });
       listening.close();
     },
   };

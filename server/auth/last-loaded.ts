@@ -1,4 +1,4 @@
-import { once } from "node:events";
+import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 import { cannotCheck, createSharedQuery } from "./shared-query.ts";
 
@@ -70,13 +70,8 @@ export function createLastLoaded<T>({ name, load, onFailure }: LastLoadedOptions
     name,
     // The server also starts without PostgreSQL, and a request that comes before the first copy waits for it.
     ready: Promise.resolve(),
-    async run(signal) {
-      const tick = (): void => void reload().catch(() => {});
-      const timer = setInterval(tick, RELOAD_MS);
-      tick();
-      if (!signal.aborted) await once(signal, "abort");
-      clearInterval(timer);
-    },
+    // A load is not awaited, so that one that hangs does not delay the shutdown.
+    run: (signal) => repeat({ intervalMs: RELOAD_MS, signal }, () => void reload().catch(() => {})),
     get current() {
       return !hasFailed && age() < CURRENT_MS ? value : undefined;
     },

@@ -20,6 +20,7 @@ import {
   type Restart,
 } from "#postgres/consumers/restarts.ts";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 
 import { refreshSeeks } from "./restart-plan.ts";
@@ -232,15 +233,14 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     take,
     async run(signal) {
       signal.addEventListener("abort", () => stopping.abort(), { once: true });
-      while (!signal.aborted) {
+      await repeat({ intervalMs: leaseMs, signal }, async () => {
         try {
           const found = await claimRestart(database, { owner, leaseMs });
           if (found !== undefined) take(found);
         } catch (error) {
           log.debug("Could not poll for restarts", { error });
         }
-        await sleep(leaseMs, undefined, { signal }).catch(() => undefined);
-      }
+      });
       await Promise.all(running);
     },
   };

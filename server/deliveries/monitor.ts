@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
 import { describeReadOnly } from "#postgres/db/read-only.ts";
 import {
@@ -7,6 +6,7 @@ import {
   type StateStatistics,
 } from "#postgres/deliveries/statistics.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
 
@@ -54,28 +54,26 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
     ),
   );
 
-  async function run(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      try {
-        hasTenants = await hasTenantSubscriptions(database, signal);
-        [workers, states] = [
-          await listDeliveryWorkers(database, signal),
-          await readStatistics(database, signal),
-        ];
-        isWorkerMissing =
-          workers.length === 0 &&
-          (hasTenants || states.some(({ subscriptions }) => subscriptions > 0)) &&
-          // Workers cannot announce themselves in a read-only database.
-          (await describeReadOnly(context.adminDatabase)) === undefined;
-      } catch (error) {
-        if (workers !== undefined && !signal.aborted)
-          log.warn("Failed to read the delivery statistics", { error });
-        [workers, states, isWorkerMissing] = [undefined, [], false];
-      }
-      await sleep(INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+  async function refresh(signal: AbortSignal): Promise<void> {
+    try {
+      hasTenants = await hasTenantSubscriptions(database, signal);
+      [workers, states] = [
+        await listDeliveryWorkers(database, signal),
+        await readStatistics(database, signal),
+      ];
+      isWorkerMissing =
+        workers.length === 0 &&
+        (hasTenants || states.some(({ subscriptions }) => subscriptions > 0)) &&
+        // Workers cannot announce themselves in a read-only database.
+        (await describeReadOnly(context.adminDatabase)) === undefined;
+    } catch (error) {
+      if (workers !== undefined && !signal.aborted)
+        log.warn("Failed to read the delivery statistics", { error });
+      [workers, states, isWorkerMissing] = [undefined, [], false];
     }
   }
 
+  const run = (signal: AbortSignal) => repeat({ intervalMs: INTERVAL_MS, signal }, () => refresh(signal));
   return {
     tasks: [{ name: "delivery monitor", ready: Promise.resolve(), run }],
     note: () => (isWorkerMissing ? NO_WORKER : undefined),

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { type Probe, type Service } from "#runtime/service.ts";
 
 /** Options of {@link createReadiness}. */
@@ -91,13 +92,12 @@ export function createReadiness(options: ReadinessOptions): Readiness {
     notify();
   };
 
-  const watch = async (name: string, probe: Probe, signal: AbortSignal): Promise<void> => {
-    while (!signal.aborted) {
-      const intervalMs =
-        reasonsByName.get(name) === undefined ? INTERVAL_MS.available : INTERVAL_MS.unavailable;
-      await sleep(intervalMs, undefined, { signal, ref: false }).catch(() => undefined);
-      if (!signal.aborted) await check(name, probe);
-    }
+  const watch = (name: string, probe: Probe, signal: AbortSignal): Promise<void> => {
+    const waitMs = () => INTERVAL_MS[reasonsByName.get(name) === undefined ? "available" : "unavailable"];
+    return repeat({ intervalMs: waitMs(), signal, waitsFirst: true }, async () => {
+      await check(name, probe);
+      return { waitMs: waitMs() };
+    });
   };
 
   const readinessOf = (own: readonly string[]): ServiceReadiness => {

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 
 /** Collects when keys were last used, and saves that in the background, so that no request waits for it. */
@@ -31,11 +32,10 @@ export function createKeyUses(
     name: "API key uses",
     ready: Promise.resolve(),
     async run(signal) {
-      while (!signal.aborted) {
-        await sleep(SAVE_MS, undefined, { signal }).catch(() => {});
-        // An unavailable database must not delay the shutdown.
-        await Promise.race([flush(), sleep(1_000, undefined, { ref: false })]);
-      }
+      // An unavailable database must not delay the shutdown.
+      const flushBriefly = () => Promise.race([flush(), sleep(1_000, undefined, { ref: false })]);
+      await repeat({ intervalMs: SAVE_MS, signal, waitsFirst: true }, flushBriefly);
+      await flushBriefly();
     },
     note: (digest) => void unsaved.set(digest, Date.now()),
   };

@@ -1,10 +1,10 @@
 import { once } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
 import { type EventIdentity } from "#core/event-name.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { openOutboxDatabase, type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
 import { findEntries, type OutboxEntry } from "#postgres/outbox/entries.ts";
 import { type OutboxStatus, readOutboxStatus } from "#postgres/outbox/status.ts";
+import { type NextStep, repeat } from "#runtime/periodic.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";
 import { abortable } from "../http/deadlines.ts";
@@ -74,14 +74,12 @@ export function openOutboxes(process: ProcessContext<"outbox" | "database" | "ad
     return permit && (await findEntries(db, event));
   }
 
-  async function watch(db: OutboxDatabase, signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      const start = performance.now();
-      const result = await check(db);
-      // Counting a large backlog is slow, and must not become a load on the application's database.
-      const countMs = result instanceof OutboxError ? 0 : performance.now() - start;
-      await sleep(Math.max(CHECK_INTERVAL_MS, countMs * 20), undefined, { signal }).catch(() => undefined);
-    }
+  async function checkAndRest(db: OutboxDatabase): Promise<NextStep> {
+    const start = performance.now();
+    const result = await check(db);
+    // Counting a large backlog is slow, and must not become a load on the application's database.
+    const countMs = result instanceof OutboxError ? 0 : performance.now() - start;
+    return { waitMs: Math.max(CHECK_INTERVAL_MS, countMs * 20) };
   }
 
   return {
@@ -107,7 +105,8 @@ export function openOutboxes(process: ProcessContext<"outbox" | "database" | "ad
     },
     async run(signal) {
       // A check that is waiting for an unreachable outbox must not delay the shutdown.
-      for (const db of databases) void watch(db, signal);
+      for (const db of databases)
+        void repeat({ intervalMs: CHECK_INTERVAL_MS, signal }, () => checkAndRest(db));
       if (!signal.aborted) await once(signal, "abort");
     },
   };

@@ -1,6 +1,8 @@
+import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Activity, KEPT_REJECTIONS, type NewRejection } from "#postgres/sources/activity.ts";
 import { type Logger } from "#runtime/log.ts";
+import { createPeriodicTask } from "#runtime/periodic.ts";
 import { type Service } from "#runtime/service.ts";
 
 /** Collects what sources receive, and saves that in the background, so that no request waits for it or causes a write. */
@@ -27,8 +29,6 @@ export function createActivityLog(
 ): ActivityLog {
   const unsaved = new Map<bigint, Activity>();
   const digests = new Set<string>();
-  let saving = Promise.resolve();
-  let isFailing = false;
 
   function activityOf(source: bigint): Activity {
     let activity = unsaved.get(source);
@@ -54,13 +54,9 @@ export function createActivityLog(
       }
       try {
         await save(batch);
-        isFailing = false;
       } catch (error) {
         for (const [key, earlier] of batch) unsaved.set(key, combine(earlier, activityOf(key)));
-        if (!isFailing)
-          log.warn("Cannot save what sources have received", { effect: "it is retried", error });
-        isFailing = true;
-        return;
+        throw error;
       }
     }
   }
@@ -69,15 +65,12 @@ export function createActivityLog(
     name: "source activity",
     ready: Promise.resolve(),
     async run(signal) {
-      const stopped = new Promise((resolve) => signal.addEventListener("abort", resolve));
-      void (async () => {
-        while (!signal.aborted) {
-          await (saving = flush());
-          await sleep(SAVE_MS, undefined, { signal }).catch(() => {});
-        }
-      })();
-      if (!signal.aborted) await stopped;
-      await Promise.race([saving.then(flush), sleep(LAST_SAVE_MS, undefined, { ref: false })]);
+      const saved = createPeriodicTask("Saving what sources have received", SAVE_MS, log, flush)
+        .run(signal)
+        .then(flush)
+        .catch((error: unknown) => log.warn("Cannot save what sources have received", { error }));
+      if (!signal.aborted) await once(signal, "abort");
+      await Promise.race([saved, sleep(LAST_SAVE_MS, undefined, { ref: false })]);
     },
     accepted(source) {
       const activity = activityOf(source);

@@ -1,6 +1,5 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { StatusService } from "#gen/weir/admin/v1/status_pb.ts";
+import { repeat } from "#runtime/periodic.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
@@ -23,14 +22,11 @@ export function statusFeature(context: ServerContext): FeatureParts {
     withPermit: context.adminLimiter,
   });
 
-  async function run(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      await sleep(WATCH_INTERVAL_MS, undefined, { signal })
-        .then(() => checkpointAges(signal))
-        // The readiness probe reports an unavailable database.
-        .catch(() => undefined);
-    }
-  }
+  const run = (signal: AbortSignal): Promise<void> =>
+    repeat({ intervalMs: WATCH_INTERVAL_MS, signal, waitsFirst: true }, async () => {
+      // The readiness probe reports an unavailable database.
+      await checkpointAges(signal).catch(() => undefined);
+    });
 
   return {
     rpcServices: [rpcService(StatusService, ["postgresql"], service)],

@@ -99,7 +99,10 @@ test(
     expect(await httpRejectionOf(unknown)).toMatchObject({ status: 503, reason: "DATABASE_UNAVAILABLE" });
     expect(await statusOf(source, await fromGitHub("{}"))).toBe(200);
     expect(await statusOf(source, await fromGitHub("{}", { secret: "wrong", id: "first" }))).toBe(401);
-    await vi.waitFor(() => expect(JSON.stringify(weir.log())).toContain("Cannot save what sources"), PATIENT);
+    await vi.waitFor(
+      () => expect(JSON.stringify(weir.log())).toContain("Saving what sources have received failed"),
+      PATIENT,
+    );
     expect(await statusOf(source, await fromGitHub("{}", { secret: "wrong", id: "second" }))).toBe(401);
 
     await proxy.restore();

@@ -1,7 +1,7 @@
 import { CONTROL_CHANNEL, type GroupControl, readControl } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 
 /** Tracks the desired state of a consumer group. */
 export interface ControlWatch {
@@ -28,8 +28,7 @@ const RETRY_MS = 1_000;
 
 /** Listens for changes, and polls in case a notification is lost. */
 export function createControlWatch({ db, group, log }: ControlWatchOptions): ControlWatch {
-  const wakeup = createWakeup();
-  const listening = db.listener.on(CONTROL_CHANNEL, wakeup.notify);
+  const wakeOn = { listener: db.listener, channel: CONTROL_CHANNEL };
   let control: GroupControl | undefined;
   let changed = Promise.withResolvers<void>();
   let isUnavailable = false;
@@ -60,13 +59,9 @@ export function createControlWatch({ db, group, log }: ControlWatchOptions): Con
       return changed.promise;
     },
     poll,
-    async run(signal) {
-      listening.open();
-      while (!signal.aborted) {
-        await poll();
-        await wakeup.wait(isUnavailable ? RETRY_MS : POLL_MS, signal);
-      }
-      listening.close();
-    },
+    run: (signal) =>
+      repeat({ intervalMs: POLL_MS, signal, wakeOn }, async () =>
+        (await poll()) ? undefined : { waitMs: RETRY_MS },
+      ),
   };
 }

@@ -13,6 +13,7 @@ import {
 } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
 import { createControlWatch } from "./control-watch.ts";
@@ -165,7 +166,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
     let reported = "";
     let reportedAt = -Infinity;
     let changedAt = 0;
-    while (!signal.aborted) {
+    await repeat({ intervalMs: REPORT_POLL_MS.stable, signal, wakeup: moved }, async () => {
       const now = describe();
       const { records: _, ...rest } = now;
       const text = JSON.stringify(rest, (_key, value: unknown) =>
@@ -184,9 +185,8 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
           log.debug("Could not report the member's state", { error });
         }
       }
-      const isStable = performance.now() - changedAt >= HEARTBEAT_MS;
-      await moved.wait(isStable ? REPORT_POLL_MS.stable : REPORT_POLL_MS.changing, signal);
-    }
+      return performance.now() - changedAt < HEARTBEAT_MS ? { waitMs: REPORT_POLL_MS.changing } : undefined;
+    });
   }
 
   return {

@@ -22,8 +22,8 @@ import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { createWakeup } from "#runtime/wakeup.ts";
 
 import { type Chunk, type ChunkOptions, chunksOf, type ChunkStep } from "./redrive-chunks.ts";
 import { type Role } from "../role.ts";
@@ -58,8 +58,7 @@ type End = Exclude<RedriveState, "RUNNING"> | "fenced" | "failed" | "stopping";
  */
 export function createRedriveRole(options: RedriveRoleOptions): Role {
   const { db, owner, name, producer, telemetry, log, leaseMs = LEASE_MS, pollMs = POLL_MS } = options;
-  const announced = createWakeup();
-  const listener = db.listener.on(JOBS_CHANNEL, announced.notify);
+  const wakeOn = { listener: db.listener, channel: JOBS_CHANNEL };
   let lastError: string | undefined;
 
   async function work(redrive: Redrive, signal: AbortSignal): Promise<void> {
@@ -166,8 +165,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
     // Every failure is retried.
     failed: false,
     async run(signal) {
-      listener.open();
-      while (!signal.aborted) {
+      await repeat({ intervalMs: pollMs, signal, wakeOn }, async () => {
         try {
           const redrive = await claimRedrive(db, { group: owner.group, owner: name, leaseMs });
           lastError = undefined;
@@ -176,9 +174,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
           lastError = error instanceof Error ? error.message : String(error);
           log.warn("Cannot run redrives; retrying", { error, inMs: pollMs });
         }
-        await announced.wait(pollMs, signal);
-      }
-      listener.close();
+      });
     },
   };
 }

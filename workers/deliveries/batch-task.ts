@@ -1,8 +1,7 @@
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 
 import { type Logger } from "#runtime/log.ts";
-
-import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
+import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
 const RETRY_MS = 500;
 const IDLE_MS = 60_000;

@@ -11,8 +11,7 @@ import {
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import { reencryptSecrets, type SecretsKind } from "#postgres/subscriptions/reencrypt.ts";
 import { type Logger } from "#runtime/log.ts";
-
-import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
+import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
 const MINUTE_MS = 60_000;
 /** Nothing waits for these tasks: a pull expires its own leases, and what is to be cancelled is not sent. */

@@ -3,8 +3,8 @@ import { type DueBatch, type EventSource, readDue } from "#postgres/deliveries/d
 import { type Claimant, type ClaimedQueue, claimQueues, reloadQueues } from "#postgres/deliveries/leases.ts";
 import { isProbe, readProbe } from "#postgres/deliveries/probe.ts";
 import { type Logger } from "#runtime/log.ts";
+import { type PeriodicTask } from "#runtime/periodic.ts";
 
-import { type PeriodicTask } from "../periodic.ts";
 import { type MemoryBudget } from "./memory-budget.ts";
 import { createBatchTask } from "./batch-task.ts";
 import { type Dispatcher } from "./dispatcher.ts";

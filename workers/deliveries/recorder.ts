@@ -3,9 +3,9 @@ import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type DispatchReport, recordDispatches, type RecordOptions } from "#postgres/deliveries/dispatch.ts";
 import { type Logger } from "#runtime/log.ts";
+import { type PeriodicTask } from "#runtime/periodic.ts";
 
 import { reactToHealth } from "../notices/failures.ts";
-import { type PeriodicTask } from "../periodic.ts";
 import { createBatchTask } from "./batch-task.ts";
 import { type Dispatcher } from "./dispatcher.ts";
 import { takeFirst } from "./take-first.ts";

@@ -1,7 +1,7 @@
 import { type Listener } from "#postgres/db/listener.ts";
 import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
+import { type PeriodicTask } from "#runtime/periodic.ts";
 
-import { type PeriodicTask } from "../periodic.ts";
 import { type Role } from "../role.ts";
 import { type Scheduler } from "./scheduler.ts";
 

@@ -9,8 +9,8 @@ import { type Handover, type LocalScheduler } from "#postgres/deliveries/fan-out
 import { type Claimant, signOff, sweepQueues } from "#postgres/deliveries/leases.ts";
 import { announceSubscriptionChange, wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { type Logger } from "#runtime/log.ts";
+import { createPeriodicTask } from "#runtime/periodic.ts";
 
-import { createPeriodicTask } from "../periodic.ts";
 import { createAssignment } from "./assignment.ts";
 import { createMemoryBudget } from "./memory-budget.ts";
 import { createDispatcher, type Dispatcher, type DispatcherOptions } from "./dispatcher.ts";

@@ -3,9 +3,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
 import { claimErasure, keepClaim, listOpen, saveDelay } from "#postgres/erasures/erasures.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
+import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
 import { type WorkerContext } from "../context.ts";
-import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 import { type ErasureOptions } from "./options.ts";
 import { takeStep } from "./steps.ts";
 

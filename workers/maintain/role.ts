@@ -1,11 +1,9 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { type Task } from "#core/store/maintenance.ts";
 import { dependentObjectsOf, isLockTimeout } from "#postgres/db/errors.ts";
 import { findHold } from "#postgres/restores/hold.ts";
+import { type PeriodicTask, repeat } from "#runtime/periodic.ts";
 
 import { type Reconcile } from "../dead-letters/reconcile.ts";
-import { type PeriodicTask } from "../periodic.ts";
 import { type Role } from "../role.ts";
 import { type RetentionOptions, retentionTask } from "../retention/task.ts";
 
@@ -47,8 +45,8 @@ export function createMaintain(options: MaintainOptions): Role {
   /** A first failure may pass by itself, so it has no message here yet. */
   const failing = new Map<Task, string | undefined>();
 
-  /** Runs every task that is due, even if an earlier one fails. Returns the failures. */
-  async function round(signal: AbortSignal): Promise<string | undefined> {
+  /** Runs every task that is due, even if an earlier one fails. */
+  async function round(signal: AbortSignal): Promise<void> {
     const time = now();
     const failures: string[] = [];
     for (const task of tasks) {
@@ -75,15 +73,7 @@ export function createMaintain(options: MaintainOptions): Role {
         });
       }
     }
-    return failures.length === 0 ? undefined : failures.join("; ");
-  }
-
-  async function runRounds(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      const failures = await round(signal);
-      if (!signal.aborted) lastError = failures;
-      await sleep(intervalMs, undefined, { signal }).catch(() => undefined);
-    }
+    if (!signal.aborted) lastError = failures.length === 0 ? undefined : failures.join("; ");
   }
 
   return {
@@ -101,7 +91,11 @@ export function createMaintain(options: MaintainOptions): Role {
     // Every failure is retried.
     failed: false,
     async run(signal) {
-      await Promise.all([store.upkeep.run(signal), runRounds(signal), options.erasures?.run(signal)]);
+      await Promise.all([
+        store.upkeep.run(signal),
+        repeat({ intervalMs, signal }, () => round(signal)),
+        options.erasures?.run(signal),
+      ]);
     },
   };
 }

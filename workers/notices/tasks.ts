@@ -6,9 +6,9 @@ import { type Database } from "#postgres/db/pool.ts";
 import { dropOldNotices } from "#postgres/deliveries/publishing.ts";
 import { deleteOldAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";
 import { type Logger } from "#runtime/log.ts";
+import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
 import { type WorkerContext } from "../context.ts";
-import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 import { createDeliveryTopics } from "./delivery-topics.ts";
 import { announceDue } from "./failures.ts";
 import { createPublisher, type Destination } from "./publisher.ts";

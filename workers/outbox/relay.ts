@@ -6,9 +6,9 @@ import { BUCKETS, OUTBOX_CHANNEL } from "#core/outbox/tables-sql.ts";
 import { type Listener } from "#postgres/db/listener.ts";
 import { deleteExpiredEntries, RETENTION_BATCH } from "#postgres/outbox/retention.ts";
 import { removeRelay, REPORT_INTERVAL_MS, reportRelay } from "#postgres/outbox/status.ts";
+import { createPeriodicTask, repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
-import { createPeriodicTask } from "../periodic.ts";
 import { type PassOptions, retryDelay, runPass } from "./pass.ts";
 import { createClaimPositions } from "./positions.ts";
 
@@ -70,7 +70,7 @@ export function createRelay(options: RelayOptions): Relay {
     let firstBucket = Math.floor(Math.random() * BUCKETS);
     let failures = 0;
     const positions = createClaimPositions();
-    while (!signal.aborted) {
+    await repeat({ intervalMs: options.pollMs, signal, wakeup }, async () => {
       firstBucket = (firstBucket + 1) % BUCKETS;
       const limit = failures === 0 ? options.batchSize : 1;
       const { claimed, published, outage } = await runPass(
@@ -81,7 +81,7 @@ export function createRelay(options: RelayOptions): Relay {
         positions.reset();
         return { claimed: 0, published: 0, outage: message };
       });
-      if (signal.aborted) return;
+      if (signal.aborted) return false;
       // An empty claim does not show that the log is back: another relay may hold the entries.
       const error =
         outage ?? (claimed === 0 && failures > 0 ? options.target.producer.unhealthyReason : undefined);
@@ -89,13 +89,14 @@ export function createRelay(options: RelayOptions): Relay {
         setError(error);
         telemetry.count("weir.outbox.pass.failures", { outbox: db.id });
         failures += 1;
+        // A notification must not shorten this wait.
         await sleep(retryDelay(options.retryDelayMs, failures), undefined, { signal }).catch(() => undefined);
-      } else {
-        setError(undefined);
-        failures = 0;
-        if (claimed === 0) await wakeup.wait(Math.min(options.pollMs, positions.fullPassInMs), signal);
+        return true;
       }
-    }
+      setError(undefined);
+      failures = 0;
+      return claimed > 0 || { waitMs: Math.min(options.pollMs, positions.fullPassInMs) };
+    });
   }
 
   return {

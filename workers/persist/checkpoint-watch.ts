@@ -1,8 +1,8 @@
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
+import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
-import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 import { type Persist } from "./persist.ts";
 
 /** Options for {@link createCheckpointWatch}. */

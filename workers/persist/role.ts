@@ -1,6 +1,5 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { DEAD_LETTER_REASONS } from "#core/dead-letters/dead-letter.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Observation } from "#runtime/telemetry.ts";
 
@@ -44,17 +43,9 @@ export function createPersistRole(options: PersistRoleOptions): Role {
 
   async function watchBacklog(signal: AbortSignal): Promise<void> {
     using backlog = createBacklog({ ...options, owner: worker });
-    while (!signal.aborted) {
-      stalls.update(await backlog.refresh());
-      await leftGroup.wait(LAG_INTERVAL_MS, signal);
-    }
-  }
-
-  async function watchStalls(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      stalls.logNewStalls();
-      await sleep(STALL_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
-    }
+    await repeat({ intervalMs: LAG_INTERVAL_MS, signal, wakeup: leftGroup }, async () =>
+      stalls.update(await backlog.refresh()),
+    );
   }
 
   function partitions(): Observation<"weir.consumer.partitions">[] {
@@ -86,7 +77,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
         member.run(signal),
         checkpoints.run(signal),
         watchBacklog(signal),
-        watchStalls(signal),
+        repeat({ intervalMs: STALL_INTERVAL_MS, signal }, () => stalls.logNewStalls()),
       ]);
     },
   };

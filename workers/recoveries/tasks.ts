@@ -2,9 +2,9 @@ import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { discardCancelledItems, listRunning, recordFailure, takeStep } from "#postgres/recoveries/steps.ts";
 import { type Logger } from "#runtime/log.ts";
+import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
 import { type WorkerContext } from "../context.ts";
-import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 
 /** A new recovery is announced, so this paces only retries and tenants that have overspent, and covers lost notifications. */
 const POLL_MS = 5_000;

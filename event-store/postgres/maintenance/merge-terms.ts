@@ -1,8 +1,7 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { type Job } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
+import { repeat } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { analyzeNewPartitions } from "../partitions/partitions.ts";
@@ -44,7 +43,7 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: Ind
         pending === undefined ? [] : [[{}, pending]],
       );
       let pauseMs = intervalMs;
-      while (!signal.aborted) {
+      await repeat({ intervalMs, signal }, async () => {
         // Slow down gradually: one quiet round does not mean that the load is over.
         pauseMs = Math.min(2 * pauseMs, intervalMs);
         try {
@@ -58,8 +57,8 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: Ind
           lastError = error instanceof Error ? error.message : String(error);
           log.warn("Could not merge the term index's pending lists; will retry", { error, inMs: pauseMs });
         }
-        await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
-      }
+        return { waitMs: pauseMs };
+      });
     },
   };
 }
