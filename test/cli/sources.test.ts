@@ -181,8 +181,7 @@ const ENDS: Readonly<Record<string, Ends>> = {
   stripe: {
     provider: "stripe",
     sign: (_, body) => stripeHeaders(body),
-    verify: (body, headers) =>
-      Stripe.webhooks.constructEvent(body, headers["stripe-signature"]!, HANDLER_SECRET),
+    verify: (body, headers) => LIBRARIES.stripe(HANDLER_SECRET, headers, body),
   },
   github: {
     provider: "github",
@@ -191,7 +190,7 @@ const ENDS: Readonly<Record<string, Ends>> = {
       "x-github-event": "issues",
       "x-hub-signature-256": await github.sign(PROVIDER_SECRET, body),
     }),
-    verify: (body, headers) => github.verify(HANDLER_SECRET, body, headers["x-hub-signature-256"]!),
+    verify: (body, headers) => LIBRARIES.github(HANDLER_SECRET, headers, body),
     kept: { "x-github-delivery": "real", "x-github-event": "issues" },
   },
   shopify: {

@@ -5,10 +5,10 @@ import { Stripe } from "stripe";
 import { beforeAll, expect, test } from "vitest";
 
 import { Stage } from "#gen/weir/v1/event_pb.ts";
+import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
-import { createWeirAdminClient, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
-import { createClients } from "../server/clients.ts";
+import { type Clients, createClients } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { button, confirm, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
 import { HOSTILE_HTML, useConsole } from "./support.ts";
@@ -18,15 +18,18 @@ const soon = { timeout: 30_000, interval: 200 };
 const suite = useConsole({
   env: { WEIR_SECRET_KEYS: randomBytes(32).toString("base64"), WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8" },
 });
-let sources: WeirAdminClient["sources"];
+let clients: Clients;
 beforeAll(async () => {
-  if (suite.weir)
-    ({ sources } = createWeirAdminClient({ baseUrl: suite.weir.baseUrl, token: await suite.weir.token() }));
+  if (suite.weir) clients = createClients(suite.weir.baseUrl, await suite.weir.token());
 });
 
 /** Creates a source through the API, and returns its URL. */
 async function createSource(sourceId: string, provider: Provider, secret: string): Promise<string> {
-  const { source } = await sources.createSource({ sourceId, source: { scheme: { provider } }, secret });
+  const { source } = await clients.sources.createSource({
+    sourceId,
+    source: { scheme: { provider } },
+    secret,
+  });
   return source!.url;
 }
 
@@ -46,9 +49,8 @@ async function postFromGitHub(url: string, secret: string, deliveryId: string): 
 
 /** Publishes an event that claims to be from a source. */
 async function publishForgery(sourceId: string): Promise<void> {
-  const { ingest } = createClients(suite.weir.baseUrl, await suite.weir.token());
   const attributes = { id: "forged", source: `/sources/${sourceId}`, type: "stripe.invoice.paid" };
-  await ingest.createEvent({ event: toMessage(sketch(attributes, "{}")), waitFor: Stage.STORED });
+  await clients.ingest.createEvent({ event: toMessage(sketch(attributes, "{}")), waitFor: Stage.STORED });
 }
 
 async function chooseAction(page: Page, name: string): Promise<void> {
@@ -123,8 +125,7 @@ test("a handler gets a source's events with a signature from its own secret, and
   await review(page, "source-forward");
   await button(page, "Create subscription").click();
   await button(page, "Send test").waitFor();
-  const { subscriptions } = createClients(suite.weir.baseUrl, await suite.weir.token());
-  expect((await subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
+  expect((await clients.subscriptions.listSubscriptions({})).subscriptions).toMatchObject([
     { retry: { retryAllStatuses: true } },
   ]);
 
@@ -177,7 +178,7 @@ test("a token source gets a generated secret, is edited, and is deleted", async 
   await expectText(rows(page, "Latest events").filter({ hasText: "lead-7" }), "crm.won");
 
   await button(page, "Edit").click();
-  await sources.updateSource({ source: { name: "sources/crm", description: "Changed meanwhile" } });
+  await clients.sources.updateSource({ source: { name: "sources/crm", description: "Changed meanwhile" } });
   await expectText(page, "Changed meanwhile");
   await button(page, "Save changes").click();
   await expectText(page.getByRole("alert"), "ETAG_MISMATCH");
