@@ -1,29 +1,23 @@
 import { isJsonValue } from "#core/encoding/json.ts";
-import { createViolationCollector, quote } from "#core/violations.ts";
+import { createViolationCollector } from "#core/violations.ts";
 import { type EventType } from "#gen/weir/v1/event_type_pb.ts";
 import { type TypeDescription } from "#postgres/event-types/descriptions.ts";
 import { throwIfInvalid, valueOf } from "../rpc/errors.ts";
+import { readUpdateMask } from "../rpc/update-mask.ts";
 import { MAX_SCHEMA_BYTES, type SchemaRunner } from "./schema-runner.ts";
 
 const WRITABLE = ["description", "schema", "example", "public", "deprecated"] as const;
 const MAX_BYTES = { description: 16 * 1024, schema: MAX_SCHEMA_BYTES, example: 256 * 1024 };
 
 /**
- * Returns the fields of `changes` that the mask selects (AIP-134). An empty mask selects those that are set.
+ * Returns the fields of `changes` that the mask selects.
  *
  * @throws ConnectError listing every violation that can be found without running the schema.
  */
 export function readChanges(changes: EventType, mask: readonly string[]): Partial<TypeDescription> {
   const violations = createViolationCollector();
-  for (const path of mask.filter((given) => given !== "*" && !WRITABLE.some((field) => field === given)))
-    violations.add(
-      "update_mask",
-      "INVALID_REQUEST",
-      `${quote(path)} cannot be updated. Use: ${WRITABLE.join(", ")}.`,
-    );
-  const selected = WRITABLE.filter((field) =>
-    mask.length === 0 ? Boolean(changes[field]) : mask.includes(field) || mask.includes("*"),
-  );
+  const selects = readUpdateMask(mask, WRITABLE, violations);
+  const selected = WRITABLE.filter((field) => selects(field, Boolean(changes[field])));
   // An example that was read from a file usually ends in a newline.
   const values = { ...changes, example: changes.example.trim() };
   for (const field of selected.filter((each) => each !== "public" && each !== "deprecated")) {

@@ -3,10 +3,11 @@ import { PROVIDERS } from "#core/signatures/providers.ts";
 import { formatOf, headersOf, readScheme, type Scheme } from "#core/signatures/scheme.ts";
 import { type AttributeLocations, headerOf, LOCATED_ATTRIBUTES } from "#core/sources/locations.ts";
 import { isTenantId, TENANT_ID_RULE } from "#core/tenants/tenant.ts";
-import { quote, type ViolationCollector } from "#core/violations.ts";
+import { type ViolationCollector } from "#core/violations.ts";
 import { SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
 import { type SourceSettings } from "#postgres/sources/sources.ts";
+import { readUpdateMask } from "../rpc/update-mask.ts";
 import { checkLabel } from "../tenants/mappers.ts";
 
 const FIELDS = ["description", "scheme", "tenant", "locations"] as const;
@@ -48,21 +49,14 @@ function checkLocation(location: string, scheme: Scheme): string | undefined {
     : undefined;
 }
 
-/** Returns `current` with the fields of `changes` that the mask selects (AIP-134). An empty mask selects those that are set. */
+/** Returns `current` with the fields of `changes` that the mask selects. */
 export function applyMask(
   current: SourceFields,
   changes: SourceFields,
   mask: readonly string[],
   violations: ViolationCollector,
 ): SourceFields {
-  for (const path of mask.filter((each) => each !== "*" && !FIELDS.some((field) => field === each)))
-    violations.add(
-      "update_mask",
-      "INVALID_REQUEST",
-      `${quote(path)} cannot be updated. Use ${FIELDS.join(", ")} or *.`,
-    );
-  const selected = FIELDS.filter((field) =>
-    mask.length === 0 ? Boolean(changes[field]) : mask.includes(field) || mask.includes("*"),
-  );
+  const selects = readUpdateMask(mask, FIELDS, violations);
+  const selected = FIELDS.filter((field) => selects(field, Boolean(changes[field])));
   return { ...current, ...Object.fromEntries(selected.map((field) => [field, changes[field]])) };
 }

@@ -1,8 +1,9 @@
 import { clone, type DescField, getOption } from "@bufbuild/protobuf";
 import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
-import { quote, type ViolationCollector } from "#core/violations.ts";
+import { type ViolationCollector } from "#core/violations.ts";
 import { field_behavior, FieldBehavior } from "#gen/weir/v1/options_pb.ts";
 import { type Subscription, SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
+import { readUpdateMask } from "../rpc/update-mask.ts";
 
 const { name, etag } = SubscriptionSchema.field;
 const KINDS = SubscriptionSchema.oneofs.find((oneof) => oneof.name === "destination")!.fields;
@@ -19,8 +20,8 @@ function pathsOf(field: DescField): string[] {
 }
 
 /**
- * Returns `current` with the masked fields of `changes` (AIP-134). An empty mask selects the fields that are set. Adds a
- * violation for each path that cannot be written, and for each change to a field that deliveries depend on.
+ * Returns `current` with the fields of `changes` that the mask selects. Adds a violation for each path that cannot be
+ * written, and for each change to a field that deliveries depend on.
  */
 export function applyUpdateMask(
   current: Subscription,
@@ -35,26 +36,17 @@ export function applyUpdateMask(
       "INVALID_REQUEST",
       "This cannot be changed. Create a new subscription instead.",
     );
-  const covers = (given: string, path: string): boolean =>
-    given === "*" || given === path || path.startsWith(`${given}.`);
-  for (const given of mask) {
-    if (!WRITABLE.some((path) => covers(given, path)))
-      violations.add(
-        "update_mask",
-        "INVALID_REQUEST",
-        `${quote(given)} cannot be updated. Use: ${WRITABLE.join(", ")}.`,
-      );
-  }
+  const selects = readUpdateMask(mask, WRITABLE, violations);
   for (const kind of otherKinds) {
     if (changes.destination.case === kind || mask.some((given) => given.split(".")[0] === kind))
       immutable(kind);
   }
 
   const [wanted, merged] = [clone(SubscriptionSchema, changes), clone(SubscriptionSchema, current)];
-  for (const path of WRITABLE.filter((each) => !otherKinds.some((kind) => covers(kind, each)))) {
+  for (const path of WRITABLE.filter((each) => !otherKinds.includes(each.split(".")[0]!))) {
     const [source, field] = locate(wanted, path);
     const isSet = source.isSet(field);
-    if (mask.length === 0 ? !isSet : !mask.some((given) => covers(given, path))) continue;
+    if (!selects(path, isSet)) continue;
     const isImmutable = getOption(field, field_behavior) === FieldBehavior.IMMUTABLE;
     // An unspecified enum value means "as it is", because it cannot change anyway.
     if (isImmutable && field.fieldKind === "enum" && !isSet) continue;

@@ -1,16 +1,17 @@
 import { create } from "@bufbuild/protobuf";
 import { limitName, MAX_TENANT_LIMIT, TENANT_LIMITS, type TenantLimits } from "#core/tenants/limits.ts";
-import { createViolationCollector, quote, type ViolationCollector } from "#core/violations.ts";
+import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type Tenant, TenantSchema, type TenantToken, TenantTokenSchema } from "#gen/weir/v1/tenant_pb.ts";
 import { type TenantHealth } from "#postgres/subscriptions/read.ts";
 import { type TenantChanges, type TenantView } from "#postgres/tenants/tenants.ts";
 import { type TokenRow } from "#postgres/tenants/tokens.ts";
 import { valueOf } from "../rpc/errors.ts";
 import { fromMicros } from "../rpc/mappers.ts";
+import { readUpdateMask } from "../rpc/update-mask.ts";
 import { formatTenantName, formatTokenName } from "#core/tenants/name.ts";
 
 const MAX_LABEL_LENGTH = 200;
-const PATHS = ["display_name", "limits", ...TENANT_LIMITS.map((limit) => `limits.${limitName(limit)}`), "*"];
+const PATHS = ["display_name", "limits", ...TENANT_LIMITS.map((limit) => `limits.${limitName(limit)}`)];
 
 export function toTenantMessage(
   { id, ...view }: TenantView,
@@ -40,26 +41,18 @@ export function checkLabel(text: string, field: string, violations: ViolationCol
 }
 
 /**
- * Returns the fields of `tenant` that the mask selects (AIP-134). An empty mask selects those that are set.
+ * Returns the fields of `tenant` that the mask selects.
  *
  * @throws ConnectError listing every violation.
  */
 export function readChanges({ displayName, limits }: Tenant, mask: readonly string[]): TenantChanges {
   const violations = createViolationCollector();
-  for (const path of mask.filter((each) => !PATHS.includes(each)))
-    violations.add(
-      "update_mask",
-      "INVALID_REQUEST",
-      `${quote(path)} cannot be updated. Use: ${PATHS.join(", ")}.`,
-    );
-  const selects = (isSet: boolean, ...paths: readonly string[]): boolean =>
-    mask.length === 0 ? isSet : ["*", ...paths].some((path) => mask.includes(path));
-
-  const hasName = selects(displayName !== "", "display_name");
+  const selects = readUpdateMask(mask, PATHS, violations);
+  const hasName = selects("display_name", displayName !== "");
   if (hasName) checkLabel(displayName, "tenant.display_name", violations);
   const changed = TENANT_LIMITS.flatMap((limit) => {
     const [value, path] = [limits?.[limit] ?? null, `limits.${limitName(limit)}`];
-    if (!selects(value !== null, "limits", path)) return [];
+    if (!selects(path, value !== null)) return [];
     if (value !== null && (value < 0 || value > MAX_TENANT_LIMIT))
       violations.add(
         `tenant.${path}`,
