@@ -1,6 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
+import { isFieldSet } from "@bufbuild/protobuf";
 
 import { type Subscription, type WeirDeliveryClient } from "../../../sdk/deliveries.ts";
+import { WebhookSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../../../sdk/index.ts";
 import { Code, hasCode } from "../../command/failure.ts";
 import { missingCredentialsIn } from "../format.ts";
@@ -166,14 +168,14 @@ async function planUpdate(
 function withStoredDefaults(wanted: Subscription, { destination: stored }: Subscription): Subscription {
   if (wanted.destination.case !== "webhook" || stored.case !== "webhook") return wanted;
   const [value, was] = [{ ...wanted.destination.value }, stored.value];
-  const isDefault = (field: string): boolean => was.defaultedFields.includes(field);
-  if (isDefault("format")) value.format ||= was.format;
-  if (isDefault("template") && value.format === was.format) value.template ||= was.template;
-  if (isDefault("extra_signature") && value.extraSignature?.scheme === undefined)
-    value.extraSignature = { ...was.extraSignature!, secret: value.extraSignature?.secret ?? "" };
-  if (isDefault("event_headers") && Object.keys(value.eventHeaders).length === 0)
-    value.eventHeaders = was.eventHeaders;
-  if (isDefault("user_agent")) value.userAgent ||= was.userAgent;
+  for (const field of WebhookSchema.fields.filter(({ name }) => was.defaultedFields.includes(name))) {
+    const key = field.localName as keyof typeof was;
+    if (key === "template" && value.format !== was.format) continue;
+    // A file can have its own secret for the default scheme.
+    if (key === "extraSignature" && value.extraSignature?.scheme === undefined)
+      value.extraSignature = { ...was.extraSignature!, secret: value.extraSignature?.secret ?? "" };
+    else if (!isFieldSet(value, field)) Object.assign(value, { [key]: was[key] });
+  }
   return { ...wanted, destination: { case: "webhook", value } };
 }
 
