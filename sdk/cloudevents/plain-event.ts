@@ -37,7 +37,7 @@ export interface PlainReceipt {
  * A stored event as a plain object that survives `JSON.stringify`. It has at most one of `data`, `dataText` and
  * `dataBase64`. `Data` is the type that you expect of its JSON payload; it is not checked.
  */
-export interface PlainEvent<Data = unknown> {
+export interface PlainEvent<Data = unknown> extends PlainPayload<Data> {
   /** The resource name, "events/{source}:{id}". */
   readonly name: string;
   readonly id: string;
@@ -51,14 +51,6 @@ export interface PlainEvent<Data = unknown> {
   readonly extensions: Readonly<Record<string, string>>;
   /** When Weir accepted the event, in RFC 3339. */
   readonly receiveTime: string;
-  /** The parsed payload, if it is JSON. As with `JSON.parse`, numbers are rounded to about 16 digits. */
-  readonly data?: Data;
-  /** The exact text that `data` was parsed from. Use it for 64-bit integers and long decimals. */
-  readonly dataJson?: string;
-  /** The payload, if it is text but not JSON. */
-  readonly dataText?: string;
-  /** The payload, if it is binary. */
-  readonly dataBase64?: string;
 }
 
 const OPTIONAL_ATTRIBUTES = ["time", "subject", "datacontenttype", "dataschema"];

@@ -1,8 +1,16 @@
 import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
-import type { PlainEvent } from "./plain-event.ts";
 
 /** The fields of a plain event that hold its payload. */
-export type PlainPayload<Data> = Pick<PlainEvent<Data>, "data" | "dataJson" | "dataText" | "dataBase64">;
+export interface PlainPayload<Data> {
+  /** The parsed payload, if it is JSON. As with `JSON.parse`, numbers are rounded to about 16 digits. */
+  readonly data?: Data;
+  /** The exact text that `data` was parsed from. Use it for 64-bit integers and long decimals. */
+  readonly dataJson?: string;
+  /** The payload, if it is text but not JSON. */
+  readonly dataText?: string;
+  /** The payload, if it is binary. */
+  readonly dataBase64?: string;
+}
 
 /** A payload that is valid UTF-8, as the fields of a plain event. It is parsed if it is JSON. */
 export function textPayload<Data>(dataText: string, datacontenttype: string | undefined): PlainPayload<Data> {
