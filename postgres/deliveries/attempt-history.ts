@@ -1,7 +1,7 @@
 import { ownerOf } from "#core/subscriptions/name.ts";
 
 import { type Tx } from "../db/tx.ts";
-import { type DeliveryUpdate, type QueueUpdates } from "./transitions.ts";
+import { type DeliveryUpdate, type QueueUpdates } from "./updates.ts";
 
 /** How many attempts a delivery keeps: the latest, and for a tenant the first among them. */
 export const MAX_ATTEMPTS_KEPT = 100;

@@ -8,7 +8,8 @@ import { IS_LEASED, leaseEnd, leaseParameters, type QueueLease } from "./leases.
 import { parkBlocked } from "./ordering.ts";
 import { paceRetries } from "./pacing.ts";
 import { type QueuePosition } from "./position.ts";
-import { applyToQueues, type DeliveryUpdate } from "./transitions.ts";
+import { applyToQueues } from "./transitions.ts";
+import { type DeliveryUpdate } from "./updates.ts";
 
 /** What a webhook's responses have shown. */
 export interface HealthReport {

@@ -12,7 +12,8 @@ import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { IS_BLOCKED } from "./ordering.ts";
 import { earlier, type QueuePosition } from "./position.ts";
 import { TYPE_NOT_PUBLIC } from "./private-types.ts";
-import { type DeliveryUpdate, endWithoutAttempt, type QueuedDelivery } from "./transitions.ts";
+import { endWithoutAttempt } from "./transitions.ts";
+import { type DeliveryUpdate, type QueuedDelivery } from "./updates.ts";
 
 /** A delivery that may be attempted now, with its event. */
 export interface DueDelivery extends QueuedDelivery {

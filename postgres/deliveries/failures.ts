@@ -5,7 +5,7 @@ import { type EventWriter } from "#core/store/writer.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { replaceNul, truncateText } from "../db/text.ts";
 import { type Tx } from "../db/tx.ts";
-import { type DeliveryUpdate, type QueueUpdates } from "./transitions.ts";
+import { type DeliveryUpdate, type QueueUpdates } from "./updates.ts";
 
 // Keeps each subscription's last error, and counts the failed deliveries to report.
 

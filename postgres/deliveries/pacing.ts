@@ -6,7 +6,8 @@ import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { type Tx } from "../db/tx.ts";
 import { spendBudgets } from "../tenants/budget.ts";
 import { mayRepeat } from "./attempt-history.ts";
-import { type DeliveryUpdate, MAX_TEXT_BYTES, type QueueUpdates } from "./transitions.ts";
+import { MAX_TEXT_BYTES } from "./transitions.ts";
+import { type DeliveryUpdate, type QueueUpdates } from "./updates.ts";
 
 // The operator decides how many events there are, so a delivery's first attempt and the success that ends it are free. A
 // tenant decides how often it fails, and how often it is recovered. A recovery pays for one attempt with a short response.

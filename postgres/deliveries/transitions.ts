@@ -1,11 +1,5 @@
 import { type DeliveryChange } from "#core/deliveries/change.ts";
-import {
-  type Attempt,
-  type DeliveryProgress,
-  type Transition,
-  withoutReceiverText,
-} from "#core/deliveries/delivery.ts";
-import { type Subscription } from "#core/subscriptions/subscription.ts";
+import { type Attempt, type Transition, withoutReceiverText } from "#core/deliveries/delivery.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
@@ -16,16 +10,8 @@ import { addChanges } from "../subscriptions/notices.ts";
 import { trimAttempts } from "./attempt-history.ts";
 import { recordFailures } from "./failures.ts";
 import { releaseKeys } from "./ordering.ts";
+import { type DeliveryUpdate, type QueuedDelivery, type QueueUpdates } from "./updates.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
-
-/** An unfinished delivery, as it was read. */
-export interface QueuedDelivery extends DeliveryProgress {
-  readonly id: bigint;
-  readonly position: bigint;
-  readonly orderKey: bigint | null;
-  readonly source: string;
-  readonly eventId: string;
-}
 
 /** The columns to select for a {@link QueuedDelivery}. */
 export const QUEUED_DELIVERY = {
@@ -38,15 +24,6 @@ export const QUEUED_DELIVERY = {
   attemptCount: deliveries.attemptCount,
   scheduleStart: deliveries.scheduleStart,
 };
-
-/** A delivery's next state, and the attempt that led to it. */
-export interface DeliveryUpdate {
-  readonly delivery: QueuedDelivery;
-  readonly transition: Transition;
-  readonly attempt?: Attempt | undefined;
-  /** True if the caller has the event, and it is not one of Weir's own. */
-  readonly isUserEvent?: boolean;
-}
 
 /** How much of each text of an attempt is stored. */
 export const MAX_TEXT_BYTES = 4_096;
@@ -77,13 +54,6 @@ set failing_since = coalesce(case when not has_succeeded then queue.failing_sinc
   last_success_at = case when has_succeeded then now() else last_success_at end
 from unnest($9::int4[], $10::bool[], $11::timestamptz[]) as new (key, has_succeeded, failing_since)
 where subscription = new.key`;
-
-/** Updates of one subscription's deliveries, in the order in which they happened. */
-export interface QueueUpdates {
-  readonly subscription: Pick<Subscription, "key" | "id">;
-  readonly isPull?: boolean;
-  readonly updates: readonly DeliveryUpdate[];
-}
 
 /**
  * Records attempts and moves deliveries to their next states, with the same few statements for any number of queues.

@@ -4,7 +4,7 @@ import { type DispatchReport } from "#postgres/deliveries/dispatch.ts";
 import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
 import { type DispatchState, type ConfirmedLease, type QueueLease } from "#postgres/deliveries/leases.ts";
 import { type QueuePosition } from "#postgres/deliveries/position.ts";
-import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
+import { type DeliveryUpdate } from "#postgres/deliveries/updates.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { createLeaseTimer } from "./lease-timer.ts";

@@ -1,5 +1,5 @@
 import { type DueBatch } from "#postgres/deliveries/due.ts";
-import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
+import { type DeliveryUpdate } from "#postgres/deliveries/updates.ts";
 
 import { type MemoryBudget } from "./memory-budget.ts";
 

@@ -1,0 +1,27 @@
+import { type Attempt, type DeliveryProgress, type Transition } from "#core/deliveries/delivery.ts";
+import { type Subscription } from "#core/subscriptions/subscription.ts";
+
+/** An unfinished delivery, as it was read. */
+export interface QueuedDelivery extends DeliveryProgress {
+  readonly id: bigint;
+  readonly position: bigint;
+  readonly orderKey: bigint | null;
+  readonly source: string;
+  readonly eventId: string;
+}
+
+/** A delivery's next state, and the attempt that led to it. */
+export interface DeliveryUpdate {
+  readonly delivery: QueuedDelivery;
+  readonly transition: Transition;
+  readonly attempt?: Attempt | undefined;
+  /** True if the caller has the event, and it is not one of Weir's own. */
+  readonly isUserEvent?: boolean;
+}
+
+/** Updates of one subscription's deliveries, in the order in which they happened. */
+export interface QueueUpdates {
+  readonly subscription: Pick<Subscription, "key" | "id">;
+  readonly isPull?: boolean;
+  readonly updates: readonly DeliveryUpdate[];
+}
