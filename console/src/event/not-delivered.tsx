@@ -11,7 +11,7 @@ import { attributeOf, type Event, formatTenantName, type GetEventJourneyResponse
 import { messageOf } from "../api/errors.ts";
 import { useMissingScope } from "../auth/session.ts";
 import { href } from "../lib/url-state.ts";
-import { useDebounced } from "../subscriptions/form/use-debounced.ts";
+import { useDebounced } from "../lib/use-debounced.ts";
 import { subscriptionLabel, subscriptionOf } from "../subscriptions/names.ts";
 import { ErrorNotice } from "../ui/feedback.tsx";
 import { TextField } from "../ui/fields.tsx";

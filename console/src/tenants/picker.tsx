@@ -5,7 +5,7 @@ import { useState } from "react";
 
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { useMissingScope } from "../auth/session.ts";
-import { useDebounced } from "../subscriptions/form/use-debounced.ts";
+import { useDebounced } from "../lib/use-debounced.ts";
 import { Button } from "../ui/button.tsx";
 import { TextField } from "../ui/fields.tsx";
 import { Popover } from "../ui/popover.tsx";

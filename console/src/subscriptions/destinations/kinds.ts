@@ -1,10 +1,5 @@
-import { type MessageInitShape } from "@bufbuild/protobuf";
-import { type ComponentType, type ReactNode } from "react";
-
-import { type Event } from "#gen/weir/v1/event_pb.ts";
-import { type Subscription, type SubscriptionSchema, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
-import type { Draft, FieldsProps } from "../form/draft.ts";
-import { type Parser } from "../form/values.ts";
+import { type Subscription, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
+import { type DestinationKind } from "./destination-kind.ts";
 import { PULL } from "./pull.tsx";
 import { SQS } from "./sqs.tsx";
 import { WEBHOOK } from "./webhook.tsx";
@@ -12,26 +7,6 @@ import { WEBHOOK } from "./webhook.tsx";
 type Destination = Exclude<Subscription["destination"], { case: undefined }>;
 
 export type Kind = Destination["case"];
-
-/** How the console and the portal show and edit one kind of destination. */
-export interface DestinationKind<Message = Destination["value"]> {
-  readonly label: string;
-  /** Weir sends its deliveries, so it has a circuit and statuses to retry, and can be tested. */
-  readonly isPush: boolean;
-  readonly hasSigningKey: boolean;
-  /** Where its deliveries go. */
-  address(message: Message): string;
-  addressInPortal(message: Message): string;
-  missingCredentials(message: Message): readonly string[];
-  details(message: Message): readonly (readonly [name: string, value: ReactNode])[];
-  read(draft: Draft, parser: Parser): NonNullable<MessageInitShape<typeof SubscriptionSchema>["destination"]>;
-  /** The existing signing secret that was typed, or "". */
-  secretOf?(draft: Draft): string;
-  readonly Fields: ComponentType<FieldsProps>;
-  readonly CredentialFields?: ComponentType<FieldsProps>;
-  /** Shows what would be sent for one of these events. */
-  readonly Preview?: ComponentType<{ readonly draft: Draft; readonly events: readonly Event[] }>;
-}
 
 export const KINDS: { readonly [Each in Destination as Each["case"]]: DestinationKind<Each["value"]> } = {
   webhook: WEBHOOK,

@@ -1,20 +1,11 @@
 import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { formatCount } from "../../lib/format.ts";
 import { TextField } from "../../ui/fields.tsx";
-import type { Draft, FieldsProps } from "../form/draft.ts";
-import { formatExact, type Parser } from "../form/values.ts";
+import type { Draft, FieldsProps } from "./draft.ts";
+import { formatExact, type Parser } from "./values.ts";
 
 /** The fields that every destination has if Weir sends to it. */
 type Limits = Pick<Webhook, "timeout" | "maxInFlight" | "maxPerSecond">;
-
-/** The part of a draft that is for the limits. */
-export function limitsDraft(limits: Limits | undefined) {
-  return {
-    timeout: formatExact(limits?.timeout),
-    maxInFlight: String(limits?.maxInFlight || ""),
-    maxPerSecond: String(limits?.maxPerSecond || ""),
-  };
-}
 
 export function readLimits(
   { kind, timeout, maxInFlight, maxPerSecond }: Draft,

@@ -1,8 +1,8 @@
 import { type Pull } from "#gen/weir/v1/subscription_pb.ts";
 import { Checkbox, TextField } from "../../ui/fields.tsx";
-import type { FieldsProps } from "../form/draft.ts";
-import { formatExact } from "../form/values.ts";
-import type { DestinationKind } from "./kinds.ts";
+import type { FieldsProps } from "./draft.ts";
+import { formatExact } from "./values.ts";
+import type { DestinationKind } from "./destination-kind.ts";
 
 export const PULL: DestinationKind<Pull> = {
   label: "Pull",
@@ -21,11 +21,6 @@ export const PULL: DestinationKind<Pull> = {
   }),
   Fields: PullFields,
 };
-
-/** The part of a draft that is for a pull subscription. */
-export function pullDraft(pull: Pull | undefined) {
-  return { lease: formatExact(pull?.lease), coalesce: pull?.coalesce ?? false };
-}
 
 function PullFields({ draft, isNew, change, errorAt }: FieldsProps) {
   return (

@@ -1,8 +1,8 @@
 import { type SqsQueue } from "#gen/weir/v1/subscription_pb.ts";
 import { Notice } from "../../ui/feedback.tsx";
 import { TextField } from "../../ui/fields.tsx";
-import type { Draft, FieldsProps } from "../form/draft.ts";
-import type { DestinationKind } from "./kinds.ts";
+import type { Draft, FieldsProps } from "./draft.ts";
+import type { DestinationKind } from "./destination-kind.ts";
 import { limitDetails, LimitFields, readLimits } from "./limits.tsx";
 
 export const SQS: DestinationKind<SqsQueue> = {
@@ -30,18 +30,6 @@ export const SQS: DestinationKind<SqsQueue> = {
   }),
   Fields: SqsFields,
 };
-
-/** The part of a draft that is for an SQS queue. */
-export function sqsDraft(queue: SqsQueue | undefined) {
-  return {
-    queueUrl: queue?.queueUrl ?? "",
-    region: queue?.region ?? "",
-    accessKeyId: queue?.accessKeyId ?? "",
-    /** Empty keeps the stored one. */
-    secretAccessKey: "",
-    storedQueue: queue,
-  };
-}
 
 export function isFifo({ kind, queueUrl }: Draft): boolean {
   return kind === "sqs" && queueUrl.trim().endsWith(".fifo");

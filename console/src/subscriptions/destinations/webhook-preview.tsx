@@ -9,8 +9,8 @@ import { CodeBlock } from "../../ui/details.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { Select } from "../../ui/fields.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
-import type { Draft } from "../form/draft.ts";
-import { useDebounced } from "../form/use-debounced.ts";
+import type { Draft } from "./draft.ts";
+import { useDebounced } from "../../lib/use-debounced.ts";
 
 interface Props {
   readonly draft: Draft;

@@ -1,14 +1,14 @@
 import { useState } from "react";
 
 import { EXTRA_PROVIDERS, PROVIDERS } from "#core/signatures/providers.ts";
-import { formatOf, readScheme, type Scheme, type SchemeMessage } from "#core/signatures/scheme.ts";
+import { formatOf, readScheme, type Scheme } from "#core/signatures/scheme.ts";
 import { Provider, type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
 import { Signature, type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { CodeBlock } from "../../ui/details.tsx";
 import { Checkbox, Select, TextField } from "../../ui/fields.tsx";
-import type { Draft, FieldsProps } from "../form/draft.ts";
+import { type Draft, type FieldsProps, senderDraft } from "./draft.ts";
 import { HeaderRows, readHeaders } from "./header-rows.tsx";
-import { NO_SCHEME, providerOptions, SchemeFields, schemeToSend } from "./scheme-fields.tsx";
+import { providerOptions, SchemeFields, schemeToSend } from "./scheme-fields.tsx";
 
 // The settings that make a webhook's requests look like those of another sender.
 
@@ -21,18 +21,6 @@ const EXTRA_SIGNATURES = [
 export function extraSchemeOf({ extraSignature }: Webhook): Scheme | undefined {
   // The server has checked it.
   return extraSignature?.scheme && readScheme(extraSignature.scheme, () => {});
-}
-
-/** Their part of a draft. A form that does not show them sends them back as they are. */
-export function senderDraft(webhook: Webhook | undefined) {
-  const extraScheme: SchemeMessage = webhook?.extraSignature?.scheme ?? NO_SCHEME;
-  return {
-    extraScheme,
-    /** Empty keeps the stored one, or else uses the signing secret. */
-    extraSecret: "",
-    eventHeaders: Object.entries(webhook?.eventHeaders ?? {}).map(([name, value]) => ({ name, value })),
-    userAgent: webhook?.userAgent ?? "",
-  };
 }
 
 /** Their fields of a Webhook message. */

@@ -5,14 +5,14 @@ import { labelOf } from "../../admin/values.tsx";
 import { Button, CopyButton } from "../../ui/button.tsx";
 import { CodeBlock } from "../../ui/details.tsx";
 import { Checkbox, Select, TextArea, TextField } from "../../ui/fields.tsx";
-import type { Draft, FieldsProps } from "../form/draft.ts";
-import { type Parser } from "../form/values.ts";
+import type { Draft, FieldsProps } from "./draft.ts";
+import { type Parser } from "./values.ts";
 import { readHeaders } from "./header-rows.tsx";
-import type { DestinationKind } from "./kinds.ts";
+import type { DestinationKind } from "./destination-kind.ts";
 import { limitDetails, LimitFields, readLimits } from "./limits.tsx";
 import { CredentialFields } from "./webhook-credentials.tsx";
 import { RequestPreview } from "./webhook-preview.tsx";
-import { readSender, senderDetails, senderDraft, SenderFields } from "./webhook-sender.tsx";
+import { readSender, senderDetails, SenderFields } from "./webhook-sender.tsx";
 
 export const WEBHOOK: DestinationKind<Webhook> = {
   label: "Webhook",
@@ -56,34 +56,6 @@ export const STARTERS = {
     attachments: [{ contentType: "application/vnd.microsoft.card.adaptive", content: CARD }],
   }),
 };
-
-/** The part of a draft that is for a webhook. */
-export function webhookDraft(webhook: Webhook | undefined) {
-  return {
-    url: webhook?.url ?? "",
-    secretUrl: webhook?.secretUrl ?? false,
-    /** An existing signing secret, for a new webhook. */
-    secret: "",
-    hasOAuth: webhook?.oauth !== undefined,
-    oauth: webhook?.oauth ?? {
-      tokenUrl: "",
-      clientId: "",
-      clientSecret: "",
-      scope: "",
-      audience: "",
-      resource: "",
-    },
-    hasTls: webhook?.tls !== undefined,
-    tls: webhook?.tls ?? { ca: "", clientCertificate: "", clientKey: "" },
-    /** An empty value keeps the stored one. */
-    headers: Object.keys(webhook?.headers ?? {}).map((name) => ({ name, value: "" })),
-    format: (webhook ? webhook.format || WebhookFormat.STRUCTURED : WebhookFormat.JSON) as WebhookFormat,
-    template: webhook?.template ?? "",
-    signature: webhook?.signature || Signature.HMAC,
-    handshake: webhook?.handshake ?? false,
-    ...senderDraft(webhook),
-  };
-}
 
 function read(draft: Draft, parser: Parser) {
   const { problems } = parser;

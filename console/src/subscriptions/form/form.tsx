@@ -16,7 +16,7 @@ import { Segmented, TextField } from "../../ui/fields.tsx";
 import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { type Kind, KINDS } from "../destinations/kinds.ts";
-import { type Draft, draftOf, type FieldsProps } from "./draft.ts";
+import { type Draft, draftOf, type FieldsProps } from "../destinations/draft.ts";
 import { DroppedSource } from "./dropped-source.tsx";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";

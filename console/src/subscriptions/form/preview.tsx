@@ -14,8 +14,8 @@ import { Table } from "../../ui/table.tsx";
 import { Time } from "../../ui/time.tsx";
 import { KINDS } from "../destinations/kinds.ts";
 import { ownEvents } from "../names.ts";
-import { type Draft } from "./draft.ts";
-import { useDebounced } from "./use-debounced.ts";
+import { type Draft } from "../destinations/draft.ts";
+import { useDebounced } from "../../lib/use-debounced.ts";
 
 /** The newest stored events that match the filter, and the request for one of them. Both follow the form. */
 export function Preview({ draft, tenant }: { readonly draft: Draft; readonly tenant: string | undefined }) {

@@ -2,17 +2,8 @@ import { type RetryPolicy } from "#gen/weir/v1/subscription_pb.ts";
 import { Checkbox, TextField } from "../../ui/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import { KINDS } from "../destinations/kinds.ts";
-import type { Draft, FieldsProps } from "./draft.ts";
-import { formatExact, type Parser } from "./values.ts";
-
-/** The part of a draft that is for the retry policy. */
-export function retryDraft(retry: RetryPolicy | undefined) {
-  return {
-    delays: retry?.delays.map(formatExact).join(", ") ?? "",
-    retryStatuses: retry?.retryStatuses.join(", ") ?? "",
-    retryAllStatuses: retry?.retryAllStatuses ?? false,
-  };
-}
+import type { Draft, FieldsProps } from "../destinations/draft.ts";
+import { formatExact, type Parser } from "../destinations/values.ts";
 
 export function readRetry(draft: Draft, { integer, duration }: Parser) {
   const { isPush } = KINDS[draft.kind];

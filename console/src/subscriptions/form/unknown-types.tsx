@@ -5,7 +5,7 @@ import { EventTypeService } from "#sdk/event-types.ts";
 import { unknownTypeWarnings } from "#sdk/event-types/unknown-types.ts";
 import { transport } from "../../api/client.ts";
 import { Notice } from "../../ui/feedback.tsx";
-import { useDebounced } from "./use-debounced.ts";
+import { useDebounced } from "../../lib/use-debounced.ts";
 
 const client = { eventTypes: createClient(EventTypeService, transport) };
 

@@ -6,8 +6,10 @@ import { weirErrorOf } from "#sdk/index.ts";
 import { api } from "../../admin/clients.ts";
 import { useIsUnedited } from "../../ui/form-error.tsx";
 import { toast } from "../../ui/toast.tsx";
-import { webhookOf } from "../destinations/kinds.ts";
-import { type Draft, type FieldsProps, readDraft } from "./draft.ts";
+import { type Draft, type FieldsProps } from "../destinations/draft.ts";
+import { KINDS, webhookOf } from "../destinations/kinds.ts";
+import { createParser } from "../destinations/values.ts";
+import { readRetry } from "./retry.tsx";
 
 interface FormOptions {
   /** The subscription to update. Without it, one is created. */
@@ -85,6 +87,20 @@ export function useSubscriptionForm(options: FormOptions) {
       if (problems.size === 0 && !save.isPending) save.mutate();
     },
   };
+}
+
+/** Converts a draft to a message. `problems` has the texts that cannot be parsed. All other checks are the server's. */
+function readDraft(draft: Draft) {
+  const parser = createParser();
+  const kind = KINDS[draft.kind];
+  const subscription = {
+    description: draft.description,
+    filter: draft.filter.trim(),
+    ordered: draft.ordered,
+    retry: readRetry(draft, parser),
+    destination: kind.read(draft, parser),
+  };
+  return { subscription, secret: kind.secretOf?.(draft) ?? "", problems: parser.problems };
 }
 
 /** The value at a field path such as "webhook.max_in_flight" or "retry.delays[2]", or the nearest one that contains it. */

@@ -1,0 +1,94 @@
+import { type SchemeMessage } from "#core/signatures/scheme.ts";
+import { Signature, type Subscription, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { idOf } from "../../admin/values.tsx";
+import { NO_SCHEME } from "./scheme-fields.tsx";
+import { formatExact } from "./values.ts";
+
+/** A subscription as it is typed into the form, with the fields of every kind. An empty text means the server's default. */
+export type Draft = Readonly<ReturnType<typeof draftOf>>;
+
+/** What each part of the form needs. */
+export interface FieldsProps {
+  readonly draft: Draft;
+  readonly isNew: boolean;
+  /** The webhook as it was before this edit. */
+  readonly stored: Webhook | undefined;
+  readonly change: (changes: Partial<Draft>) => void;
+  /** The problem with the field at a path such as "webhook.url". */
+  readonly errorAt: (path: string) => string | undefined;
+}
+
+/** The draft of an existing subscription, or an empty one. */
+export function draftOf(subscription?: Subscription) {
+  const {
+    name = "",
+    description = "",
+    filter = "",
+    ordered = false,
+    retry,
+    destination,
+  } = subscription ?? {};
+  const webhook = destination?.case === "webhook" ? destination.value : undefined;
+  const queue = destination?.case === "sqs" ? destination.value : undefined;
+  const pull = destination?.case === "pull" ? destination.value : undefined;
+  const limits = destination?.case === "pull" ? undefined : destination?.value;
+  return {
+    id: idOf(name),
+    description,
+    filter,
+    kind: destination?.case ?? "webhook",
+    ordered,
+    delays: retry?.delays.map(formatExact).join(", ") ?? "",
+    retryStatuses: retry?.retryStatuses.join(", ") ?? "",
+    retryAllStatuses: retry?.retryAllStatuses ?? false,
+
+    url: webhook?.url ?? "",
+    secretUrl: webhook?.secretUrl ?? false,
+    /** An existing signing secret, for a new webhook. */
+    secret: "",
+    hasOAuth: webhook?.oauth !== undefined,
+    oauth: webhook?.oauth ?? {
+      tokenUrl: "",
+      clientId: "",
+      clientSecret: "",
+      scope: "",
+      audience: "",
+      resource: "",
+    },
+    hasTls: webhook?.tls !== undefined,
+    tls: webhook?.tls ?? { ca: "", clientCertificate: "", clientKey: "" },
+    /** An empty value keeps the stored one. */
+    headers: Object.keys(webhook?.headers ?? {}).map((name) => ({ name, value: "" })),
+    format: (webhook ? webhook.format || WebhookFormat.STRUCTURED : WebhookFormat.JSON) as WebhookFormat,
+    template: webhook?.template ?? "",
+    signature: webhook?.signature || Signature.HMAC,
+    handshake: webhook?.handshake ?? false,
+    ...senderDraft(webhook),
+
+    queueUrl: queue?.queueUrl ?? "",
+    region: queue?.region ?? "",
+    accessKeyId: queue?.accessKeyId ?? "",
+    /** Empty keeps the stored one. */
+    secretAccessKey: "",
+    storedQueue: queue,
+
+    timeout: formatExact(limits?.timeout),
+    maxInFlight: String(limits?.maxInFlight || ""),
+    maxPerSecond: String(limits?.maxPerSecond || ""),
+
+    lease: formatExact(pull?.lease),
+    coalesce: pull?.coalesce ?? false,
+  };
+}
+
+/** The part of a draft that imitates another sender. A form that does not show it sends it back as it is. */
+export function senderDraft(webhook: Webhook | undefined) {
+  const extraScheme: SchemeMessage = webhook?.extraSignature?.scheme ?? NO_SCHEME;
+  return {
+    extraScheme,
+    /** Empty keeps the stored one, or else uses the signing secret. */
+    extraSecret: "",
+    eventHeaders: Object.entries(webhook?.eventHeaders ?? {}).map(([name, value]) => ({ name, value })),
+    userAgent: webhook?.userAgent ?? "",
+  };
+}
