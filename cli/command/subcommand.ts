@@ -41,6 +41,15 @@ export const EXIT_CODES = {
   3: "the call failed",
 };
 
+/** Describes a command whose default subcommand is `list`, and returns a function that adds a subcommand to it. */
+export function defineGroup(
+  group: WeirCommand,
+  description: string,
+): (name: string, description: string) => WeirCommand {
+  group.description(description).defaultSubcommand("list").helpCommand(false).exitCodes(EXIT_CODES);
+  return (name, text) => group.command(name).description(text);
+}
+
 const JSON_HELP = "print one line of JSON for each result, as the API returns it";
 
 /**

@@ -3,7 +3,7 @@ import { Option } from "commander";
 import { type Context, handle, READ_SCOPE, WRITE_SCOPE } from "../command/admin.ts";
 import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { EXIT_CODES, limitOption, readPages, withPlanOptions } from "../command/subcommand.ts";
+import { defineGroup, limitOption, readPages, withPlanOptions } from "../command/subcommand.ts";
 import { redrive, replay, resolve, type Selection, selectionOf } from "./actions.ts";
 import { describeDeadLetter, describeDeadLetters, describeRedrive, describeRedrives } from "./format.ts";
 
@@ -21,13 +21,10 @@ const NOT_CONFIRMED = { 1: "not found, not possible in the current state, or not
 
 /** Defines `weir dead-letters` and its subcommands. */
 export function define(command: WeirCommand): void {
-  command
-    .description("Inspect, replay and resolve records that could not be stored. See docs/dead-letters.md.")
-    .defaultSubcommand("list")
-    .helpCommand(false)
-    .exitCodes(EXIT_CODES);
-  const add = (name: string, description: string): WeirCommand =>
-    command.command(name).description(description);
+  const add = defineGroup(
+    command,
+    "Inspect, replay and resolve records that could not be stored. See docs/dead-letters.md.",
+  );
   const addSelecting = (name: string, description: string): WeirCommand =>
     add(name, description)
       .option("--filter <filter>", "only dead letters that match, such as 'source = /shop AND time > now-1d'")

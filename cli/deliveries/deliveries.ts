@@ -3,7 +3,7 @@ import { Option } from "commander";
 import { DeliveryState, RecoveryMode } from "../../sdk/deliveries.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { EXIT_CODES, limitOption, readPages } from "../command/subcommand.ts";
+import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeWait } from "../subscriptions/format.ts";
@@ -54,15 +54,10 @@ const PLAN_TIMEOUT_MS = 60_000;
 
 /** Defines `weir deliveries` and its subcommands. */
 export function define(command: WeirCommand): void {
-  command
-    .description(
-      "Show, repair and pull deliveries. A delivery is one event on its way to one subscription. See docs/deliveries.md.",
-    )
-    .defaultSubcommand("list")
-    .helpCommand(false)
-    .exitCodes(EXIT_CODES);
-  const add = (name: string, description: string): WeirCommand =>
-    command.command(name).description(description);
+  const add = defineGroup(
+    command,
+    "Show, repair and pull deliveries. A delivery is one event on its way to one subscription. See docs/deliveries.md.",
+  );
 
   handle(
     addTenantOption(add("list", "List deliveries, newest first (the default)"), true)

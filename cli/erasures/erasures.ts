@@ -5,7 +5,7 @@ import { type ErasedItem, type Erasure, ErasureState, parseErasedItem, toApiJson
 import { type Context, handle } from "../command/admin.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { jsonLine } from "../command/json.ts";
-import { EXIT_CODES, limitOption, readPages } from "../command/subcommand.ts";
+import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";
 import { decodeText } from "../command/text.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { withoutControls } from "../output/control-characters.ts";
@@ -19,15 +19,10 @@ const ITEMS_PER_CALL = 1_000;
 
 /** Defines `weir erasures` and its subcommands. */
 export function define(command: WeirCommand): void {
-  command
-    .description(
-      "Follow erasures, and keep the list of what was erased. `weir erase` starts one. See docs/erasure.md.",
-    )
-    .defaultSubcommand("list")
-    .helpCommand(false)
-    .exitCodes(EXIT_CODES);
-  const add = (name: string, description: string): WeirCommand =>
-    command.command(name).description(description);
+  const add = defineGroup(
+    command,
+    "Follow erasures, and keep the list of what was erased. `weir erase` starts one. See docs/erasure.md.",
+  );
   const nameOf = (id: string): string => (/^\d+$/.test(id) ? `erasures/${id}` : id);
 
   handle(

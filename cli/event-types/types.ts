@@ -8,7 +8,14 @@ import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions, isTenant } from "../command/connection.ts";
 import { excerpt, table } from "../command/layout.ts";
-import { createHandle, EXIT_CODES, limitOption, readPages, withPlanOptions } from "../command/subcommand.ts";
+import {
+  createHandle,
+  defineGroup,
+  EXIT_CODES,
+  limitOption,
+  readPages,
+  withPlanOptions,
+} from "../command/subcommand.ts";
 import { writeText } from "../files/documents.ts";
 import { escapeControls } from "../output/control-characters.ts";
 import { openOutput } from "../output/output.ts";
@@ -34,15 +41,10 @@ const handle = createHandle(createWeirEventTypeClient, toApiJson);
 
 /** Defines `weir types` and its subcommands. */
 export function define(command: WeirCommand): void {
-  command
-    .description(
-      "List event types, keep their schemas in files, and generate code from them. See docs/event-types.md.",
-    )
-    .defaultSubcommand("list")
-    .helpCommand(false)
-    .exitCodes(EXIT_CODES);
-  const add = (name: string, description: string): WeirCommand =>
-    command.command(name).description(description);
+  const add = defineGroup(
+    command,
+    "List event types, keep their schemas in files, and generate code from them. See docs/event-types.md.",
+  );
 
   handle(
     add("list", "List the types that are stored or described (the default)")

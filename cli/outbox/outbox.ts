@@ -6,6 +6,7 @@ import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
 import {
+  defineGroup,
   EXIT_CODES,
   limitOption,
   type PlanOptions,
@@ -48,15 +49,10 @@ const OUTBOX_HELP = "the outbox's id or name";
 
 /** Defines `weir outbox` and its subcommands. */
 export function define(command: WeirCommand): void {
-  command
-    .description(
-      "Install transactional outboxes, inspect them, publish snapshots of tables, and requeue or discard poisoned entries. See docs/outbox.md.",
-    )
-    .defaultSubcommand("list")
-    .helpCommand(false)
-    .exitCodes(EXIT_CODES);
-  const add = (name: string, description: string): WeirCommand =>
-    command.command(name).description(description);
+  const add = defineGroup(
+    command,
+    "Install transactional outboxes, inspect them, publish snapshots of tables, and requeue or discard poisoned entries. See docs/outbox.md.",
+  );
 
   handle(
     add("list", "List all outboxes with their backlog and watched tables (the default)"),

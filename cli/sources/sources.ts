@@ -7,7 +7,7 @@ import { confirm } from "../command/confirm.ts";
 import { fromMillis } from "../command/duration.ts";
 import {
   createHandle,
-  EXIT_CODES,
+  defineGroup,
   limitOption,
   readPages,
   type SubcommandContext,
@@ -28,13 +28,10 @@ const ADMIT_SCOPES = "the scopes sources.write and events.write";
 
 /** Defines `weir sources` and its subcommands. */
 export function define(command: WeirCommand): void {
-  command
-    .description(
-      "Manage sources, which receive the webhooks of Stripe, GitHub and others. See docs/receiving-webhooks.md.",
-    )
-    .defaultSubcommand("list")
-    .helpCommand(false)
-    .exitCodes(EXIT_CODES);
+  defineGroup(
+    command,
+    "Manage sources, which receive the webhooks of Stripe, GitHub and others. See docs/receiving-webhooks.md.",
+  );
   const add = (name: string, description: string): WeirCommand =>
     command
       .command(name)

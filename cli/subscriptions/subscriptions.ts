@@ -7,7 +7,7 @@ import { confirm } from "../command/confirm.ts";
 import { type ConnectionOptions } from "../command/connection.ts";
 import { fromMillis } from "../command/duration.ts";
 import { choicesOf, time, valueOf } from "../command/layout.ts";
-import { EXIT_CODES } from "../command/subcommand.ts";
+import { defineGroup } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeAttempts } from "../deliveries/format.ts";
 import {
@@ -63,13 +63,10 @@ const ACTIONS = [
 
 /** Defines `weir subscriptions` and its subcommands. */
 export function define(command: WeirCommand): void {
-  command
-    .description(
-      "Manage subscriptions, which deliver matching events to a webhook, an SQS queue or pull clients. See docs/webhooks.md.",
-    )
-    .defaultSubcommand("list")
-    .helpCommand(false)
-    .exitCodes(EXIT_CODES);
+  defineGroup(
+    command,
+    "Manage subscriptions, which deliver matching events to a webhook, an SQS queue or pull clients. See docs/webhooks.md.",
+  );
   const add = (name: string, description: string): WeirCommand =>
     addTenantOption(command.command(name))
       .description(description)

@@ -7,7 +7,7 @@ import { fromMillis } from "../command/duration.ts";
 import { time } from "../command/layout.ts";
 import {
   createHandle,
-  EXIT_CODES,
+  defineGroup,
   limitOption,
   type PlanOptions,
   readPages,
@@ -49,13 +49,10 @@ const CREATORS = [
 
 /** Defines `weir tenants` and its subcommands. */
 export function define(command: WeirCommand): void {
-  command
-    .description("Give your customers tokens and portal links, and set their limits. See docs/tenants.md.")
-    .defaultSubcommand("list")
-    .helpCommand(false)
-    .exitCodes(EXIT_CODES);
-  const add = (name: string, description: string): WeirCommand =>
-    command.command(name).description(description);
+  const add = defineGroup(
+    command,
+    "Give your customers tokens and portal links, and set their limits. See docs/tenants.md.",
+  );
   const addForTenant = (name: string, description: string): WeirCommand =>
     add(name, description).argument("<tenant>", "the value of the events' tenant extension, or tenants/{id}");
 
