@@ -7,9 +7,8 @@ import { includesScope, isPullScope, SCOPES } from "#core/scope-claims.ts";
 import { api } from "../admin/clients.ts";
 import { session } from "../auth/session.ts";
 import { useStore } from "../lib/store.ts";
-import { Button } from "../ui/button.tsx";
 import { CodeBlock } from "../ui/details.tsx";
-import { Dialog } from "../ui/dialog.tsx";
+import { ShownOnceDialog } from "../ui/dialog.tsx";
 import { Checkbox, Select, TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
 
@@ -33,17 +32,13 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
   const [secret, setSecret] = useState<string>();
   if (secret !== undefined) {
     return (
-      <Dialog
+      <ShownOnceDialog
         title="Save the key"
         description="It is shown only once. Send it as a bearer token, or set WEIR_TOKEN to it."
-        footer={
-          <Button variant="primary" onClick={onClose}>
-            I have saved it
-          </Button>
-        }
+        onSaved={onClose}
       >
         <CodeBlock label="Key" text={secret} />
-      </Dialog>
+      </ShownOnceDialog>
     );
   }
   const scopes = offered.filter((scope) => chosen.includes(scope));

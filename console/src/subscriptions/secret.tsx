@@ -4,10 +4,9 @@ import { type ReactNode, useState } from "react";
 import { formatOf } from "#core/signatures/scheme.ts";
 import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../admin/clients.ts";
-import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { CodeBlock, Details } from "../ui/details.tsx";
-import { Dialog } from "../ui/dialog.tsx";
+import { ShownOnceDialog } from "../ui/dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Select, TextField } from "../ui/fields.tsx";
 import { toast } from "../ui/toast.tsx";
@@ -28,23 +27,19 @@ interface SecretDialogProps {
   readonly help?: ReactNode;
 }
 
-/** Shows a new signing secret. Only its button closes it, so that the secret is not lost by accident. */
+/** Shows a new signing secret. */
 export function SecretDialog({ secret, onDone, help }: SecretDialogProps) {
   return (
-    <Dialog
+    <ShownOnceDialog
       wide={help !== undefined}
       title="Save the signing secret"
       description="The endpoint needs it to verify the signature of each request."
-      footer={
-        <Button variant="primary" onClick={onDone}>
-          I have saved it
-        </Button>
-      }
+      onSaved={onDone}
     >
       <CodeBlock label="Signing secret" text={secret} />
       <Notice tone="warning">It is shown only once. If you lose it, rotate the key.</Notice>
       {help}
-    </Dialog>
+    </ShownOnceDialog>
   );
 }
 

@@ -11,7 +11,7 @@ import { idOf, Text } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { Button } from "../ui/button.tsx";
 import { CodeBlock, Details } from "../ui/details.tsx";
-import { Dialog } from "../ui/dialog.tsx";
+import { ShownOnceDialog } from "../ui/dialog.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
 import { Checkbox, Select, TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
@@ -106,22 +106,14 @@ function CreateDialog({ parent, onClose }: { readonly parent: string; readonly o
   const [created, setCreated] = useState<CreateTenantTokenResponse>();
   if (created !== undefined) {
     return (
-      <Dialog
-        title="Save the token"
-        description="It is shown only once."
-        footer={
-          <Button variant="primary" onClick={onClose}>
-            I have saved it
-          </Button>
-        }
-      >
+      <ShownOnceDialog title="Save the token" description="It is shown only once." onSaved={onClose}>
         <Details
           items={[
             ["Portal", <CodeBlock label="Portal link" text={created.portalUrl} />],
             ["SDK, CLI", <CodeBlock label="Token" text={created.secret} />],
           ]}
         />
-      </Dialog>
+      </ShownOnceDialog>
     );
   }
   const ttl = durationFromMs(Number(hours) * 3_600_000);

@@ -79,3 +79,16 @@ export function Dialog({
     </Radix.Root>
   );
 }
+
+/** Shows a secret that cannot be read again. Only its button closes it, so that the secret is not lost by accident. */
+export function ShownOnceDialog({
+  onSaved,
+  ...props
+}: Omit<DialogProps, "onClose" | "onSubmit" | "footer"> & { readonly onSaved: () => void }) {
+  const button = (
+    <Button variant="primary" onClick={onSaved}>
+      I have saved it
+    </Button>
+  );
+  return <Dialog {...props} footer={button} />;
+}
