@@ -1,11 +1,19 @@
+import { globSync } from "node:fs";
 import { defineConfig } from "vitest/config";
 
-import { whyNoKafka } from "./test/support/no-kafka.ts";
+import { hasKafkaTag, whyNoKafka } from "./test/support/kafka.ts";
+import { REPEAT_ON_KAFKA, type Tier, tierOf } from "./test/support/tiers.ts";
 
 const folders =
   "{core,runtime,postgres,event-log,event-store,destinations,json-schema,server,workers,sdk,cli,console,dev}";
-const UNIT = "test/**/*.unit.test.ts";
-const SLOW = "**/*.slow.test.ts";
+const files = globSync([`${folders}/**/*.test.ts`, "test/**/*.test.ts"], {
+  cwd: import.meta.dirname,
+  exclude: ["**/node_modules"],
+});
+const filesOf = (tier: Tier): string[] => files.filter((file) => tierOf(file) === tier);
+
+/** The tests of SQL alone, and those that choose their log, would only do the same again on Kafka. */
+const SAME_ON_BOTH_LOGS = /^test\/(postgres|postgres-log|event-store)\//;
 
 const noKafka = whyNoKafka();
 
@@ -13,7 +21,6 @@ const common = {
   tags: [
     { name: "kafka", description: "Needs a Kafka broker.", ...(noKafka !== undefined && { skip: true }) },
   ],
-  ...(noKafka !== undefined && { env: { WEIR_TEST_EVENT_LOG: "postgres" } }),
   // kafkajs sets timers with negative delays, and Node.js warns about each.
   execArgv: ["--disable-warning=TimeoutNegativeWarning"],
   setupFiles: ["./test/support/each-file.ts"],
@@ -29,37 +36,27 @@ const common = {
   hookTimeout: 120_000,
 };
 
-const withServices = { ...common, globalSetup: "./test/support/services.ts" };
+// These files replace more of their process's state, and start whole clusters.
+const isolated = { ...common, isolate: true, sequence: { groupOrder: 1 } };
 
 export default defineConfig({
   test: {
+    globalSetup: "./test/support/services.ts",
     reporters: ["default", ["./test/support/totals.ts", { noKafka }]],
     coverage: { provider: "v8", include: [`${folders}/**/*.ts`], exclude: ["sdk/gen/**", "sdk/dist/**"] },
     projects: [
+      { test: { ...common, name: "unit", include: filesOf("unit") } },
+      { test: { ...common, name: "integration", include: filesOf("integration") } },
+      { test: { ...isolated, name: "slow", include: filesOf("slow") } },
+      { test: { ...isolated, name: "release", include: filesOf("release") } },
       {
         test: {
           ...common,
-          name: "unit",
-          include: [`${folders}/**/*.test.ts`, UNIT],
-          exclude: [SLOW, "**/node_modules/**"],
-        },
-      },
-      {
-        test: {
-          ...withServices,
-          name: "integration",
-          include: ["test/**/*.test.ts"],
-          exclude: [UNIT, SLOW],
-        },
-      },
-      {
-        test: {
-          ...withServices,
-          name: "slow",
-          include: [`test/${SLOW}`, `${folders}/${SLOW}`],
-          // These files replace more of their process's state, and start whole clusters.
-          isolate: true,
-          sequence: { groupOrder: 1 },
+          name: REPEAT_ON_KAFKA,
+          include: filesOf("integration").filter(
+            (file) => !SAME_ON_BOTH_LOGS.test(file) && !hasKafkaTag(file),
+          ),
+          provide: { isRepeatOnKafka: true },
         },
       },
     ],

@@ -113,9 +113,7 @@ async function checkPage(path: string, page: string, source: string): Promise<un
 
 /** Compares postgres/schema/snapshot.txt with the result of migrating an empty database. */
 async function checkSchema(): Promise<undefined> {
-  // Keeps the test setup from starting a broker, which this check does not need.
-  const env = { WEIR_TEST_KAFKA_BROKERS: "none" };
-  await toolWith(env, "vitest", "run", "--project", "integration", "test/postgres/schema/schema.test.ts");
+  await tool("vitest", "run", "--project", "integration", "test/postgres/schema/schema.test.ts");
 }
 
 function once<T>(work: () => Promise<T>): () => Promise<T> {

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { tmpdir } from "node:os";
 import { stripVTControlCharacters } from "node:util";
 import { create } from "@bufbuild/protobuf";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 

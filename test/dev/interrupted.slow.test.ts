@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
@@ -5,6 +6,7 @@ import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
+import { kafkaBrokers } from "../support/event-log.ts";
 import { environment } from "./launcher.ts";
 
 const root = join(import.meta.dirname, "../..");
@@ -25,7 +27,7 @@ async function interrupt(args: readonly string[], signal: NodeJS.Signals): Promi
   const env = {
     ...environment(),
     TMPDIR: folder,
-    WEIR_TEST_KAFKA_BROKERS: inject("kafkaBrokers"),
+    WEIR_TEST_KAFKA_BROKERS: kafkaBrokers(),
     WEIR_TEST_DATABASE_URL: inject("databaseUrl"),
   };
   const child = spawn(process.execPath, args, { cwd: root, env, stdio: "ignore" });

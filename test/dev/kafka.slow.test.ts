@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import {
   existsSync,
   mkdirSync,
@@ -9,12 +10,13 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, inject, it } from "vitest";
+import { expect, it } from "vitest";
 
 import { startKafkaInDocker } from "../../dev/broker/docker.ts";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
 import { startKafka } from "../../dev/broker/kafka.ts";
 import { freePort } from "../../dev/process/ports.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 
 it(
   "keeps its data and its log in a folder of any name, whatever the locale",
@@ -71,7 +73,7 @@ it("removes its container when it is killed", async () => {
       dataDir: join(folder, "kafka-docker"),
       logDir: folder,
       // The shared broker responds to the readiness probe.
-      port: Number(inject("kafkaBrokers").split(":")[1]),
+      port: Number(kafkaBrokers().split(":")[1]),
       controllerPort: 1,
     });
     const commands = (): string[] => readFileSync(commandLog, "utf8").trimEnd().split("\n");

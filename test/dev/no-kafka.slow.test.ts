@@ -1,11 +1,13 @@
+/** @module-tag kafka */
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { parseEnv } from "node:util";
-import { afterAll, expect, inject, onTestFinished, test } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 
 import { startCommand } from "../cli/command.ts";
 import { uniqueName } from "../event-log/harness.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
 import { deleteTopics } from "../support/topic.ts";
@@ -81,7 +83,7 @@ test("a folder keeps the log of --no-kafka, until --move-log", { timeout: 2 * ST
   await first.weir(...publish("before"));
   await first.stop();
 
-  const [brokers, events, deadLetters] = [inject("kafkaBrokers"), uniqueName("events"), uniqueName("dlq")];
+  const [brokers, events, deadLetters] = [kafkaBrokers(), uniqueName("events"), uniqueName("dlq")];
   onTestFinished(() => deleteTopics(brokers, [events, deadLetters]));
   const kafka = {
     ...own,

@@ -1,13 +1,15 @@
+/** @module-tag kafka */
 import { randomUUID } from "node:crypto";
 import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
-import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { isServing } from "../../dev/launcher/http-probe.ts";
 import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { createEmptyDatabase } from "../support/database.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { deleteTopics } from "../support/topic.ts";
 import { copyRepository, install, ROOT, shell, USER_ENV } from "./package.ts";
 
@@ -141,7 +143,7 @@ describe("the package, installed from a git URL without the bundled PostgreSQL a
     const topics = { WEIR_TOPIC_EVENTS: `${name}.events`, WEIR_TOPIC_DEAD_LETTERS: `${name}.dlq` };
     onTestFinished(async () => {
       await database[Symbol.asyncDispose]();
-      await deleteTopics(inject("kafkaBrokers"), Object.values(topics));
+      await deleteTopics(kafkaBrokers(), Object.values(topics));
     });
     const env = {
       PATH,
@@ -150,7 +152,7 @@ describe("the package, installed from a git URL without the bundled PostgreSQL a
       WEIR_TOPIC_DELIVERY_DEAD_LETTERS: "off",
       WEIR_TOPIC_DELIVERY_STATE: "off",
       WEIR_PERSIST_GROUP: name,
-      WEIR_KAFKA_BROKERS: inject("kafkaBrokers"),
+      WEIR_KAFKA_BROKERS: kafkaBrokers(),
       WEIR_DATABASE_URL: database.url,
       WEIR_JWT_ALGORITHM: "HS256",
       WEIR_JWT_ISSUER: "weir-dev",

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { execFile, execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -6,13 +7,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import pg from "pg";
-import { afterAll, beforeAll, describe, expect, inject, it, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { isAlive, type ProcessIdentity } from "../../dev/process/identity.ts";
 import { stopLeftovers } from "../../dev/process/journal.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { openBroker } from "../kafka/broker.ts";
 import { createEmptyDatabase } from "../support/database.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
 import { environment, type Launcher, startedProcesses, startLauncher } from "./launcher.ts";
 
@@ -161,7 +163,7 @@ describe("a local Weir", () => {
       const gone = join(folder, "gone");
       const other = startLauncher(gone, {
         WEIR_PORT: String(await freePort()),
-        WEIR_KAFKA_BROKERS: inject("kafkaBrokers"),
+        WEIR_KAFKA_BROKERS: kafkaBrokers(),
       });
       await vi.waitFor(() => expect(startedProcesses(gone).has("PostgreSQL")).toBe(true), {
         timeout: 60_000,
@@ -310,7 +312,7 @@ describe("a failed start", () => {
         WEIR_PORT: "0",
         WEIR_DATABASE_URL: `postgres://weir@127.0.0.1:${port}/weir`,
         WEIR_KAFKA_BROKER: "localhost:9092",
-        WEIR_KAFKA_BROKERS: inject("kafkaBrokers"),
+        WEIR_KAFKA_BROKERS: kafkaBrokers(),
       }).ended;
       expect(stdout).toContain(
         "WEIR_KAFKA_BROKER is not a setting and is ignored; did you mean WEIR_KAFKA_BROKERS?",
@@ -351,7 +353,7 @@ it("uses external Kafka and PostgreSQL if they are configured", { timeout: START
   const dataFolder = join(folder, "own");
   const launcher = startLauncher(dataFolder, {
     WEIR_PORT: "0",
-    WEIR_KAFKA_BROKERS: inject("kafkaBrokers"),
+    WEIR_KAFKA_BROKERS: kafkaBrokers(),
     WEIR_DATABASE_URL: database.url,
     WEIR_TOPIC_EVENTS: events,
     WEIR_TOPIC_DEAD_LETTERS: deadLetters,

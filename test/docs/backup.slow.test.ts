@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { execFile } from "node:child_process";
 import { randomBytes, randomUUID } from "node:crypto";
 import { copyFileSync, mkdtempDisposableSync } from "node:fs";
@@ -5,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { Code } from "@connectrpc/connect";
-import { expect, inject, test } from "vitest";
+import { expect, test } from "vitest";
 
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
@@ -16,13 +17,14 @@ import { queryOnce } from "../faults/query.ts";
 import { createClients, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { createEmptyDatabase } from "../support/database.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { deleteTopics } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { blocksOf, ROOT } from "./markdown.ts";
 
 const suite = randomUUID().slice(0, 8);
 const env = {
-  WEIR_KAFKA_BROKERS: inject("kafkaBrokers"),
+  WEIR_KAFKA_BROKERS: kafkaBrokers(),
   WEIR_TOPIC_EVENTS: `test.events.${suite}`,
   WEIR_TOPIC_EVENTS_PARTITIONS: "1",
   WEIR_TOPIC_DEAD_LETTERS: `test.dlq.${suite}`,

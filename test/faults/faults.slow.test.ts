@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test } from "vitest";
 import { PARTS } from "./platform.ts";
 import { torture } from "./torture.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { randomInt } from "node:crypto";
 import { expect, onTestFailed, test } from "vitest";
 

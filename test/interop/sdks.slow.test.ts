@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { inFormOf, KINDS, sampleEvents } from "./events.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { test } from "vitest";
 
 import { consume } from "../event-log/consuming.ts";

@@ -1,5 +1,5 @@
 import type { ProducerConfig, RecordMetadata } from "kafkajs";
-import { inject, vi } from "vitest";
+import { vi } from "vitest";
 
 import { type KafkaAdmin } from "#event-log/kafka/admin/kafka-admin.ts";
 import { type KafkaClient, type KafkaClientName, loadKafkaClient } from "#event-log/kafka/client.ts";
@@ -13,6 +13,7 @@ import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 
 import { type LogHarness, uniqueName } from "../event-log/harness.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 
 /** Both adapters implement the same contract, so its tests run once for each. */
 export const CLIENTS: readonly KafkaClientName[] = ["kafkajs", "platformatic"];
@@ -37,8 +38,8 @@ export function createRecordingLogger(): RecordingLogger {
 }
 
 /** Connection options for the test run's broker. */
-export function brokerConnection(brokers: string = inject("kafkaBrokers")): ConnectionOptions {
-  if (!brokers) throw new Error('This run has no Kafka. A test that needs it must have the tag "kafka".');
+export function brokerConnection(brokers: string = kafkaBrokers()): ConnectionOptions {
+  if (!brokers) throw new Error("This test needs Kafka, but its event log is in PostgreSQL.");
   return {
     brokers: brokers.split(","),
     clientId: "weir-test",

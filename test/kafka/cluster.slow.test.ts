@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
 import { type KafkaAdmin } from "#event-log/kafka/admin/kafka-admin.ts";

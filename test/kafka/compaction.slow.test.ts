@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { textRecord } from "../event-log/harness.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import {
   Base,
   Consumer,

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { afterAll } from "vitest";
 
 import { describeEventLog } from "../event-log/suite.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { expect, test, vi } from "vitest";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { MEMBERSHIP } from "#event-log/kafka/adapter.ts";

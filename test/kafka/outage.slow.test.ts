@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
 import { type KafkaProducerOptions } from "#event-log/kafka/producer/producer.ts";

@@ -1,12 +1,13 @@
 /** @module-tag kafka */
-import { afterAll, expect, inject, test } from "vitest";
+import { afterAll, expect, test } from "vitest";
 
 import { describeEventLog } from "../event-log/suite.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { brokerConnection, harnessOf, openBroker } from "./broker.ts";
 import { describeKafkaProtocol } from "./protocol.ts";
 import { describeKafkaTopics } from "./topics.ts";
 
-const hasBroker = Boolean(inject("kafkaBrokers"));
+const hasBroker = Boolean(kafkaBrokers());
 
 // The suites cannot be declared without a broker. This test then stands for them among the skipped ones.
 test("the run has a broker for the suites of this file", () => {

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, it } from "vitest";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import { claimEntries } from "#postgres/outbox/claims.ts";

@@ -1,3 +1,3 @@
-import { describeOnPostgresLog } from "./reuse.ts";
+import { describeAgain } from "../support/describe-again.ts";
 
-describeOnPostgresLog("server/consumers/consumers.slow.test.ts");
+describeAgain("server/consumers/consumers.slow.test.ts");

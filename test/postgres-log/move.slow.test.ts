@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { tmpdir } from "node:os";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { expect, inject, test } from "vitest";
+import { expect, test } from "vitest";
 
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type EventLog, type OutgoingRecord } from "#event-log/log.ts";
@@ -26,6 +26,7 @@ import { publish } from "../server/dead-letters/poison.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { openTail } from "../server/tail/tailing.ts";
 import { createTestDatabase } from "../support/database.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { silentLogger } from "../support/logger.ts";
 import { expire } from "../support/persist.ts";
 
@@ -74,7 +75,7 @@ test("an installation moves from PostgreSQL to Kafka, and stays whole", { timeou
     WEIR_TOPIC_EVENTS_PARTITIONS: "3",
     WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1",
   };
-  const brokers = inject("kafkaBrokers");
+  const brokers = kafkaBrokers();
   const onKafka = {
     ...onPostgres,
     WEIR_KAFKA_BROKERS: brokers,

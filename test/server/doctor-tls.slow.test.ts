@@ -1,9 +1,10 @@
+/** @module-tag kafka */
 import { once } from "node:events";
 import { chownSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { type AddressInfo } from "node:net";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, inject, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
@@ -13,6 +14,7 @@ import { prepare } from "../../workers/prepare.ts";
 import { startCommand } from "../cli/command.ts";
 import { openBroker } from "../kafka/broker.ts";
 import { createCertificate } from "../support/certificate.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
 
 const stack = new AsyncDisposableStack();
@@ -50,7 +52,7 @@ async function runDoctor(query: string, more: Readonly<Record<string, string>> =
     WEIR_OUTBOXES: `shop=${databaseUrl}?${query}`,
     WEIR_JWT_ALGORITHM: "RS256",
     WEIR_JWT_ISSUER: issuerUrl,
-    WEIR_KAFKA_BROKERS: inject("kafkaBrokers"),
+    WEIR_KAFKA_BROKERS: kafkaBrokers(),
     WEIR_KAFKA_SASL_MECHANISM: "oauthbearer",
     WEIR_KAFKA_OAUTH_TOKEN_URL: issuerUrl,
     WEIR_KAFKA_OAUTH_CLIENT_ID: "weir",

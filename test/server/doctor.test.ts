@@ -1,9 +1,10 @@
+/** @module-tag kafka */
 import { randomUUID } from "node:crypto";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pg from "pg";
-import { afterAll, beforeAll, expect, inject, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
@@ -13,6 +14,7 @@ import { startCommand } from "../cli/command.ts";
 import { openBroker } from "../kafka/broker.ts";
 import { createApplication } from "../outbox/application.ts";
 import { createEmptyDatabase } from "../support/database.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { type Issuer, startIssuer } from "../support/issuer.ts";
 import { startDurablePostgres } from "../support/local-services.ts";
 
@@ -36,7 +38,7 @@ function settings(databaseUrl: string) {
   const name = `test.doctor.${randomUUID()}`;
   return {
     ...issuer.env,
-    WEIR_KAFKA_BROKERS: inject("kafkaBrokers"),
+    WEIR_KAFKA_BROKERS: kafkaBrokers(),
     WEIR_DATABASE_URL: databaseUrl,
     WEIR_TOPIC_EVENTS: `${name}.events`,
     WEIR_TOPIC_DEAD_LETTERS: `${name}.dlq`,
@@ -44,57 +46,52 @@ function settings(databaseUrl: string) {
   };
 }
 
-test(
-  "passes a new installation, and changes nothing in Kafka, the database or an outbox",
-  { tags: "kafka" },
-  async () => {
-    await using broker = await openBroker();
-    await using database = await createEmptyDatabase(durable);
-    await using shop = await createApplication();
-    const token = await issuer.token({ scope: "events.write" });
-    const env = {
-      ...settings(database.url),
-      // Starting Weir would correct this topic's settings.
-      WEIR_TOPIC_EVENTS: await broker.topic(1, { "retention.ms": "3600000" }),
-      WEIR_TOPIC_EVENTS_PARTITIONS: "1",
-      WEIR_OUTBOXES: `shop=${shop.relayUrl}`,
-      WEIR_TOKEN: token,
-    };
-    await using stack = new AsyncDisposableStack();
-    const pool = stack.adopt(new pg.Pool({ connectionString: database.url }), (each) => each.end());
-    const snapshot = async () => ({
-      topics: await broker.admin.describeTopics([env.WEIR_TOPIC_EVENTS, env.WEIR_TOPIC_DEAD_LETTERS]),
-      log: await broker.admin.logRanges(env.WEIR_TOPIC_EVENTS),
-      offsets: await broker.admin.committedOffsets(env.WEIR_PERSIST_GROUP, env.WEIR_TOPIC_EVENTS),
-      catalog: (
-        await pool.query("select oid from pg_class union all select oid from pg_namespace order by 1")
-      ).rows,
-      relays: (await shop.owner.query("table weir.relays")).rows,
-    });
-    // A new broker has no group coordinator at first.
-    const before = await vi.waitFor(snapshot, { timeout: 30_000 });
+test("passes a new installation, and changes nothing in Kafka, the database or an outbox", async () => {
+  await using broker = await openBroker();
+  await using database = await createEmptyDatabase(durable);
+  await using shop = await createApplication();
+  const token = await issuer.token({ scope: "events.write" });
+  const env = {
+    ...settings(database.url),
+    // Starting Weir would correct this topic's settings.
+    WEIR_TOPIC_EVENTS: await broker.topic(1, { "retention.ms": "3600000" }),
+    WEIR_TOPIC_EVENTS_PARTITIONS: "1",
+    WEIR_OUTBOXES: `shop=${shop.relayUrl}`,
+    WEIR_TOKEN: token,
+  };
+  await using stack = new AsyncDisposableStack();
+  const pool = stack.adopt(new pg.Pool({ connectionString: database.url }), (each) => each.end());
+  const snapshot = async () => ({
+    topics: await broker.admin.describeTopics([env.WEIR_TOPIC_EVENTS, env.WEIR_TOPIC_DEAD_LETTERS]),
+    log: await broker.admin.logRanges(env.WEIR_TOPIC_EVENTS),
+    offsets: await broker.admin.committedOffsets(env.WEIR_PERSIST_GROUP, env.WEIR_TOPIC_EVENTS),
+    catalog: (await pool.query("select oid from pg_class union all select oid from pg_namespace order by 1"))
+      .rows,
+    relays: (await shop.owner.query("table weir.relays")).rows,
+  });
+  // A new broker has no group coordinator at first.
+  const before = await vi.waitFor(snapshot, { timeout: 30_000 });
 
-    const { code, stdout, stderr } = await runDoctor(env, "--json");
-    const { ok, findings } = JSON.parse(stdout) as { ok: boolean; findings: Finding[] };
-    expect(findings.filter(({ status }) => status === "problem")).toEqual([]);
-    expect({ ok, code, stderr }).toEqual({ ok: true, code: 0, stderr: "" });
-    expect(findings.filter(({ status }) => status === "ok").map(({ check }) => check)).toEqual(
-      expect.arrayContaining([
-        "Settings",
-        "PostgreSQL processes",
-        "PostgreSQL clock",
-        "Outbox shop",
-        "Kafka version",
-        "Issuer clock",
-        "Token keys",
-        "Sample token",
-      ]),
-    );
-    for (const secret of [...token.split("."), new URL(shop.relayUrl).href])
-      expect(stdout).not.toContain(secret);
-    expect(await snapshot()).toEqual(before);
-  },
-);
+  const { code, stdout, stderr } = await runDoctor(env, "--json");
+  const { ok, findings } = JSON.parse(stdout) as { ok: boolean; findings: Finding[] };
+  expect(findings.filter(({ status }) => status === "problem")).toEqual([]);
+  expect({ ok, code, stderr }).toEqual({ ok: true, code: 0, stderr: "" });
+  expect(findings.filter(({ status }) => status === "ok").map(({ check }) => check)).toEqual(
+    expect.arrayContaining([
+      "Settings",
+      "PostgreSQL processes",
+      "PostgreSQL clock",
+      "Outbox shop",
+      "Kafka version",
+      "Issuer clock",
+      "Token keys",
+      "Sample token",
+    ]),
+  );
+  for (const secret of [...token.split("."), new URL(shop.relayUrl).href])
+    expect(stdout).not.toContain(secret);
+  expect(await snapshot()).toEqual(before);
+});
 
 test("reports every problem with a remedy, and exits with 1", async () => {
   await using database = await createEmptyDatabase(durable);
@@ -165,7 +162,6 @@ test("points out a local Weir's settings file, and a token that starts with Bear
 
 test.each(["platformatic", "kafkajs"])(
   "loads %s before it opens a connection, whose timeout that could use up",
-  { tags: "kafka" },
   async (client) => {
     await using database = await createEmptyDatabase(durable);
     // Only the entry point of kafkajs counts, because it loads a few small files with each kind of request.

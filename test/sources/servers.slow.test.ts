@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { randomBytes } from "node:crypto";
 import { request as httpRequest } from "node:http";
 import { tmpdir } from "node:os";
@@ -84,35 +85,31 @@ test("the public server accepts a new source and a new secret at once, and saves
   expect(await rejectionsOf(operator, "code", 1)).toMatchObject([{ deliveryId: "late" }]);
 });
 
-test(
-  "without PostgreSQL, known sources receive, others get 503, and the counts are saved afterwards",
-  { tags: "kafka" },
-  async () => {
-    await using database = await createTestDatabase();
-    await using proxy = await createProxy(database.url);
-    await using weir = await startWeir({ eventLog: "kafka", databaseUrl: proxy.url, env: WITH_KEY });
-    const operator = await clientsOf(weir);
-    const source = await createSource(operator, "code");
+test("without PostgreSQL, known sources receive, others get 503, and the counts are saved afterwards", async () => {
+  await using database = await createTestDatabase();
+  await using proxy = await createProxy(database.url);
+  await using weir = await startWeir({ eventLog: "kafka", databaseUrl: proxy.url, env: WITH_KEY });
+  const operator = await clientsOf(weir);
+  const source = await createSource(operator, "code");
 
-    await proxy.cut();
-    const unknown = await post(at(weir, "other"), await fromGitHub("{}"));
-    expect(await httpRejectionOf(unknown)).toMatchObject({ status: 503, reason: "DATABASE_UNAVAILABLE" });
-    expect(await statusOf(source, await fromGitHub("{}"))).toBe(200);
-    expect(await statusOf(source, await fromGitHub("{}", { secret: "wrong", id: "first" }))).toBe(401);
-    await vi.waitFor(
-      () => expect(JSON.stringify(weir.log())).toContain("Saving what sources have received failed"),
-      PATIENT,
-    );
-    expect(await statusOf(source, await fromGitHub("{}", { secret: "wrong", id: "second" }))).toBe(401);
+  await proxy.cut();
+  const unknown = await post(at(weir, "other"), await fromGitHub("{}"));
+  expect(await httpRejectionOf(unknown)).toMatchObject({ status: 503, reason: "DATABASE_UNAVAILABLE" });
+  expect(await statusOf(source, await fromGitHub("{}"))).toBe(200);
+  expect(await statusOf(source, await fromGitHub("{}", { secret: "wrong", id: "first" }))).toBe(401);
+  await vi.waitFor(
+    () => expect(JSON.stringify(weir.log())).toContain("Saving what sources have received failed"),
+    PATIENT,
+  );
+  expect(await statusOf(source, await fromGitHub("{}", { secret: "wrong", id: "second" }))).toBe(401);
 
-    await proxy.restore();
-    expect(await rejectionsOf(operator, "code", 2)).toMatchObject([
-      { deliveryId: "second" },
-      { deliveryId: "first" },
-    ]);
-    expect((await operator.sources.getSource({ name: source.name })).source!.health!.acceptedCount).toBe(1n);
-  },
-);
+  await proxy.restore();
+  expect(await rejectionsOf(operator, "code", 2)).toMatchObject([
+    { deliveryId: "second" },
+    { deliveryId: "first" },
+  ]);
+  expect((await operator.sources.getSource({ name: source.name })).source!.health!.acceptedCount).toBe(1n);
+});
 
 test("if the event log hangs, the provider gets 503 long before the server's own deadline", async () => {
   await using database = await createTestDatabase();

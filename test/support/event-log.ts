@@ -1,16 +1,23 @@
+import { expect, inject } from "vitest";
+
 import { type EventLog, type ReceivedRecord } from "#event-log/log.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
 import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 
+import { hasKafkaTag } from "./kafka.ts";
 import { readTopic } from "./topic.ts";
 
-/** The event log of suites that do not choose one: WEIR_TEST_EVENT_LOG, or else Kafka. */
+/** The event log of tests that do not choose one: Kafka if their file has that tag or is repeated on it, and otherwise PostgreSQL. */
 export function defaultEventLog(): EventLogKind {
-  const kind = process.env["WEIR_TEST_EVENT_LOG"] || "kafka";
-  if (kind === "kafka" || kind === "postgres") return kind;
-  throw new Error(`WEIR_TEST_EVENT_LOG must be kafka or postgres, not ${kind}.`);
+  return inject("isRepeatOnKafka") || hasKafkaTag(expect.getState().testPath!) ? "kafka" : "postgres";
+}
+
+/** The run's brokers, as comma-separated `host:port`. Throws in a file without the tag, which would have none if it ran alone. */
+export function kafkaBrokers(): string {
+  if (defaultEventLog() === "kafka") return inject("kafkaBrokers");
+  throw new Error("This test needs Kafka. Begin its file with the comment /** @module-tag kafka */.");
 }
 
 /** Where an installation's event log is. Without brokers, it is in the database. */

@@ -11,7 +11,7 @@ export interface TestCluster extends Cluster {
   deleteIndices(): Promise<void>;
 }
 
-/** See {@link TestCluster}. Only the slow tier has OpenSearch. */
+/** See {@link TestCluster}. The path of the test file must contain "opensearch". */
 export async function createTestCluster(overrides: Partial<OpenSearchConfig> = {}): Promise<TestCluster> {
   const url = overrides.urls?.[0] ?? process.env["WEIR_TEST_OPENSEARCH_URL"];
   if (url === undefined) throw new Error("This test needs OpenSearch. Set WEIR_TEST_OPENSEARCH_URL.");

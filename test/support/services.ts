@@ -6,6 +6,7 @@ import { type TestProject } from "vitest/node";
 import { identify, isAlive, type ProcessIdentity } from "../../dev/process/identity.ts";
 import { bundleProcesses } from "./bundle.ts";
 import { createTestDatabase, type TestDatabase } from "./database.ts";
+import { hasKafkaTag, whyNoKafka } from "./kafka.ts";
 import {
   createServiceFolder,
   NOT_DURABLE,
@@ -13,12 +14,14 @@ import {
   startLocalOpenSearch,
   startLocalPostgres,
 } from "./local-services.ts";
-import { whyNoKafka } from "./no-kafka.ts";
+import { REPEAT_ON_KAFKA, tierOf } from "./tiers.ts";
 
 declare module "vitest" {
   interface ProvidedContext {
-    /** The run's Kafka brokers, as comma-separated `host:port`. A test that uses them needs the tag "kafka". */
+    /** Tests get these from `kafkaBrokers()`. */
     kafkaBrokers: string;
+    /** Whether this is the release tier's repeat of the integration tests. */
+    isRepeatOnKafka: boolean;
     /** The superuser URL of the `postgres` database on the run's PostgreSQL 18. */
     databaseUrl: string;
     /** The name of a migrated template database on that server. Nothing may connect to it. */
@@ -36,17 +39,29 @@ interface Service {
 }
 
 /**
- * Starts PostgreSQL and, if it can run, Kafka concurrently, once per run, and provides their addresses to the tests.
- * `WEIR_TEST_KAFKA_BROKERS` and `WEIR_TEST_DATABASE_URL` select existing servers, and `WEIR_TEST_SERVICES=containers`
+ * Starts the services that the selected files need, once per run, and provides their addresses: PostgreSQL unless all are unit
+ * tests, Kafka for a file with that tag, and OpenSearch for one with "opensearch" in its path. `WEIR_TEST_KAFKA_BROKERS`,
+ * `WEIR_TEST_DATABASE_URL` and `WEIR_TEST_OPENSEARCH_URL` select existing servers, and `WEIR_TEST_SERVICES=containers`
  * uses containers instead of local processes. Suites are isolated by unique topic and database names.
  *
- * If the path of a slow test contains "opensearch", it also starts a node and sets `WEIR_TEST_OPENSEARCH_URL`, unless that is set.
  * Meanwhile it bundles the programs that tests start, and sets `WEIR_TEST_BUNDLE` to their folder.
  */
-export default async function setup(project: TestProject): Promise<() => Promise<void>> {
+export default async function setup({
+  vitest,
+  config,
+  provide,
+}: TestProject): Promise<(() => Promise<void>) | undefined> {
+  const files = vitest.state
+    .getPaths()
+    .map((path) => relative(config.root, path))
+    .filter((file) => tierOf(file) !== "unit");
+  if (files.length === 0) return undefined;
+  const isRepeated = vitest.projects.some(({ name }) => name === REPEAT_ON_KAFKA);
+  const onKafka = files.filter(hasKafkaTag);
   const noKafka = whyNoKafka();
-  if (noKafka !== undefined && project.name === "slow")
-    throw new Error(`The slow tier needs Kafka. ${noKafka}`);
+  if (noKafka !== undefined && (isRepeated || onKafka.some((file) => tierOf(file) !== "integration")))
+    throw new Error(`These tests need Kafka. ${noKafka}`);
+  const hasKafka = noKafka === undefined && (isRepeated || onKafka.length > 0);
   // vitest does not handle SIGHUP, so the exit handlers would not run.
   const hangUp = (): void => process.exit(128 + constants.signals.SIGHUP);
   process.once("SIGHUP", hangUp);
@@ -59,10 +74,10 @@ export default async function setup(project: TestProject): Promise<() => Promise
 
   const useContainers = process.env["WEIR_TEST_SERVICES"] === "containers";
   const starting = [
-    noKafka === undefined ? startKafka(folder, useContainers) : Promise.resolve(undefined),
+    hasKafka ? startKafka(folder, useContainers) : Promise.resolve(undefined),
     provided("WEIR_TEST_DATABASE_URL") ??
       (useContainers ? (await import("./containers.ts")).startPostgresContainer() : localPostgres(folder)),
-    localOpenSearch(project, folder),
+    files.some((file) => file.includes("opensearch")) ? localOpenSearch(folder) : Promise.resolve(undefined),
     bundle(join(folder, "bundle")),
   ] as const;
   let migrated: TestDatabase | undefined;
@@ -79,10 +94,10 @@ export default async function setup(project: TestProject): Promise<() => Promise
   };
   try {
     const [kafka, database] = await Promise.all(starting);
-    if (kafka !== undefined) project.provide("kafkaBrokers", kafka.address);
+    if (kafka !== undefined) provide("kafkaBrokers", kafka.address);
     migrated = await createTestDatabase(database.address);
-    project.provide("databaseUrl", database.address);
-    project.provide("migratedDatabase", new URL(migrated.url).pathname.slice(1));
+    provide("databaseUrl", database.address);
+    provide("migratedDatabase", new URL(migrated.url).pathname.slice(1));
   } catch (error) {
     await stop();
     throw error;
@@ -112,13 +127,8 @@ async function bundle(folder: string): Promise<undefined> {
   process.env["WEIR_TEST_BUNDLE"] = folder;
 }
 
-async function localOpenSearch(
-  project: TestProject,
-  folder: string,
-): Promise<Pick<Service, "stop"> | undefined> {
-  const paths = project.vitest.state.getPaths().map((path) => relative(project.config.root, path));
-  const isNeeded = project.name === "slow" && paths.some((path) => /opensearch.*\.slow\./.test(path));
-  if (!isNeeded || process.env["WEIR_TEST_OPENSEARCH_URL"] !== undefined) return undefined;
+async function localOpenSearch(folder: string): Promise<Pick<Service, "stop"> | undefined> {
+  if (process.env["WEIR_TEST_OPENSEARCH_URL"] !== undefined) return undefined;
   const cluster = await startLocalOpenSearch(folder);
   process.env["WEIR_TEST_OPENSEARCH_URL"] = cluster.nodes[0]!.url;
   return cluster;

@@ -3,14 +3,13 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SignJWT } from "jose";
-import { inject } from "vitest";
 
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 import { type Child, untilReady } from "../../dev/process/child.ts";
 import { createTestDatabase } from "./database.ts";
-import { defaultEventLog } from "./event-log.ts";
+import { defaultEventLog, kafkaBrokers } from "./event-log.ts";
 import { longestToken } from "./issuer.ts";
 import { startProcess } from "./process.ts";
 import { RELAXED_LIMITS } from "./relaxed-limits.ts";
@@ -75,7 +74,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
   await using stack = new AsyncDisposableStack();
   const { eventLog = options.brokers === undefined ? defaultEventLog() : "kafka", until = "all" } = options;
   const hasKafka = eventLog === "kafka";
-  const brokers = hasKafka ? (options.brokers ?? inject("kafkaBrokers")) : "";
+  const brokers = hasKafka ? (options.brokers ?? kafkaBrokers()) : "";
   const isShared = hasKafka && options.brokers === undefined;
   const databaseUrl = options.databaseUrl ?? stack.use(await createTestDatabase()).url;
   const folder = mkdtempSync(join(tmpdir(), "weir-suite-"));

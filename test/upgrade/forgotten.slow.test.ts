@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { readFileSync } from "node:fs";
 import { Webhook } from "standardwebhooks";
 import { expect, it } from "vitest";

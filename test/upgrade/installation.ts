@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from "node:crypto";
-import { inject } from "vitest";
 
 import { createEmptyDatabase } from "../support/database.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { deleteTopics } from "../support/topic.ts";
 import { checkOutReleased, type Released, RELEASES } from "./released.ts";
 
@@ -24,7 +24,7 @@ export async function install(
   const suite = randomUUID().slice(0, 8);
   const env = {
     WEIR_DATABASE_URL: databaseUrl,
-    WEIR_KAFKA_BROKERS: inject("kafkaBrokers"),
+    WEIR_KAFKA_BROKERS: kafkaBrokers(),
     WEIR_TOPIC_EVENTS: `test.events.${suite}`,
     WEIR_TOPIC_EVENTS_PARTITIONS: "3",
     WEIR_TOPIC_DEAD_LETTERS: `test.dlq.${suite}`,

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 

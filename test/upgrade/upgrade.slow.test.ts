@@ -1,6 +1,7 @@
+/** @module-tag kafka */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, inject, it, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
 import { DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
@@ -9,6 +10,7 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { startCommand } from "../cli/command.ts";
 import { createClients } from "../server/clients.ts";
 import { POISON, publish } from "../server/dead-letters/poison.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
 import { silentLogger } from "../support/logger.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { install } from "./installation.ts";
@@ -78,7 +80,7 @@ async function writeAndUpgrade(version: keyof typeof RELEASES, stack: AsyncDispo
     ["index", "admin", "tail"].map((name) => import(join(released.root, `sdk/${name}.ts`))),
   );
   sdk = Object.assign({}, ...modules) as Sdk;
-  const brokers = inject("kafkaBrokers");
+  const brokers = kafkaBrokers();
 
   weir = stack.use(await startWeir({ root: released.root, databaseUrl, brokers, env }));
   const oldWorker = await weir.startWorker();

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { reportMember } from "#postgres/consumers/control.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { test } from "vitest";
 
 import { type OutgoingRecord } from "#event-log/log.ts";

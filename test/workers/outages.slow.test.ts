@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { createProxy } from "../postgres/fixture.ts";

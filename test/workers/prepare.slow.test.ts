@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { pendingMigrations } from "#postgres/schema/migrate.ts";

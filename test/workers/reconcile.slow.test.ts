@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import pg from "pg";
 import { expect, test } from "vitest";
 

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { beforeAll, expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";

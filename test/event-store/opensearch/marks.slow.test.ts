@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, onTestFinished, test } from "vitest";
 
 import { checkStore } from "#event-store/diagnose.ts";

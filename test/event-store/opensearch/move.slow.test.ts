@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, onTestFinished, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
 

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { beforeAll, describe, expect, test, vi } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { once } from "node:events";
 import { request as forward } from "node:http";
 import { createServer } from "node:https";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { outboxUninstallSql } from "#core/outbox/install-sql.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { type RecordHeader } from "#event-log/log.ts";

@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test, vi } from "vitest";
 
 import { type Redrive, RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";

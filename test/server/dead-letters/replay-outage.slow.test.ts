@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { expect, test, vi } from "vitest";
 
 import { ReplayOutcome } from "#gen/weir/admin/v1/dead_letter_pb.ts";

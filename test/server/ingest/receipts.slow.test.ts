@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Receipt, Stage } from "#gen/weir/v1/event_pb.ts";

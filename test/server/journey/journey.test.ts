@@ -1,3 +1,4 @@
+/** @module-tag kafka */
 import { Code } from "@connectrpc/connect";
 import { beforeAll, describe, expect, test } from "vitest";
 
@@ -372,7 +373,7 @@ describe("an event in flight", () => {
     });
   });
 
-  test("is no longer in flight once Kafka has deleted its record", { tags: "kafka" }, async () => {
+  test("is no longer in flight once Kafka has deleted its record", async () => {
     const name = "events/%2Fd:late";
     const position = await send({ source: "/d", id: "late", type: "com.example.unlucky" });
     await untilLines(name, 2);

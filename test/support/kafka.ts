@@ -1,6 +1,13 @@
+import { readFileSync } from "node:fs";
+
 import { missingForJars, thisMachine } from "../../dev/broker/choose-runtime.ts";
 import { javaAdvice } from "../../dev/broker/install-java.ts";
 import { cacheFolder } from "../../dev/broker/jars.ts";
+
+/** Whether a test file has the tag "kafka". It then gets the run's broker, and its event log is there by default. */
+export function hasKafkaTag(file: string): boolean {
+  return readFileSync(file, "utf8").startsWith("/** @module-tag kafka */");
+}
 
 /** Says why this run has no Kafka, and so skips the tests with the tag "kafka". Undefined if it has one. */
 export function whyNoKafka(): string | undefined {

@@ -1,0 +1,12 @@
+/** When a test file runs. CONTRIBUTING.md describes each tier. */
+export type Tier = "unit" | "integration" | "slow" | "release";
+
+/** The vitest project that runs the integration tests again with the event log in Kafka. */
+export const REPEAT_ON_KAFKA = "release-kafka";
+
+/** Returns the tier of a test file, given its path in the repository. */
+export function tierOf(file: string): Tier {
+  if (file.endsWith(".release.test.ts")) return "release";
+  if (file.endsWith(".slow.test.ts")) return "slow";
+  return file.startsWith("test/") && !file.endsWith(".unit.test.ts") ? "integration" : "unit";
+}
