@@ -1,8 +1,12 @@
 import { type Reporter, type TestModule } from "vitest/node";
 
+import { hasKafkaTag } from "./kafka.ts";
+
+const SLOWEST_FILES = 10;
+
 /**
- * Ends a run with one plain line that any tool can read: `N passed, N failed, N skipped`. Before it, a run without Kafka
- * lists what it skipped.
+ * Ends a run with one plain line that any tool can read: `N passed, N failed, N skipped`. Before it come the slowest
+ * files, and in a run without Kafka those that it skipped.
  */
 export default class Totals implements Reporter {
   readonly #noKafka: string | undefined;
@@ -19,18 +23,29 @@ export default class Totals implements Reporter {
       for (const test of module.children.allTests()) count[test.result().state]++;
     }
     const skipped = count.skipped + count.pending;
+    if (modules.length > 1) process.stdout.write(describeSlowest(modules));
     if (this.#noKafka !== undefined) process.stdout.write(describeSkipped(modules, this.#noKafka));
     process.stdout.write(`${count.passed} passed, ${count.failed} failed, ${skipped} skipped\n`);
   }
 }
 
+function describeSlowest(modules: readonly TestModule[]): string {
+  const lines = modules
+    .map((module) => {
+      // Loading counts, because some files start their servers at the top level.
+      const { collectDuration, duration } = module.diagnostic();
+      return { file: module.relativeModuleId, seconds: (collectDuration + duration) / 1_000 };
+    })
+    .toSorted((a, b) => b.seconds - a.seconds)
+    .slice(0, SLOWEST_FILES)
+    .map(({ file, seconds }) => `${seconds.toFixed(1).padStart(7)} s  ${file}\n`);
+  return `The slowest files:\n${lines.join("")}\n`;
+}
+
 function describeSkipped(modules: readonly TestModule[], reason: string): string {
-  const lines = modules.flatMap((module) => {
-    const tests = [...module.children.allTests()];
-    const skipped = tests.filter(({ tags }) => tags.includes("kafka")).length;
-    return skipped === 0 ? [] : [`  ${module.relativeModuleId}: ${skipped} of ${tests.length}\n`];
-  });
+  const lines = modules
+    .filter(({ moduleId }) => hasKafkaTag(moduleId))
+    .map(({ relativeModuleId }) => `  ${relativeModuleId}\n`);
   if (lines.length === 0) return "";
-  const heading = "The event log was in PostgreSQL, and the tests that need Kafka were skipped:";
-  return `${heading}\n${lines.toSorted().join("")}\nThere is no Kafka: ${reason}\n\n`;
+  return `These files were skipped:\n${lines.toSorted().join("")}\nThere is no Kafka: ${reason}\n\n`;
 }
