@@ -57,6 +57,27 @@ export async function runInProcess(
   }
 }
 
+let previousRun: Promise<unknown> = Promise.resolve();
+
+/**
+ * Like {@link runInProcess}, with these environment variables set. Its `stderr` omits {@link OUTAGE_NOTICE}. Calls take
+ * turns, because they share the environment and the outputs, so one must not wait for the result of another.
+ */
+export function runWithEnv(env: Readonly<Record<string, string>>, args: readonly string[]): Promise<Run> {
+  const running = previousRun.then(async () => {
+    const before = Object.keys(env).map((name) => [name, process.env[name]] as const);
+    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+    try {
+      const run = await runInProcess(args);
+      return { ...run, stderr: run.stderr.replaceAll(OUTAGE_NOTICE, "") };
+    } finally {
+      for (const [name, value] of before) vi.stubEnv(name, value);
+    }
+  });
+  previousRun = running.catch(() => {});
+  return running;
+}
+
 /**
  * Starts the command with its own working directory and environment. It is killed when the test ends.
  *

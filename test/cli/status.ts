@@ -1,12 +1,9 @@
-import { tmpdir } from "node:os";
-
 import { type Weir } from "../support/weir.ts";
-import { type Run, startCommand } from "./command.ts";
+import { type Run, runWithEnv } from "./command.ts";
 
-/** Runs a command against a Weir, with a token that has every scope. */
+/** Runs a command in this process against a Weir, with a token that has every scope. */
 export async function runCli(weir: Weir, ...args: readonly string[]): Promise<Run> {
-  const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
-  return startCommand(args, { cwd: tmpdir(), env }).ended;
+  return runWithEnv({ WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() }, args);
 }
 
 /** The exit code of `weir status`, and the detail of each problem by its part. */
