@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-import { checkOutReleased, RELEASES } from "../../test/upgrade/released.ts";
+import { checkOutReleased, LATEST_RELEASE, RELEASES } from "../../test/upgrade/released.ts";
 import { choose, positive } from "./options.ts";
 import { printRatio, type Target } from "./rounds.ts";
 
@@ -21,7 +21,7 @@ export interface Version {
 export const VERSION_OPTIONS: Readonly<
   Record<"against" | "versions" | "rounds", { type: "string"; default: string }>
 > = {
-  against: { type: "string", default: RELEASES["0.3.0"] },
+  against: { type: "string", default: RELEASES[LATEST_RELEASE] },
   versions: { type: "string", default: "current,released" },
   rounds: { type: "string", default: "3" },
 };

@@ -5,7 +5,18 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 /** The commit of each released version. */
-export const RELEASES = { "0.1.0": "967abb7", "0.2.0": "bf1724c", "0.3.0": "441c2d69" } as const;
+export const RELEASES = {
+  "0.1.0": "967abb7",
+  "0.2.0": "bf1724c",
+  "0.3.0": "441c2d69",
+  "0.4.0": "4cb549ec",
+} as const;
+/** A released version. */
+export type Release = keyof typeof RELEASES;
+/** All released versions, oldest first. */
+export const VERSIONS = Object.keys(RELEASES) as readonly Release[];
+/** The version that CI upgrades from, and that benchmarks compare with. */
+export const LATEST_RELEASE: Release = VERSIONS.at(-1)!;
 /** This checkout. */
 export const CURRENT: string = join(import.meta.dirname, "../..");
 
@@ -14,6 +25,11 @@ export interface Released extends Disposable {
   readonly root: string;
   /** Runs one of its programs to the end, and returns what it printed. */
   run(entry: string, args: readonly string[], env: Readonly<Record<string, string>>): Promise<string>;
+}
+
+/** Whether a version is `first` or a later one. */
+export function isAtLeast(version: Release, first: Release): boolean {
+  return VERSIONS.indexOf(version) >= VERSIONS.indexOf(first);
 }
 
 /** Extracts a commit from git history. It runs on this checkout's dependencies. */

@@ -20,7 +20,7 @@ import { expire, persistBatch } from "../../support/persist.ts";
 import { useOpenSearch } from "./fixture.ts";
 import { runStoreCommand } from "./store-command.ts";
 
-// test/upgrade/opensearch-move.slow.test.ts moves a running Weir. The tests here run in order.
+// test/upgrade/opensearch-move.release.test.ts moves a running Weir. The tests here run in order.
 
 const suite = useOpenSearch();
 const store = (args: string) => runStoreCommand(suite.url, suite.cluster, args);

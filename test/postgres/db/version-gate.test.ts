@@ -11,7 +11,7 @@ import { rejectionOf } from "../../server/clients.ts";
 import { createOwnedDatabase } from "../compatibility/owned-database.ts";
 import { openDatabase, useDatabase } from "../fixture.ts";
 
-// test/upgrade/rolling.slow.test.ts has the same with real processes of the previous release.
+// test/upgrade/rolling.ts has the same with real processes of earlier releases.
 
 const suite = useDatabase();
 const other = useDatabase();

@@ -1,0 +1,167 @@
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+
+import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { migrate } from "#event-store/setup.ts";
+import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
+
+import { type Child } from "../../dev/process/child.ts";
+import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
+import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
+import { queryOnce } from "../faults/query.ts";
+import { diagnose } from "../postgres/compatibility/diagnose.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { defaultEventLog } from "../support/event-log.ts";
+import { silentLogger } from "../support/logger.ts";
+import { install, type Installation } from "./installation.ts";
+import { isAtLeast, type Release } from "./released.ts";
+
+// From a release to this code and back, while events flow. The tests run in order.
+
+const SLOW = 180_000;
+const SLOWLY = { timeout: 120_000, interval: 200 };
+const WEBHOOKS_OF_EACH = 8;
+const NONE = { repeated: 0, overlaps: [] };
+const NO_OLDER = /^No older server or worker is connected\.$/;
+
+/** Declares the tests of a rolling upgrade from each version, on the calling file's event log. */
+export function describeRollingUpgrades(versions: readonly Release[]): void {
+  describe.each(versions)("a rolling upgrade from %s", (version) => {
+    declareTests(version);
+  });
+}
+
+/** Whether this code has a gated feature that the release lacks. */
+async function lacksFeature(version: Release, root: string): Promise<boolean> {
+  if (!isAtLeast(version, "0.4.0")) return true;
+  const gate = (await import(join(root, "postgres/db/version-gate.ts"))) as { SHOW_FEATURE_LEVEL: string };
+  const levelOf = (statement: string): number => Number(/'weir\.feature_level', '(\d+)'/.exec(statement)![1]);
+  return levelOf(gate.SHOW_FEATURE_LEVEL) < levelOf(SHOW_FEATURE_LEVEL);
+}
+
+function declareTests(version: Release): void {
+  const stack = new AsyncDisposableStack();
+  let installation: Installation;
+  let receiver: Receiver;
+  let [previous, current]: DeliveryFixture[] = [];
+  let [previousWorker, currentWorker]: Child[] = [];
+  const hooks: TestSubscription[] = [];
+  const overlaps: string[] = [];
+  let sent = 0;
+  let migrations: readonly string[];
+
+  async function start(root?: string): Promise<[DeliveryFixture, Child]> {
+    const { databaseUrl, env } = installation;
+    const options = { databaseUrl, env, workers: false, ...(root !== undefined && { root }) };
+    const fixture = stack.use(await startDeliveryFixture(options));
+    return [fixture, await fixture.weir.startWorker()];
+  }
+
+  /** 0.3.0 stores a webhook of this format differently. */
+  async function createWebhooks(fixture: DeliveryFixture): Promise<void> {
+    for (let count = 0; count < WEBHOOKS_OF_EACH; count++) {
+      const url = `${receiver.url}?${hooks.length}`;
+      hooks.push(await fixture.webhook({ url, format: WebhookFormat.JSON, maxInFlight: 1 }));
+    }
+  }
+
+  /** Keeps every webhook supplied until exactly these workers store and send, and then waits for every request. */
+  async function sendUntilShared({ clients }: DeliveryFixture, workers: readonly Child[]): Promise<void> {
+    const pids = workers.map(({ pid }) => pid).toSorted((a, b) => a - b);
+    const pidsIn = (rows: string): string =>
+      `array(select distinct split_part(owner, '/', 2)::int from ${rows} order by 1)`;
+    const look = async (): Promise<unknown> => {
+      const events = [...hooks, ...hooks].map(({ source }, at) =>
+        toMessage(sketch({ source, subject: `${at}` })),
+      );
+      await clients.ingest.batchCreateEvents({ events });
+      sent += events.length;
+      const text = `select ${pidsIn("consumer.checkpoint where updated_at > now() - interval '1 s'")} as storing,
+      ${pidsIn("delivery.queue where owner is not null")} as sending`;
+      return (await queryOnce(installation.databaseUrl, text))[0];
+    };
+    await expect.poll(look, SLOWLY).toEqual({ storing: pids, sending: pids });
+    const ids = () => new Set(receiver.requests.map(({ headers }) => headers["webhook-id"]));
+    await expect.poll(() => ids().size, SLOWLY).toBe(sent);
+  }
+
+  /** The requests that repeated an event, or that reached a webhook while it had another. */
+  const faults = () => ({ repeated: receiver.requests.length - sent, overlaps });
+
+  /** What the version gate finds, as `weir doctor` reports it. */
+  const olderProcesses = async (): Promise<string | undefined> =>
+    (await diagnose(installation.databaseUrl, { WEIR_KAFKA_BROKERS: installation.brokers }))[
+      "PostgreSQL processes"
+    ]?.message;
+
+  beforeAll(async () => {
+    installation = stack.use(await install(version));
+    const open = new Set<string>();
+    receiver = stack.use(
+      await startReceiver(async ({ path }) => {
+        if (open.has(path)) overlaps.push(path);
+        open.add(path);
+        await sleep(20);
+        open.delete(path);
+        return 200;
+      }),
+    );
+    [previous, previousWorker] = await start(installation.released.root);
+    await createWebhooks(previous);
+  }, SLOW);
+  afterAll(() => stack.disposeAsync(), SLOW);
+
+  test("the release goes on through the migration", { timeout: SLOW }, async () => {
+    const migrating = migrate({ url: installation.databaseUrl, logger: silentLogger });
+    [migrations] = await Promise.all([migrating, sendUntilShared(previous!, [previousWorker!])]);
+    await sendUntilShared(previous!, [previousWorker!]);
+    expect(faults()).toEqual(NONE);
+    const choice = await queryOnce(installation.databaseUrl, "select kind, is_used from admin.event_log");
+    expect(choice).toEqual([{ kind: defaultEventLog(), is_used: true }]);
+  });
+
+  test(
+    "both versions share storing and delivering, and send each event once",
+    { timeout: SLOW },
+    async () => {
+      [current, currentWorker] = await start();
+      await createWebhooks(current);
+      await sendUntilShared(current, [previousWorker!, currentWorker]);
+      expect(faults()).toEqual(NONE);
+    },
+  );
+
+  test(
+    "the version gate names each process of the release until it has stopped, if it lacks a feature",
+    { timeout: SLOW },
+    async () => {
+      const [both, server] = (await lacksFeature(version, installation.released.root))
+        ? [/running: a server at 127.0.0.1 .*, a worker at 127.0.0.1 /, /running: a server at [^,]*$/]
+        : [NO_OLDER, NO_OLDER];
+      expect(await olderProcesses()).toMatch(both);
+      await Promise.all([previousWorker!.stop(), sendUntilShared(current!, [currentWorker!])]);
+      await expect.poll(olderProcesses).toMatch(server);
+      await previous!.weir.server.stop();
+      await expect.poll(olderProcesses).toMatch(NO_OLDER);
+    },
+  );
+
+  test(
+    "the release starts again on the new schema, and takes everything back",
+    { timeout: SLOW },
+    async () => {
+      [previous, previousWorker] = await start(installation.released.root);
+      const stopping = Promise.all([currentWorker!.stop(), current!.weir.server.stop()]);
+      await Promise.all([stopping, sendUntilShared(previous, [previousWorker])]);
+      expect(faults()).toEqual(NONE);
+    },
+  );
+
+  test("the release's `weir migrate` fails only if the schema is newer", { timeout: SLOW }, async () => {
+    const outcome = await installation.released
+      .run("workers/setup.ts", [], installation.env)
+      .then(() => "succeeded", String);
+    expect(outcome).toMatch(migrations.length > 0 ? "The database is ahead of this code" : /^succeeded$/);
+  });
+}
