@@ -20,7 +20,8 @@ import { createEmptyDatabase } from "../support/database.ts";
 import { kafkaBrokers } from "../support/event-log.ts";
 import { deleteTopics } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { blocksOf, ROOT } from "./markdown.ts";
+import { bundledWeir } from "./bundled-weir.ts";
+import { blocksOf } from "./markdown.ts";
 
 const suite = randomUUID().slice(0, 8);
 const env = {
@@ -52,7 +53,7 @@ async function setUp(stack: AsyncDisposableStack) {
 
   async function sh(weir: Weir, script: string, databaseUrl = weir.databaseUrl): Promise<string> {
     const own = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token(), WEIR_DATABASE_URL: databaseUrl };
-    const prelude = `set -e; weir() { '${process.execPath}' '${ROOT}/cli/weir.mjs' "$@"; }`;
+    const prelude = `set -e; weir() { ${bundledWeir()}; }`;
     const options = { cwd, env: { PATH: process.env["PATH"], ...env, ...own } };
     return (await promisify(execFile)("bash", ["-c", `${prelude}\n${script}`], options)).stdout;
   }

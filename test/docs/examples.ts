@@ -4,7 +4,7 @@ import { type Block } from "./markdown.ts";
 export interface Example {
   /** Text that only this block of the page contains. Without it, the entry covers all of the page's blocks. */
   readonly has?: string;
-  /** guides.slow.test.ts runs the block, and its output must match. */
+  /** guides.ts runs the block, and its output must match. */
   readonly prints?: RegExp;
   /** Shell commands that prepare what the block assumes. */
   readonly before?: string;
@@ -118,7 +118,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       has: "create queue",
       before: "export QUEUE_SECRET=example",
       replace: {
-        "https://sqs.eu-west-1.amazonaws.com": "http://127.0.0.1:1",
+        "https://sqs.eu-west-1.amazonaws.com": "$RECEIVER",
         "--sqs-secret-env": "--sqs-region eu-west-1 --dry-run --sqs-secret-env",
       },
       prints: /SQS queue +http\S+orders/,
@@ -136,7 +136,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy("test/cli/webhooks.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
     {
       has: "create chat",
-      replace: { "https://hooks.slack.com": "http://127.0.0.1:1" },
+      replace: { "https://hooks.slack.com": "$RECEIVER" },
       after: "weir subscriptions delete chat --yes",
       prints: /Format +template/,
     },
@@ -291,7 +291,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/upgrading.md": [{ has: "weir migrate", before: SETTINGS, prints: /^ok +Settings/m }],
   "docs/local.md": [
-    ...notRun("test/dev/package.slow.test.ts runs weir start.", "weir start "),
+    ...notRun("test/dev/package.release.test.ts runs weir start.", "weir start "),
     {
       has: "weir workers",
       // Each command would have its own terminal.
@@ -301,7 +301,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
   ],
   "docs/running.md": [
-    ...notRun("It installs globally. test/dev/package.slow.test.ts installs into a folder.", "npm pack"),
+    ...notRun("It installs globally. test/dev/package.release.test.ts installs into a folder.", "npm pack"),
     ...notRun("It only sets variables.", "WEIR_SECRET_KEYS"),
     { has: "weir server", before: `${SETTINGS}; export WEIR_PORT=0`, isEndless: true, prints: /Listening/ },
     { has: "keys create first", before: SETTINGS, prints: /^weir_ak_\w+$/m },
@@ -312,7 +312,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { notRun: "It needs a cluster. test/event-store/opensearch/move.slow.test.ts runs the same commands." },
   ],
   "docs/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
-  "docs/operations.md": [{ runBy: "test/deploy/runbook.slow.test.ts" }],
+  "docs/operations.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
   "sdk/README.md": [
     ...notRun("It needs a registry. test/sdk/installed.ts packs and installs without one.", "npm pack"),
     ...runBy(
@@ -368,13 +368,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/telemetry.md": notRun("It only sets variables.", "OTEL_METRICS_EXPORTER"),
   "docs/clients.md": notRun(
-    "test/interop/generated-clients.slow.test.ts generates both clients, and runs a program with each.",
+    "test/interop/generated-clients.release.test.ts generates both clients, and runs a program with each.",
     "client -- python",
     "client -- go",
   ),
   "sdk/python/README.md": [{ runBy: "test/sdk/python.slow.test.ts" }],
   "examples/shop/README.md": notRun(
-    "test/examples/shop.slow.test.ts runs the same script and request on other ports.",
+    "test/examples/shop.release.test.ts runs the same script and request on other ports.",
     "npm run shop",
     "8090/orders",
   ),

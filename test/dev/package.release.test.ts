@@ -1,27 +1,15 @@
-/** @module-tag kafka */
-import { randomUUID } from "node:crypto";
 import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, dirname, join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { isServing } from "../../dev/launcher/http-probe.ts";
-import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
+import { untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
-import { createEmptyDatabase } from "../support/database.ts";
-import { kafkaBrokers } from "../support/event-log.ts";
-import { deleteTopics } from "../support/topic.ts";
-import { copyRepository, install, ROOT, shell, USER_ENV } from "./package.ts";
-
-// Installs the package as a user would. Dependencies come from npm's cache or the registry.
-
-const WEIR = "node_modules/.bin/weir";
-const INSTALL_MS = 1_200_000;
-const START_MS = 120_000;
+import { expectEventually, INSTALL_MS, start, START_MS, WEIR } from "./installed.ts";
+import { copyRepository, install, ROOT, shell } from "./package.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
-const repository = join(folder, "repository");
-const [fromTarball, fromGit] = [join(folder, "tarball"), join(folder, "git")];
+const [repository, project] = [join(folder, "repository"), join(folder, "tarball")];
 
 beforeAll(async () => {
   // Otherwise, when the tests run as root, PostgreSQL's files go to a fallback folder.
@@ -29,34 +17,12 @@ beforeAll(async () => {
   await copyRepository(repository);
   symlinkSync(join(ROOT, "node_modules"), join(repository, "node_modules"));
   const tarball = await shell(repository, "npm pack --silent");
-  // One at a time, because each keeps a core busy, and other test files run meanwhile.
-  await install(fromTarball, `--ignore-scripts ../repository/${tarball}`);
-  await install(fromGit, `--omit=optional git+file://${repository}`);
+  await install(project, `--ignore-scripts ../repository/${tarball}`);
 }, INSTALL_MS);
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }), INSTALL_MS);
 
-async function start(cwd: string, command: string, env: NodeJS.ProcessEnv): Promise<Child> {
-  const child = await startChild({
-    name: `weir ${command}`,
-    command: join(cwd, WEIR),
-    args: command.split(" "),
-    cwd,
-    env: { ...USER_ENV, ...env },
-    logFile: join(cwd, `${command}.log`),
-  });
-  onTestFinished(() => child.stop(), START_MS);
-  return child;
-}
-
-async function expectEventually(cwd: string, line: string, text: string, env = {}): Promise<void> {
-  const check = async (): Promise<void> => expect(await shell(cwd, line, env)).toContain(text);
-  await vi.waitFor(check, { timeout: 60_000, interval: 500 });
-}
-
 describe("the package, installed from a tarball without install scripts", () => {
-  const project = fromTarball;
-
   it(
     "runs all of Weir in the current folder, and its panel's commands work",
     { timeout: START_MS * 2 },
@@ -129,58 +95,6 @@ describe("the package, installed from a tarball without install scripts", () => 
       "utf8",
     );
     expect(licences.match(/^SIL OPEN FONT LICENSE Version/gm)).toHaveLength(2);
-  });
-});
-
-describe("the package, installed from a git URL without the bundled PostgreSQL and Node.js", () => {
-  const project = fromGit;
-  // As in a container, the system's Node.js must be new enough.
-  const PATH = `${dirname(process.execPath)}${delimiter}${USER_ENV["PATH"]}`;
-
-  it("runs each process on existing services, and stops on SIGTERM", { timeout: START_MS * 2 }, async () => {
-    const database = await createEmptyDatabase();
-    const [name, port] = [`test.package.${randomUUID()}`, String(await freePort())];
-    const topics = { WEIR_TOPIC_EVENTS: `${name}.events`, WEIR_TOPIC_DEAD_LETTERS: `${name}.dlq` };
-    onTestFinished(async () => {
-      await database[Symbol.asyncDispose]();
-      await deleteTopics(kafkaBrokers(), Object.values(topics));
-    });
-    const env = {
-      PATH,
-      ...topics,
-      WEIR_TOPIC_DELIVERY_RESULTS: "off",
-      WEIR_TOPIC_DELIVERY_DEAD_LETTERS: "off",
-      WEIR_TOPIC_DELIVERY_STATE: "off",
-      WEIR_PERSIST_GROUP: name,
-      WEIR_KAFKA_BROKERS: kafkaBrokers(),
-      WEIR_DATABASE_URL: database.url,
-      WEIR_JWT_ALGORITHM: "HS256",
-      WEIR_JWT_ISSUER: "weir-dev",
-      WEIR_JWT_SECRET: randomUUID(),
-      WEIR_PORT: port,
-      WEIR_STOP_DELAY: "0s",
-    };
-    await shell(project, `${WEIR} migrate`, env);
-    const [server, workers] = [await start(project, "server", env), await start(project, "workers", env)];
-    const client = {
-      PATH,
-      WEIR_URL: `http://127.0.0.1:${port}`,
-      WEIR_TOKEN: await shell(project, `${WEIR} token`, env),
-    };
-    await untilReady(server, () => isServing(`${client.WEIR_URL}/readyz`), { timeoutMs: START_MS });
-
-    await shell(project, `${WEIR} publish --source /package --type com.example.installed`, client);
-    await expectEventually(project, `${WEIR} search`, "com.example.installed", client);
-
-    await Promise.all([server.stop(), workers.stop()]);
-    expect([server.exit()?.code, workers.exit()?.code]).toEqual([0, 0]);
-  });
-
-  it("passes on a process's exit code, and names commands as they are installed", async () => {
-    await expect(shell(project, `${WEIR} server`, { PATH })).rejects.toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining("`weir config` lists all settings") as string,
-    });
   });
 });
 

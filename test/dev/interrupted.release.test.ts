@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
@@ -6,7 +5,6 @@ import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { kafkaBrokers } from "../support/event-log.ts";
 import { environment } from "./launcher.ts";
 
 const root = join(import.meta.dirname, "../..");
@@ -27,7 +25,6 @@ async function interrupt(args: readonly string[], signal: NodeJS.Signals): Promi
   const env = {
     ...environment(),
     TMPDIR: folder,
-    WEIR_TEST_KAFKA_BROKERS: kafkaBrokers(),
     WEIR_TEST_DATABASE_URL: inject("databaseUrl"),
   };
   const child = spawn(process.execPath, args, { cwd: root, env, stdio: "ignore" });
@@ -40,7 +37,15 @@ async function interrupt(args: readonly string[], signal: NodeJS.Signals): Promi
 describe.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s", { timeout: 180_000 }, (signal) => {
   it.each([
     ["the checks", ["dev/check.ts", "generated"]],
-    ["a test run", ["node_modules/vitest/vitest.mjs", "run", "test/postgres/schema/schema.test.ts"]],
+    [
+      "a test run",
+      [
+        "node_modules/vitest/vitest.mjs",
+        "run",
+        "--project=integration",
+        "test/postgres/schema/schema.test.ts",
+      ],
+    ],
   ])("leaves no temporary files after %s", async (_, args) => {
     expect(await interrupt(args, signal)).toBe(128 + constants.signals[signal]);
     expect(readdirSync(folder)).toEqual([]);

@@ -11,11 +11,10 @@ const ASKS = /^weir (consumers restart|outbox requeue) (?!.*--plan)/;
 test("the runbook's commands and SQL run as written, in order", async () => {
   await using demo = await startDemo();
   const { weir } = demo;
-  const group = weir.topic.replace("events", "persist");
 
   const ran = { sh: 0, sql: 0 };
   for (const [, language, text] of BLOCKS) {
-    const own = text!.replaceAll("weir.persist.v1", group).replaceAll("weir.events.v1", weir.topic);
+    const own = text!.replaceAll("weir.persist.v1", weir.group).replaceAll("weir.events.v1", weir.topic);
     if (language === "sql") {
       await sql(weir, own);
       ran.sql += 1;

@@ -1,0 +1,76 @@
+/** @module-tag kafka */
+import { randomUUID } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, dirname, join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { isServing } from "../../dev/launcher/http-probe.ts";
+import { untilReady } from "../../dev/process/child.ts";
+import { freePort } from "../../dev/process/ports.ts";
+import { createEmptyDatabase } from "../support/database.ts";
+import { kafkaBrokers } from "../support/event-log.ts";
+import { deleteTopics } from "../support/topic.ts";
+import { expectEventually, INSTALL_MS, start, START_MS, WEIR } from "./installed.ts";
+import { copyRepository, install, shell, USER_ENV } from "./package.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
+const [repository, project] = [join(folder, "repository"), join(folder, "git")];
+
+beforeAll(async () => {
+  await copyRepository(repository);
+  await install(project, `--omit=optional git+file://${repository}`);
+}, INSTALL_MS);
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }), INSTALL_MS);
+
+describe("the package, installed from a git URL without the bundled PostgreSQL and Node.js", () => {
+  // As in a container, the system's Node.js must be new enough.
+  const PATH = `${dirname(process.execPath)}${delimiter}${USER_ENV["PATH"]}`;
+
+  it("runs each process on existing services, and stops on SIGTERM", { timeout: START_MS * 2 }, async () => {
+    const database = await createEmptyDatabase();
+    const [name, port] = [`test.package.${randomUUID()}`, String(await freePort())];
+    const topics = { WEIR_TOPIC_EVENTS: `${name}.events`, WEIR_TOPIC_DEAD_LETTERS: `${name}.dlq` };
+    onTestFinished(async () => {
+      await database[Symbol.asyncDispose]();
+      await deleteTopics(kafkaBrokers(), Object.values(topics));
+    });
+    const env = {
+      PATH,
+      ...topics,
+      WEIR_TOPIC_DELIVERY_RESULTS: "off",
+      WEIR_TOPIC_DELIVERY_DEAD_LETTERS: "off",
+      WEIR_TOPIC_DELIVERY_STATE: "off",
+      WEIR_PERSIST_GROUP: name,
+      WEIR_KAFKA_BROKERS: kafkaBrokers(),
+      WEIR_DATABASE_URL: database.url,
+      WEIR_JWT_ALGORITHM: "HS256",
+      WEIR_JWT_ISSUER: "weir-dev",
+      WEIR_JWT_SECRET: randomUUID(),
+      WEIR_PORT: port,
+      WEIR_STOP_DELAY: "0s",
+    };
+    await shell(project, `${WEIR} migrate`, env);
+    const [server, workers] = [await start(project, "server", env), await start(project, "workers", env)];
+    const client = {
+      PATH,
+      WEIR_URL: `http://127.0.0.1:${port}`,
+      WEIR_TOKEN: await shell(project, `${WEIR} token`, env),
+    };
+    await untilReady(server, () => isServing(`${client.WEIR_URL}/readyz`), { timeoutMs: START_MS });
+
+    await shell(project, `${WEIR} publish --source /package --type com.example.installed`, client);
+    await expectEventually(project, `${WEIR} search`, "com.example.installed", client);
+
+    await Promise.all([server.stop(), workers.stop()]);
+    expect([server.exit()?.code, workers.exit()?.code]).toEqual([0, 0]);
+  });
+
+  it("passes on a process's exit code, and names commands as they are installed", async () => {
+    await expect(shell(project, `${WEIR} server`, { PATH })).rejects.toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("`weir config` lists all settings") as string,
+    });
+  });
+});

@@ -1,0 +1,5 @@
+/** @module-tag kafka */
+import { EXAMPLES } from "./examples.ts";
+import { describeGuides } from "./guides.ts";
+
+describeGuides(Object.keys(EXAMPLES));
