@@ -23,19 +23,26 @@ export default class Totals implements Reporter {
       for (const test of module.children.allTests()) count[test.result().state]++;
     }
     const skipped = count.skipped + count.pending;
-    if (modules.length > 1) process.stdout.write(describeSlowest(modules));
+    if (modules.length > 1) process.stdout.write(describeSlowest(modules.map(timeOf)));
     if (this.#noKafka !== undefined) process.stdout.write(describeSkipped(modules, this.#noKafka));
     process.stdout.write(`${count.passed} passed, ${count.failed} failed, ${skipped} skipped\n`);
   }
 }
 
-function describeSlowest(modules: readonly TestModule[]): string {
-  const lines = modules
-    .map((module) => {
-      // Loading counts, because some files start their servers at the top level.
-      const { collectDuration, duration } = module.diagnostic();
-      return { file: module.relativeModuleId, seconds: (collectDuration + duration) / 1_000 };
-    })
+interface FileTime {
+  readonly file: string;
+  readonly seconds: number;
+}
+
+function timeOf(module: TestModule): FileTime {
+  // Loading counts, because some files start their servers at the top level.
+  const { collectDuration, duration } = module.diagnostic();
+  return { file: module.relativeModuleId, seconds: (collectDuration + duration) / 1_000 };
+}
+
+/** Lists the files that took longest. */
+export function describeSlowest(times: readonly FileTime[]): string {
+  const lines = times
     .toSorted((a, b) => b.seconds - a.seconds)
     .slice(0, SLOWEST_FILES)
     .map(({ file, seconds }) => `${seconds.toFixed(1).padStart(7)} s  ${file}\n`);
