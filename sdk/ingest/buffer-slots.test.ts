@@ -61,11 +61,12 @@ describe("the buffer", () => {
     }
   });
 
-  test("stays within its limits however many producers await ready()", async () => {
-    for (const [limits, maximum] of [
-      [{ bufferEvents: 10 }, { events: 10, bytes: 1_000 }],
-      [{ bufferBytes: 400 }, { events: 400, bytes: 400 + 50 }],
-    ] as const) {
+  test.concurrent.for([
+    [{ bufferEvents: 10 }, { events: 10, bytes: 1_000 }],
+    [{ bufferBytes: 400 }, { events: 400, bytes: 400 + 50 }],
+  ] as const)(
+    "stays within %j however many producers await ready()",
+    async ([limits, maximum], { expect }) => {
       const { publisher, respond, log } = stalled(limits);
       let peak = { events: 0, bytes: 0 };
       const produce = async (id: number): Promise<unknown> => {
@@ -84,8 +85,8 @@ describe("the buffer", () => {
       expect(peak.bytes).toBeLessThan(maximum.bytes);
       // First come, first served.
       expect(log).toEqual(numbers(3_000).map(String));
-    }
-  });
+    },
+  );
 
   test("reserves a slot for a slow producer for exactly one second", async () => {
     vi.useFakeTimers();

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it } from "vitest";
 import { type Logger, type LogFields } from "#runtime/log.ts";
 import { type Probe } from "#runtime/service.ts";
 import { createReadiness, isServing, type Readiness } from "./readiness.ts";
@@ -6,11 +6,8 @@ import { createReadiness, isServing, type Readiness } from "./readiness.ts";
 const INGEST = "weir.v1.IngestService";
 const SEARCH = "weir.v1.SearchService";
 
-let stack = new AsyncDisposableStack();
-afterEach(async () => {
-  await stack.disposeAsync();
-  stack = new AsyncDisposableStack();
-});
+const stack = new AsyncDisposableStack();
+afterAll(() => stack.disposeAsync());
 
 interface Setup {
   readonly readiness: Readiness;
@@ -89,12 +86,14 @@ describe("readiness", () => {
     expect(isServing(readiness.report)).toBe(false);
   });
 
-  it("times out a probe that hangs", async () => {
+  it.concurrent("times out a probe that hangs", async ({ expect }) => {
     const { readiness } = await watch(healthy, () => new Promise(() => undefined));
     expect(readiness.of(SEARCH)?.reasons).toEqual(["postgresql: did not respond within 3 s"]);
   });
 
-  it("notices an outage and a recovery, notifies waiters, and logs each change once", async () => {
+  it.concurrent("notices an outage and a recovery, notifies waiters, and logs each change once", async ({
+    expect,
+  }) => {
     let reason: string | undefined;
     const { readiness, lines } = await watch(() => reason, healthy);
     const idle = new AbortController();
