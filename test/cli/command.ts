@@ -1,4 +1,6 @@
 import { spawn } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 
@@ -76,6 +78,17 @@ export function runWithEnv(env: Readonly<Record<string, string>>, args: readonly
   });
   previousRun = running.catch(() => {});
   return running;
+}
+
+/** Makes a new folder the working directory of this process until the test ends, and returns its path. */
+export function enterNewFolder(): string {
+  const [before, folder] = [process.cwd(), mkdtempSync(join(tmpdir(), "weir-cli-"))];
+  process.chdir(folder);
+  onTestFinished(() => {
+    process.chdir(before);
+    rmSync(folder, { recursive: true });
+  });
+  return folder;
 }
 
 /**

@@ -4,16 +4,16 @@ import { stripVTControlCharacters } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 
 import { startWeir } from "../support/weir.ts";
-import { startCommand } from "./command.ts";
+import { runWithEnv, startCommand } from "./command.ts";
 
 /** Allows for process start-up on a busy machine. */
 const STARTUP = { timeout: 60_000 };
 
 test("--watch keeps a terminal up to date across a server restart, until Ctrl-C", async () => {
   await using weir = await startWeir();
-  const group = weir.topic.replace("events", "persist");
+  const { group } = weir;
   const options = { cwd: tmpdir(), env: { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() } };
-  const run = (...args: readonly string[]) => startCommand(["consumers", ...args], options).ended;
+  const run = (...args: readonly string[]) => runWithEnv(options.env, ["consumers", ...args]);
   await run("stop", group, "--wait", "0");
   const watching = startCommand(["consumers", "--watch"], { ...options, isOnTerminal: true });
   onTestFinished(() => watching.type("\u0003"));

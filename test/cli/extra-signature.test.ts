@@ -1,14 +1,14 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { LIBRARIES } from "../webhooks/provider-libraries.ts";
-import { type Run, runInProcess, startCommand } from "./command.ts";
+import { type Run, runWithEnv, startCommand } from "./command.ts";
 
 let fixture: DeliveryFixture;
 let env: Record<string, string>;
@@ -25,8 +25,7 @@ afterAll(() => fixture[Symbol.asyncDispose]());
 
 /** Runs a command, and checks that it prints no extra secret. */
 async function weir(words: string, ...args: readonly string[]): Promise<Run> {
-  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
-  const run = await runInProcess([...words.split(" "), ...args]).finally(() => vi.unstubAllEnvs());
+  const run = await runWithEnv(env, [...words.split(" "), ...args]);
   expect(run.stdout + run.stderr).not.toContain("hunter");
   return run;
 }

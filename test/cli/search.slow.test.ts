@@ -20,7 +20,7 @@ import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { type FaultProxy, startFaultProxy } from "../sdk/fault-proxy.ts";
 import { createToken, startRpcServer } from "../support/rpc-server.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { type Run, type Running, startCommand } from "./command.ts";
+import { type Run, type Running, runWithEnv, startCommand } from "./command.ts";
 
 const COUNT = 2_000;
 /** An eighth of an export, which is several messages. */
@@ -58,6 +58,9 @@ function start(...args: readonly string[]): Running {
   return startCommand(args, { cwd: tmpdir(), env: { WEIR_URL: proxy.baseUrl, WEIR_TOKEN: token } });
 }
 
+const weirRun = (...args: readonly string[]): Promise<Run> =>
+  runWithEnv({ WEIR_URL: weir.baseUrl, WEIR_TOKEN: token }, args);
+
 interface Line {
   readonly id: string;
   readonly type: string;
@@ -76,26 +79,26 @@ async function openStreams(): Promise<number> {
 
 describe("weir search", () => {
   test("prints matches as CloudEvents without data, newest first, across pages", async () => {
-    const run = await start("search", "type = com.acme.even", "--limit", "601").ended;
+    const run = await weirRun("search", "type = com.acme.even", "--limit", "601");
     expect(run).toMatchObject({ code: 0, stderr: "" });
     expect(idsOf(run)).toEqual(newestFirst.filter((id) => Number(id.slice(1)) % 2 === 0).slice(0, 601));
     expect(linesOf(run)[0]).toMatchObject({ specversion: "1.0", source: "/cli", type: "com.acme.even" });
     expect(linesOf(run)[0]).not.toHaveProperty("data_base64");
-    expect(idsOf(await start("search", "--oldest", "--limit", "2").ended)).toEqual(["e0", "e1"]);
-    const limited = await start("search").ended;
+    expect(idsOf(await weirRun("search", "--oldest", "--limit", "2"))).toEqual(["e0", "e1"]);
+    const limited = await weirRun("search");
     expect(idsOf(limited)).toHaveLength(50);
     expect(limited).toMatchObject({ code: 0, stderr: expect.stringContaining("raise --limit") as string });
-    expect(await start("search", "id = none").ended).toEqual({ code: 0, stdout: "", stderr: "" });
+    expect(await weirRun("search", "id = none")).toEqual({ code: 0, stdout: "", stderr: "" });
   });
 
   test("reports every error in the filter, and invalid arguments", async () => {
-    const { code, stderr, stdout } = await start("search", 'typ = "a" severity = BAD').ended;
+    const { code, stderr, stdout } = await weirRun("search", 'typ = "a" severity = BAD');
     expect([code, stdout]).toEqual([2, ""]);
     expect(stderr).toMatch(/filter: At 0: .*Did you mean type\?.*\n.*filter: At 21: .*BAD/);
     for (const args of [["a", "b"], ["--limit", "0"], ["--limit", "x"], ["--nothing"]]) {
-      expect(await start("search", ...args).ended).toMatchObject({ code: 2, stdout: "" });
+      expect(await weirRun("search", ...args)).toMatchObject({ code: 2, stdout: "" });
     }
-    const refused = await start("search", "--token", await weir.token({ scope: "events.write" })).ended;
+    const refused = await weirRun("search", "--token", await weir.token({ scope: "events.write" }));
     expect(refused).toMatchObject({ code: 3, stderr: expect.stringContaining("events.read") as string });
   });
 });
@@ -134,7 +137,7 @@ describe("weir export", () => {
   }
 
   test("writes readable JSON, and CSV with a header even if nothing matches", async () => {
-    const run = (format: string, filter: string) => start("export", "--format", format, filter).ended;
+    const run = (format: string, filter: string) => weirRun("export", "--format", format, filter);
     expect(JSON.parse((await run("readable", "id = e7")).stdout)).toMatchObject({ id: "e7" });
     expect((await run("csv", "id = e7")).stdout).toMatch(/^\ufeffid,source,.*\r\ne7,.*\r\n$/s);
     expect((await run("csv", "id = none")).stdout).toMatch(/^\ufeffid,source,.*\r\n$/);
@@ -251,8 +254,8 @@ describe("weir export", () => {
   });
 
   test("reports an invalid filter or resume token", async () => {
-    expect(await start("export", "type =").ended).toMatchObject({ code: 2, stdout: "" });
-    const refused = await start("export", "--resume", "made-up").ended;
+    expect(await weirRun("export", "type =")).toMatchObject({ code: 2, stdout: "" });
+    const refused = await weirRun("export", "--resume", "made-up");
     expect(refused).toMatchObject({
       code: 2,
       stderr: expect.stringContaining("page_token: The page token") as string,
@@ -261,7 +264,7 @@ describe("weir export", () => {
 });
 
 test("get says how to read text that it prints in base64", async () => {
-  const run = await start("get", "/cli", "e1").ended;
+  const run = await weirRun("get", "/cli", "e1");
   expect(run.code).toBe(0);
   expect(linesOf(run)).toMatchObject([{ id: "e1", data_base64: expect.any(String) as string }]);
   expect(run.stderr).toContain("jq -r .data_base64 | base64 -d");

@@ -1,17 +1,23 @@
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 
 import { startFaultProxy } from "../sdk/fault-proxy.ts";
-import { readTopic } from "../support/topic.ts";
+import { readLog } from "../support/event-log.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { OUTAGE_NOTICE, type Run, type Running, startCommand } from "./command.ts";
+import {
+  enterNewFolder,
+  OUTAGE_NOTICE,
+  type Run,
+  type Running,
+  runWithEnv,
+  startCommand,
+} from "./command.ts";
 
-// How `weir send` treats existing files, and inputs that are not regular files.
+// How `weir send` treats existing files, inputs that are not regular files, and interruptions.
 
 let weir: Weir;
 let env: { readonly WEIR_URL: string; readonly WEIR_TOKEN: string };
@@ -22,15 +28,14 @@ beforeAll(async () => {
 });
 afterAll(async () => await weir[Symbol.asyncDispose]());
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "weir-cli-"));
-  return () => rmSync(folder, { recursive: true });
+  folder = enterNewFolder();
 });
 
 const start = (...args: readonly string[]): Running => startCommand(["send", ...args], { cwd: folder, env });
 /** Sends from a standard input that stays open. */
 const startOpen = (input: string, more: Partial<typeof env> = {}): Running =>
   startCommand(["send", "-"], { cwd: folder, env: { ...env, ...more }, input, staysOpen: true });
-const send = (...args: readonly string[]): Promise<Run> => start(...args).ended;
+const send = (...args: readonly string[]): Promise<Run> => runWithEnv(env, ["send", ...args]);
 const write = (name: string, text: string): void => writeFileSync(join(folder, name), text);
 const read = (name: string): string => readFileSync(join(folder, name), "utf8");
 
@@ -49,7 +54,7 @@ function lines(count: number, source: string): string {
 /** Counts the distinct event ids from a source on the log. */
 async function numberOf(source: string): Promise<number> {
   const ids = new Set<string>();
-  for (const { headers } of await readTopic(weir.brokers, weir.topic)) {
+  for (const { headers } of await readLog(weir, weir.topic)) {
     const header = (name: string): string => String(headers.find(([each]) => each === name)?.[1]);
     if (header("ce_source") === source) ids.add(header("ce_id"));
   }
@@ -211,3 +216,62 @@ test("keeps its exit code if nothing reads its output", async () => {
   expect(stderrOf("--help")).toBe("code 0\n");
   expect(stderrOf("nothing 2>&1")).toBe("code 2\n");
 });
+
+test("generate stops after a signal, and cancels events that get no response", async () => {
+  await using proxy = await startFaultProxy(weir.baseUrl);
+  proxy.stall();
+  const endless = startCommand(["generate", "--rate", "100"], {
+    cwd: folder,
+    env: { ...env, WEIR_URL: proxy.baseUrl },
+  });
+  await expect.poll(() => proxy.connections).toBeGreaterThan(0);
+  endless.kill("SIGINT");
+  const { code, stderr } = await endless.ended;
+  proxy.resume();
+  expect(code).toBe(1);
+  expect(stderr).toMatch(
+    /^First error: Event .* may have been published: the publisher's signal was aborted/,
+  );
+});
+
+// Last, because it makes the log slow to read.
+test("resumes after a signal and a kill, and survives a broken connection", async () => {
+  await using proxy = await startFaultProxy(weir.baseUrl);
+  const run = () =>
+    startCommand(["send", "many.ndjson"], { cwd: folder, env: { ...env, WEIR_URL: proxy.baseUrl } });
+  const count = 30_000;
+  const event = { specversion: "1.0", source: "/cli", type: "t", time: new Date().toISOString() };
+  const line = (number: number): string =>
+    JSON.stringify({ ...event, id: String(number), subject: `s${number % 8}`, data: { number } });
+  write("many.ndjson", Array.from({ length: count }, (_, number) => line(number)).join("\n"));
+  const stateFile = join(folder, "many.ndjson.weir-send.json");
+  const finished = (): number => (JSON.parse(readFileSync(stateFile, "utf8")) as { records: number }).records;
+  const polling = { timeout: 60_000, interval: 20 };
+
+  const interrupted = run();
+  await expect.poll(() => existsSync(stateFile) && finished(), polling).toBeGreaterThan(0);
+  interrupted.kill("SIGINT");
+  expect(await interrupted.ended).toMatchObject({
+    code: 3,
+    stderr: "Interrupted: Received SIGINT.\nRun the same command again to resume.\n",
+  });
+  const first = finished();
+  expect(first).toBeGreaterThan(0);
+  expect(first).toBeLessThan(count);
+
+  const killed = run();
+  await expect.poll(() => finished(), polling).toBeGreaterThan(first);
+  killed.kill("SIGKILL");
+  expect((await killed.ended).code).toBeNull();
+  const second = finished();
+
+  const last = run();
+  await expect.poll(() => finished(), polling).toBeGreaterThan(second);
+  proxy.cut();
+  const { code, stdout, stderr } = await last.ended;
+  expect(stderr).toBe("");
+  expect(stdout).toMatch(/^30,000 events acknowledged, 0 refused/);
+  expect(code).toBe(0);
+  expect(await numberOf("/cli")).toBe(count);
+  expect(existsSync(stateFile)).toBe(false);
+}, 240_000);

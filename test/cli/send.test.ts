@@ -1,46 +1,27 @@
 import { randomUUID } from "node:crypto";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 
-import { type FaultProxy, startFaultProxy } from "../sdk/fault-proxy.ts";
 import { readLog } from "../support/event-log.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { type Run, type Running, startCommand } from "./command.ts";
+import { enterNewFolder, type Run, runWithEnv, startCommand } from "./command.ts";
 
 let weir: Weir;
-let proxy: FaultProxy;
-let token: string;
+let env: Record<string, string>;
 let folder: string;
 beforeAll(async () => {
   weir = await startWeir();
-  proxy = await startFaultProxy(weir.baseUrl);
-  token = await weir.token({ scope: "events.write" });
+  env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope: "events.write" }) };
 });
-afterAll(async () => {
-  await proxy[Symbol.asyncDispose]();
-  await weir[Symbol.asyncDispose]();
-});
+afterAll(() => weir[Symbol.asyncDispose]());
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "weir-cli-"));
-  return () => rmSync(folder, { recursive: true });
+  folder = enterNewFolder();
 });
 
-function start(
-  args: readonly string[],
-  options: { readonly input?: string; readonly token?: string } = {},
-): Running {
-  const env = { WEIR_URL: proxy.baseUrl, WEIR_TOKEN: options.token ?? token };
-  return startCommand(args, {
-    cwd: folder,
-    env,
-    ...(options.input !== undefined && { input: options.input }),
-  });
-}
-
-const weirRun = (...args: Parameters<typeof start>): Promise<Run> => start(...args).ended;
+const weirRun = (args: readonly string[], variables = {}): Promise<Run> =>
+  runWithEnv({ ...env, ...variables }, args);
 const write = (name: string, text: string): void => writeFileSync(join(folder, name), text);
 const read = (name: string): string => readFileSync(join(folder, name), "utf8");
 
@@ -123,7 +104,9 @@ test("sends CSV and standard input", async () => {
   const time = new Date().toISOString();
   write("orders.csv", `id,source,type,time,data\na,${source},t,${time},"x, ""y"""\nb,${source},t,${time},\n`);
   expect(await weirRun(["send", "orders.csv"])).toMatchObject({ code: 0, stderr: "" });
-  expect(await weirRun(["send", "-"], { input: `${line(source, 7)}\n` })).toMatchObject({
+  expect(
+    await startCommand(["send", "-"], { cwd: folder, env, input: `${line(source, 7)}\n` }).ended,
+  ).toMatchObject({
     code: 0,
     stderr: "",
   });
@@ -139,7 +122,7 @@ test("reports a conflict across files, and accepts the corrected refused file", 
     code: 1,
     stderr: expect.stringMatching(/^b\.csv:2: refused: An earlier record/) as string,
   };
-  expect(await weirRun(["send", "--dry-run", "a.json", "b.csv"], { token: "" })).toMatchObject(conflict);
+  expect(await weirRun(["send", "--dry-run", "a.json", "b.csv"], { WEIR_TOKEN: "" })).toMatchObject(conflict);
   expect(readdirSync(folder).toSorted()).toEqual(["a.json", "b.csv"]);
 
   const run = await weirRun(["send", "a.json", "b.csv"]);
@@ -181,25 +164,10 @@ test("stops immediately if the token lacks the scope, without writing a refused 
     Array.from({ length: 500 }, (_, number) => line("/cli/read-only", number)).join("\n"),
   );
   const readOnly = await weir.token({ scope: "events.read" });
-  const { code, stderr } = await weirRun(["send", "orders.ndjson"], { token: readOnly });
+  const { code, stderr } = await weirRun(["send", "orders.ndjson"], { WEIR_TOKEN: readOnly });
   expect(stderr).toMatch(/^Interrupted: .*events\.write/);
   expect(code).toBe(3);
   expect(readdirSync(folder)).toEqual(["orders.ndjson"]);
-});
-
-test("generate stops after a signal, and cancels events that get no response", async () => {
-  // A connection left by an earlier test would not show that this command has started.
-  await expect.poll(() => proxy.connections).toBe(0);
-  proxy.stall();
-  const endless = start(["generate", "--rate", "100"]);
-  await expect.poll(() => proxy.connections).toBeGreaterThan(0);
-  endless.kill("SIGINT");
-  const { code, stderr } = await endless.ended;
-  proxy.resume();
-  expect(code).toBe(1);
-  expect(stderr).toMatch(
-    /^First error: Event .* may have been published: the publisher's signal was aborted/,
-  );
 });
 
 test("generate sends the requested number and types of events", async () => {
@@ -227,7 +195,7 @@ test("generate respects --rate and --duration, and otherwise runs until it is st
   expect(Number(made)).toBeGreaterThan(0);
   expect(Number(made)).toBeLessThanOrEqual(201);
   const type = `com.example.${randomUUID()}`;
-  const endless = start(["generate", "--rate", "100", "--types", type]);
+  const endless = startCommand(["generate", "--rate", "100", "--types", type], { cwd: folder, env });
   await expect.poll(() => numberOf(type)).toBeGreaterThan(0);
   endless.kill("SIGINT");
   expect(await endless.ended).toMatchObject({ code: 0, stderr: "" });

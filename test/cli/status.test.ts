@@ -1,16 +1,16 @@
 import pg from "pg";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { encodeRecord } from "#event-log/record.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createWeirAdminClient, type WeirAdminClient } from "../../sdk/admin.ts";
+import { createWeirAdminClient, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { silentLogger } from "../support/logger.ts";
 import { openLogOf } from "../support/event-log.ts";
 import { sketchEvent } from "../postgres/fixture.ts";
 import { untilConsuming } from "../sdk/running-consumer.ts";
-import { readStatus } from "./status.ts";
+import { readStatus, runCli } from "./status.ts";
 
 // The tests set times back in the database instead of waiting for a minute.
 
@@ -34,49 +34,91 @@ afterAll(async () => {
 const parts = async (): Promise<string[]> =>
   (await admin.status.listProblems({})).problems.map(({ part }) => part);
 
-test("due webhooks are a problem only if they are the operator's, healthy, and held by no worker", async () => {
-  const worker = await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "persist" });
-  await untilConsuming(fixture.weir);
-  const url = "http://127.0.0.1:1/";
-  const hour = Date.now() + 3_600_000;
-  const excuses = [
-    "update delivery.subscription set state = 'PAUSED' where id = $1",
-    "update delivery.subscription set id = 'acme/' || id where id = $1",
-    ...[
-      "owner = 'throttled', lease_until = now() + interval '1 hour'",
-      "failing_since = now()",
-      `circuit = '{"state": "OPEN"}'`,
-      `circuit = '{"state": "CLOSED", "holdUntil": ${hour}}'`,
-    ].map(
-      (change) => `update delivery.queue set ${change} from delivery.subscription as s
-        where subscription = key and s.id = $1`,
-    ),
-  ];
-  const excused = await Promise.all(excuses.map(() => fixture.webhook({ url })));
-  const [pulled, ordered] = [await fixture.pull(), await fixture.webhook({ url }, { ordered: true })];
-  await Promise.all([...excused, pulled].map((each) => each.publish("1")));
-  await ordered.publish({ id: "head", subject: "key" }, { id: "next", subject: "key" });
-  for (const [index, text] of excuses.entries()) await db.query(text, [excused[index]!.source.slice(1)]);
-  await db.query(`update delivery.delivery
-    set due_at = case event_id when 'head' then now() + interval '1 hour' else ${LONG_AGO} end`);
-  const waiting = await fixture.webhook({ url });
-  await waiting.publish("waiting");
-  await db.query(
-    "update delivery.delivery set due_at = now() + interval '1 hour' where event_id = 'waiting'",
-  );
-  expect(await parts()).toEqual([]);
+describe("with a worker that only stores events", () => {
+  beforeAll(async () => {
+    const worker = await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "persist" });
+    await untilConsuming(fixture.weir);
+    return () => worker.stop();
+  });
 
-  await db.query(`update delivery.delivery set due_at = ${LONG_AGO} where event_id = 'waiting'`);
-  const { code, problems } = await readStatus(fixture.weir);
-  expect(problems["webhooks"]).toMatch(
-    new RegExp(
-      `${waiting.name} has waited 1\\d min. Waiting subscriptions: 1. No worker with the deliver role`,
-    ),
-  );
-  expect(code).toBe(1);
-  await db.query("delete from delivery.delivery");
-  await worker.stop();
-}, 90_000);
+  test("a source that only rejects is a note and no failure, and junk to a healthy one is not even that", async () => {
+    const { weir } = fixture;
+    const { sources } = admin;
+    const scheme = { provider: Provider.TOKEN, header: "X-Token" };
+    for (const sourceId of ["healthy", "mistyped", "unused"])
+      await sources.createSource({ sourceId, source: { scheme }, secret: "right" });
+    for (const [id, token] of [
+      ["healthy", "right"],
+      ["healthy", "junk"],
+      ["mistyped", "wrong"],
+    ] as const)
+      await fetch(`${weir.baseUrl}/v1/inbound/${id}`, {
+        method: "POST",
+        body: "{}",
+        headers: { "x-token": token },
+      });
+    const counts = async () =>
+      (await sources.listSources({})).sources.map(
+        ({ health }) => `${health?.acceptedCount}/${health?.rejectedCount}`,
+      );
+    await expect.poll(counts, soon).toEqual(["1/1", "0/1", "0/0"]);
+
+    await expect.poll(() => runCli(weir, "status"), soon).toMatchObject({ code: 0 });
+    const { stdout } = await runCli(weir, "status");
+    expect(stdout.split("\n").filter((line) => /^(other )?sources/.test(line))).toEqual([
+      expect.stringMatching(
+        /^sources\/mistyped +note +only rejects .*SIGNATURE_MISMATCH.*: weir sources rejections sources\/mistyped$/,
+      ),
+      expect.stringMatching(/^other sources +ok +2 without problems$/),
+    ]);
+
+    expect(await runCli(weir, "status", "--token", await weir.token({ scope: "admin.read" }))).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/^sources +skipped .*sources\.read/m),
+    });
+  });
+
+  test("due webhooks are a problem only if they are the operator's, healthy, and held by no worker", async () => {
+    const url = "http://127.0.0.1:1/";
+    const hour = Date.now() + 3_600_000;
+    const excuses = [
+      "update delivery.subscription set state = 'PAUSED' where id = $1",
+      "update delivery.subscription set id = 'acme/' || id where id = $1",
+      ...[
+        "owner = 'throttled', lease_until = now() + interval '1 hour'",
+        "failing_since = now()",
+        `circuit = '{"state": "OPEN"}'`,
+        `circuit = '{"state": "CLOSED", "holdUntil": ${hour}}'`,
+      ].map(
+        (change) => `update delivery.queue set ${change} from delivery.subscription as s
+        where subscription = key and s.id = $1`,
+      ),
+    ];
+    const excused = await Promise.all(excuses.map(() => fixture.webhook({ url })));
+    const [pulled, ordered] = [await fixture.pull(), await fixture.webhook({ url }, { ordered: true })];
+    await Promise.all([...excused, pulled].map((each) => each.publish("1")));
+    await ordered.publish({ id: "head", subject: "key" }, { id: "next", subject: "key" });
+    for (const [index, text] of excuses.entries()) await db.query(text, [excused[index]!.source.slice(1)]);
+    await db.query(`update delivery.delivery
+    set due_at = case event_id when 'head' then now() + interval '1 hour' else ${LONG_AGO} end`);
+    const waiting = await fixture.webhook({ url });
+    await waiting.publish("waiting");
+    await db.query(
+      "update delivery.delivery set due_at = now() + interval '1 hour' where event_id = 'waiting'",
+    );
+    expect(await parts()).toEqual([]);
+
+    await db.query(`update delivery.delivery set due_at = ${LONG_AGO} where event_id = 'waiting'`);
+    const { code, problems } = await readStatus(fixture.weir);
+    expect(problems["webhooks"]).toMatch(
+      new RegExp(
+        `${waiting.name} has waited 1\\d min. Waiting subscriptions: 1. No worker with the deliver role`,
+      ),
+    );
+    expect(code).toBe(1);
+    await db.query("delete from delivery.delivery");
+  }, 90_000);
+});
 
 test("an old event is a problem only while its partition stands still and the group should run", async () => {
   const { topic } = fixture.weir;

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Webhook } from "standardwebhooks";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { createTemporarySubscription } from "../../cli/subscriptions/temporary.ts";
 import {
@@ -15,7 +15,7 @@ import { createWeirClient } from "../../sdk/index.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { createCertificate } from "../support/certificate.ts";
-import { type Run, runInProcess } from "./command.ts";
+import { type Run, runWithEnv } from "./command.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -40,9 +40,8 @@ afterAll(async () => {
 /** Runs `weir subscriptions`, and checks that it prints no secret. */
 async function weir(words: string, variables: Variables = {}): Promise<Run> {
   const env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: token, ...variables };
-  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
   const args = words.split(" ").map((word) => (word === "FILE" ? FILE : word));
-  const run = await runInProcess(["subscriptions", ...args]).finally(() => vi.unstubAllEnvs());
+  const run = await runWithEnv(env, ["subscriptions", ...args]);
   expect(run.stdout + run.stderr).not.toMatch(/s3cret|whsec_|PRIVATE KEY/);
   return run;
 }
@@ -326,7 +325,7 @@ test("with a tenant's token, it waits at the rate limit", async () => {
 });
 
 test("a tenant's token manages its own, and its export names the tenant", async () => {
-  const { stdout } = await runInProcess([
+  const { stdout } = await runWithEnv(env, [
     "tenants",
     "token",
     "self",

@@ -9,9 +9,9 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "v
 
 import { type FaultProxy, startFaultProxy } from "../sdk/fault-proxy.ts";
 import { openTail, useTails } from "../server/tail/tailing.ts";
-import { type Running, startCommand } from "./command.ts";
+import { type Running, runWithEnv, startCommand } from "./command.ts";
 
-const suite = useTails();
+const suite = useTails({ env: { WEIR_JWT_LEEWAY: "0s" } });
 /** Allows for process start-up on a busy machine. */
 const STARTUP = { timeout: 60_000 };
 let proxy: FaultProxy;
@@ -167,7 +167,7 @@ test("prints a cursor that resumes without gaps after a full disk", async () => 
 
 test("reports invalid arguments, filters and cursors", async () => {
   const env = { WEIR_URL: proxy.baseUrl, WEIR_TOKEN: suite.token };
-  const run = (...args: readonly string[]) => startCommand(["tail", ...args], { cwd: tmpdir(), env }).ended;
+  const run = (...args: readonly string[]) => runWithEnv(env, ["tail", ...args]);
   const wrong = [
     [["--last", "0"], "Use a whole number from 1 to 1000"],
     [["--from", "10"], "Use an RFC 3339 time"],
@@ -184,4 +184,18 @@ test("reports invalid arguments, filters and cursors", async () => {
       stderr: expect.stringContaining(wrong[index]![1]) as string,
     }),
   );
+}, 120_000);
+
+test("prints the cursor to resume from when its token expires", async () => {
+  const args = ["tail", "source = /expiring", "--cursor", await now()];
+  await suite.store({ source: "/expiring", id: "1" });
+  // In this process, no start-up uses up the token's lifetime.
+  const env = { WEIR_URL: suite.weir.baseUrl, WEIR_TOKEN: await suite.weir.token({ lifetime: "6s" }) };
+  const { code, stdout, stderr } = await runWithEnv(env, args);
+  expect([code, idsOf(stdout)]).toEqual([3, ["1"]]);
+  await suite.store({ source: "/expiring", id: "2" });
+  const again = await start("source = /expiring", "--cursor", /To resume.*--cursor (\S+)/.exec(stderr)![1]!);
+  await expect.poll(() => idsOf(again.written)).toEqual(["1", "2"]);
+  again.kill("SIGTERM");
+  await again.ended;
 }, 120_000);

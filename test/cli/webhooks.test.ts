@@ -12,7 +12,7 @@ import { createWeirClient } from "../../sdk/index.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { sql } from "../server/dead-letters/poison.ts";
-import { type Run, runInProcess, startCommand } from "./command.ts";
+import { type Run, runWithEnv, startCommand } from "./command.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const HOSTILE = "\u001b[2J\u009b\u202e";
@@ -27,8 +27,7 @@ afterAll(() => fixture[Symbol.asyncDispose]());
 
 /** Runs a command. The first argument is split at spaces. */
 function weir(words: string, ...args: readonly string[]): Promise<Run> {
-  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
-  return runInProcess([...words.split(" "), ...args]).finally(() => vi.unstubAllEnvs());
+  return runWithEnv(env, [...words.split(" "), ...args]);
 }
 
 async function json<T = unknown>(words: string, ...args: readonly string[]): Promise<T> {
@@ -289,6 +288,24 @@ describe("weir publish, get, search and status", () => {
       await running.ended;
     }
   }, 60_000);
+
+  test("publish --wait says that a conflict will never be stored, if the token may read the journey", async () => {
+    const event = ["--source", "/conflict", "--type", "t", "--id", "1", "--time", new Date().toISOString()];
+    const publish = async (data: string, scope: string) =>
+      weir("publish --wait", ...event, "--data", data, "--token", await fixture.weir.token({ scope }));
+    const stdout = "events/%2Fconflict:1\n";
+    expect(await publish("1", "events.write")).toEqual({ code: 0, stdout, stderr: "" });
+    const [reader, writer] = await Promise.all([
+      publish("2", "events.write events.read"),
+      publish("3", "events.write"),
+    ]);
+    expect(reader).toEqual({ code: 1, stdout, stderr: expect.stringContaining("never be stored") as string });
+    expect(writer).toEqual({ code: 1, stdout, stderr: expect.stringContaining("or conflicts") as string });
+    for (const { stderr } of [reader, writer])
+      expect(stderr).toMatch(
+        new RegExp(`run: weir where events/%2Fconflict:1 --at ${fixture.weir.topic}/\\d+/\\d+\n$`),
+      );
+  });
 
   test("reports the status, and skips what the token may not read", async () => {
     await expect.poll(async () => (await weir("status")).stdout).toMatch(/^consumers\/\S+ +ok +running/m);

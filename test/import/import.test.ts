@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Webhook as StandardWebhook } from "standardwebhooks";
 import { Webhook as SvixWebhook } from "svix";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
 import { subscriptionIdOf } from "../../cli/import/convert.ts";
 import { type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
-import { type Run, runInProcess, startCommand } from "../cli/command.ts";
+import { type Run, runWithEnv, startCommand } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { type Received, startReceiver } from "../deliveries/receiver.ts";
 import { sketch, toMessage } from "../server/events.ts";
@@ -46,9 +46,8 @@ afterAll(() => fixture[Symbol.asyncDispose]());
 
 /** Runs the import, and checks that it prints no secret and nothing that controls a terminal. */
 async function importFrom(svix: SvixServer, flags = "--yes", variables = {}): Promise<Run> {
-  for (const [name, value] of Object.entries({ ...env, ...variables })) vi.stubEnv(name, value);
   const args = ["import", "svix", "--svix-url", svix.url, ...flags.split(" ").filter(Boolean)];
-  const run = await runInProcess(args).finally(() => vi.unstubAllEnvs());
+  const run = await runWithEnv({ ...env, ...variables }, args);
   expect(run.stdout + run.stderr).not.toMatch(/s3cret|whsec_|\p{Bidi_Control}|[^\P{Cc}\n]/u);
   return run;
 }

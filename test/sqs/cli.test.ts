@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-import { type Run, runInProcess } from "../cli/command.ts";
+import { type Run, runWithEnv } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startStandIn } from "../destinations/sqs-stand-in.ts";
 import { queryOnce } from "../faults/query.ts";
@@ -21,10 +21,7 @@ afterAll(() => fixture[Symbol.asyncDispose]());
 
 /** Runs `weir subscriptions`. The first argument is split at spaces. */
 async function subscriptions(words: string, ...args: readonly string[]): Promise<Run> {
-  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
-  const run = await runInProcess(["subscriptions", ...words.split(" "), ...args]).finally(() =>
-    vi.unstubAllEnvs(),
-  );
+  const run = await runWithEnv(env, ["subscriptions", ...words.split(" "), ...args]);
   expect(run.stdout + run.stderr).not.toContain("hunter2");
   return run;
 }

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
-import { type Run, runInProcess, startCommand } from "../cli/command.ts";
+import { type Run, runWithEnv, startCommand } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { createCertificate } from "../support/certificate.ts";
@@ -31,8 +31,7 @@ afterAll(async () => {
 
 /** Runs a command. The first argument is split at spaces. */
 function weir(words: string, ...args: readonly string[]): Promise<Run> {
-  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
-  return runInProcess([...words.split(" "), ...args]).finally(() => vi.unstubAllEnvs());
+  return runWithEnv(env, [...words.split(" "), ...args]);
 }
 
 function file(name: string, content: string): string {

@@ -1,0 +1,74 @@
+/** @module-tag kafka */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+
+import { startDeliveryFixture } from "../deliveries/fixture.ts";
+import { startReceiver } from "../deliveries/receiver.ts";
+import { queryOnce } from "../faults/query.ts";
+import { openBroker } from "../kafka/broker.ts";
+import { untilConsuming } from "../sdk/running-consumer.ts";
+import { createTestDatabase } from "../support/database.ts";
+import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
+import { doctor, GREEN, problem, soon } from "./faults.ts";
+import { readStatus } from "./status.ts";
+
+vi.setConfig({ testTimeout: 180_000 });
+
+test("a read-only database and a standby are named as the cause, and searches stay ready", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { folder, remove } = createServiceFolder("weir-read-only-");
+  stack.defer(remove);
+  const postgres = await startLocalPostgres(folder, { fsync: "off" });
+  stack.defer(postgres.stop);
+  const url = postgres.urlOf("postgres");
+  const databaseUrl = (await createTestDatabase(url)).url;
+  const name = new URL(databaseUrl).pathname.slice(1);
+  const fixture = stack.use(await startDeliveryFixture({ databaseUrl, workers: false }));
+  const { weir } = fixture;
+  const pulled = await fixture.pull();
+
+  async function expectCause(cause: string): Promise<void> {
+    await expect.poll(async () => (await readStatus(weir)).problems["postgresql"], soon).toContain(cause);
+    const readyz = async (): Promise<unknown> => (await fetch(`${weir.baseUrl}/readyz`)).json();
+    await expect.poll(readyz, soon).toMatchObject({
+      status: "ready",
+      dependencies: { postgresql: { ready: true, problem: expect.stringContaining(cause) as string } },
+    });
+    await expect.poll(async () => JSON.stringify(await readyz()), soon).not.toContain("Start a worker");
+    expect(await doctor(weir, "PostgreSQL rights")).toMatchObject(problem(cause));
+  }
+
+  await queryOnce(url, `alter database ${name} set default_transaction_read_only = on`);
+  await expectCause("default_transaction_read_only is on");
+  await queryOnce(url, `select pg_terminate_backend(pid) from pg_stat_activity where datname = '${name}'`);
+  await expectCause("default_transaction_read_only is on");
+  await queryOnce(url, `alter database ${name} reset default_transaction_read_only`);
+  await expect.poll(async () => (await readStatus(weir)).problems, soon).not.toHaveProperty("postgresql");
+
+  await queryOnce(url, "checkpoint");
+  await postgres.kill();
+  writeFileSync(join(folder, "postgres", "standby.signal"), "", { mode: 0o666 });
+  await postgres.start();
+  await expectCause("the server is a standby");
+  await expect(fixture.clients.subscriptions.pauseSubscription({ name: pulled.name })).rejects.toThrow(
+    "The database is read-only",
+  );
+});
+
+test("missing delivery topics are a problem until they are created", async () => {
+  await using broker = await openBroker();
+  await using receiver = await startReceiver();
+  await using fixture = await startDeliveryFixture({ workers: false });
+  const { weir } = fixture;
+  const topic = broker.name("results");
+  await weir.startWorker({ WEIR_TOPIC_MANAGEMENT: "verify", WEIR_TOPIC_DELIVERY_RESULTS: topic });
+  await untilConsuming(weir);
+  await (await fixture.webhook({ url: receiver.url })).publish("1");
+
+  await expect
+    .poll(() => readStatus(weir), soon)
+    .toEqual({ code: 1, problems: { "deliver role": expect.stringContaining(topic) as string } });
+  await broker.topic(1, {}, topic);
+  await expect.poll(() => readStatus(weir), soon).toEqual(GREEN);
+});
