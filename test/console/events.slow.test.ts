@@ -1,42 +1,19 @@
 import { text } from "node:stream/consumers";
 
-import { type Locator, type Page } from "playwright-core";
+import { type Page } from "playwright-core";
 import { beforeEach, describe, expect, test } from "vitest";
 
-import { formatEventName, parseCloudEvent } from "../../sdk/index.ts";
+import { parseCloudEvent } from "../../sdk/index.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { createClients } from "../server/clients.ts";
-import { sql } from "../server/dead-letters/poison.ts";
-import { shopTraffic, store } from "./events-traffic.ts";
-import { expectAccessible, HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+import { button } from "./admin.ts";
+import { FAILURES, panel, param, rows, TRAFFIC, untilTotal, useEvents } from "./events.ts";
+import { store } from "./events-traffic.ts";
+import { expectAccessible, HOSTILE_HTML, screenshot } from "./support.ts";
 
-const suite = useConsole({
-  env: {
-    WEIR_SECRET_KEYS: Buffer.alloc(32, 1).toString("base64"),
-    WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
-    WEIR_CONSOLE_TRACE_URL: "https://traces.example/trace/{traceId}",
-  },
-});
+const { suite, openEvents, openEvent, storeTraffic } = useEvents();
 
-const TRAFFIC = shopTraffic(3000);
-const FAILURES = TRAFFIC.filter(({ type }) => type === "com.acme.payment.failed");
-
-const rows = (page: Page): Locator => page.getByRole("rowgroup").getByRole("row");
-const panel = (page: Page, name: string): Locator => page.getByRole("region", { name });
-const button = (page: Page, name: string): Locator => page.getByRole("button", { name, exact: true });
-const param = (page: Page, name: string): string | null => new URL(page.url()).searchParams.get(name);
 const clipboard = (page: Page): Promise<string> => page.evaluate("navigator.clipboard.readText()");
-const openEvents = (params: Record<string, string> = {}) =>
-  suite.open(`events?${String(new URLSearchParams(params))}`);
-const openEvent = (source: string, id: string) =>
-  suite.open(`event?name=${encodeURIComponent(formatEventName(source, id))}`);
-
-async function untilTotal(page: Page, count: number): Promise<void> {
-  await panel(page, "Results")
-    .getByText(new RegExp(`^${count.toLocaleString("en")} events?$`))
-    .waitFor();
-}
-
 async function exported(page: Page, format: string): Promise<string> {
   await button(page, "Export").click();
   await button(page, format).click();
@@ -61,9 +38,7 @@ test("an empty installation explains how to send an event, and the form sends on
 });
 
 describe("the Events page", () => {
-  // Unlike beforeAll, this does not run where the tests are skipped.
-  let stored: Promise<void> | undefined;
-  beforeEach(() => (stored ??= store(suite.weir, TRAFFIC)));
+  beforeEach(storeTraffic);
 
   test("shows a day of events, and loads more as the table scrolls", async () => {
     const page = await openEvents({ filter: 'type = "com.acme.*"' });
@@ -107,61 +82,6 @@ describe("the Events page", () => {
     await page.keyboard.press("Enter");
     await untilTotal(page, FAILURES.length);
     expect(param(page, "filter")).toBe('type = "com.acme.payment.failed"');
-  });
-
-  test("narrows by facet, time and zoom, and keeps the view through back, reload and a saved search", async () => {
-    const page = await openEvents({ filter: 'type = "com.acme.*"' });
-    await button(page, "Exclude ERROR").click();
-    await untilTotal(page, TRAFFIC.length - FAILURES.length);
-    await page.getByRole("button", { name: /^ERROR/ }).click();
-    await untilTotal(page, FAILURES.length);
-    expect(param(page, "filter")).toBe('type = "com.acme.*" AND severity = ERROR');
-
-    await page.locator(".u-over").dragTo(page.locator(".u-over"), {
-      sourcePosition: { x: 300, y: 30 },
-      targetPosition: { x: 600, y: 30 },
-      steps: 4,
-    });
-    const [from, to] = [new Date(param(page, "from")!), new Date(param(page, "to")!)];
-    await untilTotal(page, FAILURES.filter(({ time }) => time! >= from && time! < to).length);
-    await page.goBack();
-    await untilTotal(page, FAILURES.length);
-
-    await page.getByRole("button", { name: "Time range" }).click();
-    await screenshot(page, "events-time");
-    await page.getByLabel("From").fill("2020-01-01 01:00");
-    await button(page, "Apply").click();
-    expect(param(page, "from")).toBe("2020-01-01T00:00:00.000Z");
-
-    await button(page, "Saved").click();
-    await page.getByLabel("Name").fill("Failures");
-    await button(page, "Save").click();
-    await page.getByRole("link", { name: "Events", exact: true }).click();
-    await page.reload();
-    await button(page, "Saved").click();
-    await page.getByRole("link", { name: "Failures" }).click();
-    await untilTotal(page, FAILURES.length);
-  });
-
-  test("opens an event by keyboard, and a click on its payload adds a column", async () => {
-    const page = await openEvents({ filter: "severity = ERROR" });
-    await rows(page).first().waitFor();
-    for (const key of ["j", "j", "j", "k", "Enter"]) await page.keyboard.press(key);
-    await panel(page, "Attributes").getByText(FAILURES[1]!.subject!).waitFor();
-    await page.keyboard.press("Escape");
-    await rows(page).first().click();
-    await page.getByRole("button", { name: "currency" }).click();
-    await page.getByRole("menuitem", { name: "Add as a column" }).click();
-    await rows(page).first().getByText("EUR", { exact: true }).waitFor();
-    expect(param(page, "filter")).toBe("severity = ERROR");
-  });
-
-  test("shows the server's message in each panel that fails", async () => {
-    const page = await openEvents({ filter: "severity >= warning" });
-    for (const name of ["Results", "Volume", "Fields"]) {
-      expect(await panel(page, name).getByRole("alert").textContent()).toContain("Did you mean WARN?");
-    }
-    await screenshot(page, "events-failing");
   });
 });
 
@@ -220,41 +140,6 @@ describe("the Event page", () => {
     await untilTotal(page, 1);
     expect(param(page, "filter")).toBe("data.order = 12345678901234567890");
   });
-
-  test("renders only part of a large or binary payload", async () => {
-    await store(suite.weir, [
-      {
-        id: "large",
-        datacontenttype: "application/json",
-        data: JSON.stringify(Array.from({ length: 140_000 }, (_, index) => index)),
-      },
-      { id: "binary", datacontenttype: "application/octet-stream", data: new Uint8Array(900_000).fill(0xfe) },
-    ]);
-    const large = await openEvent("/test", "large");
-    await button(large, "Show more (139,900 left)").waitFor();
-    const binary = await openEvent("/test", "binary");
-    expect(await binary.getByRole("group", { name: "Raw payload" }).textContent()).toMatch(
-      /^0000 {2}fe fe .{4000,5000}$/s,
-    );
-  });
-
-  test("leads to the dead letter of an event that was not stored", async () => {
-    await sql(
-      suite.weir,
-      `create function reject_event() returns trigger language plpgsql as $$ begin
-         if new.type = 'rejected' then raise exception 'not this one' using errcode = '22023'; end if; return new; end $$;
-       create trigger rejecting before insert on events.event for each row execute function reject_event()`,
-    );
-    const page = await openEvents();
-    await button(page, "Send a test event").click();
-    await page.getByRole("dialog").getByLabel("Type").fill("rejected");
-    await button(page, "Send").click();
-    await page.getByText("This event is not stored").waitFor();
-    expect(await page.getByRole("link", { name: "View the dead letter" }).getAttribute("href")).toContain(
-      "/dead-letters?name=deadLetters",
-    );
-    await screenshot(page, "event-dead-lettered");
-  });
 });
 
 test("markup, script URLs and formulas stay text on both pages and in exports", async () => {
@@ -286,23 +171,6 @@ test("markup, script URLs and formulas stay text on both pages and in exports", 
   await panel(page, "Payload").getByText("<script>").first().waitFor();
   await panel(page, "Same subject").getByText("This event").waitFor();
   expect(await page.locator("main :is(img, script, [href^='javascript'])").count()).toBe(0);
-});
-
-test("the table previews payloads, in a search and live", async () => {
-  const source = "/previews";
-  const payloads = [{ note: HOSTILE_HTML }, "x".repeat(5_000), Uint8Array.of(0xff, 0, 1), undefined];
-  await store(
-    suite.weir,
-    payloads.map((data, index) => ({ id: String(index), source, subject: "one-key", data })),
-  );
-  const page = await openEvents({ filter: `source = "${source}"` });
-  const shown = async () => (await rows(page).locator("[data-column=payload]").allTextContents()).toSorted();
-  const expected = ["", "3 B, binary", `${"x".repeat(200)}…`, JSON.stringify(payloads[0])];
-  await expect.poll(shown).toEqual(expected);
-  await screenshot(page, "events-previews");
-  await page.getByRole("switch", { name: "Live" }).click();
-  await button(page, "Pause").waitFor();
-  await expect.poll(shown).toEqual(expected);
 });
 
 test("the live tail holds still while it is read, and misses nothing across a server restart", async () => {

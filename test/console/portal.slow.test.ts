@@ -11,7 +11,7 @@ import { button, confirm, expectText, review, rows } from "./admin.ts";
 import { CAPTURED, PLACED, reviewPortal, usePortal } from "./portal.ts";
 import { HOSTILE_HTML } from "./support.ts";
 
-const { SITE, suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal();
+const { suite, operator, openPortal, send, addEndpoint, countOf } = await usePortal();
 
 function verified(receiver: Receiver, secret: string | null): unknown {
   const { body, headers } = receiver.requests.at(-1)!;
@@ -171,79 +171,6 @@ describe("a tenant", () => {
     await send("globex", CAPTURED, "2044");
     await expectText(page, "orders/2044");
     await reviewPortal(page, "live");
-  });
-
-  it("is warned about a type that is not public", async () => {
-    const page = await openPortal("initech");
-    await page.getByText("Add endpoint").first().click();
-    await page.getByText("Advanced: filter").click();
-    await page.getByLabel("Only events that match").fill(`type = "${PLACED}" OR type = com.acme.page.viewed`);
-    await expectText(page, 'None of our event types matches "com.acme.page.viewed".');
-    expect(await page.getByText("None of our event types").count()).toBe(1);
-    await reviewPortal(page, "unknown-type");
-  });
-});
-
-describe("a link", () => {
-  it("that is read-only offers no change, and survives a reload", async () => {
-    const name = await addEndpoint("viewer", "Production", `${SITE}/hook`);
-    const page = await openPortal("viewer", `endpoint?name=${name}`, true);
-    await expectText(page, "Read-only");
-    await page.reload();
-    await expectText(page, "No deliveries yet");
-    const controls = await page.getByRole("main").locator("button, a").allInnerTexts();
-    expect(controls.join()).not.toMatch(/Send|Edit|Pause|Resend/);
-    await reviewPortal(page, "read-only");
-  });
-
-  it("that replaces an expired one returns to the same page, unless it is another tenant's or names its own", async () => {
-    const linkFor = (tenant: string) => operator().tenants.createTenantToken({ parent: `tenants/${tenant}` });
-    let link = await linkFor("returner");
-    const page = await suite.visit(`${SITE}/?frame=${encodeURIComponent(link.portalUrl)}`, SITE);
-    const frame = page.frameLocator("iframe");
-    const requested: string[] = [];
-    page.on("request", (request) => requested.push(request.url()));
-    const address = () => page.frames()[1]!.url().split("/portal/")[1];
-    /** Lets the token run out on a filtered list, and answers the message as the operator's page would. */
-    async function renew(tenant: string, path = ""): Promise<void> {
-      await frame.getByRole("link", { name: "Deliveries" }).click();
-      await button(frame, "Failed").click();
-      await page.evaluate(`document.title = ""`);
-      await operator().tenants.deleteTenantToken({ name: link.token!.name });
-      await expect.poll(() => page.title(), { timeout: 70_000 }).toBe("weir.portal.expired");
-      link = await linkFor(tenant);
-      const source = JSON.stringify(link.portalUrl.replace("/#", `/${path}#`));
-      await page.evaluate(`document.querySelector("iframe").src = ${source}`);
-    }
-
-    await renew("returner");
-    await expectText(frame, "No failed deliveries");
-    expect(address()).toBe("deliveries?state=failed");
-    await renew("stranger");
-    await expectText(frame, "No endpoints yet");
-    expect(address()).toBe("");
-    await renew("stranger", "reference");
-    await frame.getByRole("heading", { name: "Reference", exact: true }).waitFor();
-    await renew("stranger", "reference");
-    await expectText(frame, "No failed deliveries");
-
-    const lasting = await page
-      .frames()[1]!
-      .evaluate<string>("JSON.stringify(localStorage) + document.cookie");
-    expect([lasting, ...requested.map((url) => url.split("#")[0])].join()).not.toContain("weir_tt_");
-  });
-
-  it("that has stopped working says so, tells the page around it, and leads back to the operator", async () => {
-    const { portalUrl, token } = await operator().tenants.createTenantToken({ parent: "tenants/leaver" });
-    const page = await suite.visit(`${SITE}/?frame=${encodeURIComponent(portalUrl)}`, SITE);
-    await expectText(page.frameLocator("iframe"), "No endpoints yet");
-    await operator().tenants.deleteTenantToken({ name: token!.name });
-    await expect.poll(() => page.title(), { timeout: 70_000 }).toBe("weir.portal.expired");
-    await page.goto(portalUrl);
-    await expectText(page, "This link has expired");
-    await reviewPortal(page, "expired");
-    await page.getByRole("link", { name: "Back to Acme" }).click();
-    await page.waitForURL(`${SITE}/settings`);
   });
 });
 

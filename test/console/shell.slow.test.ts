@@ -3,10 +3,11 @@ import { createServer, request as forward } from "node:http";
 import { type AddressInfo } from "node:net";
 import { gzipSync } from "node:zlib";
 
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 
+import { expectText, goTo, review } from "./admin.ts";
 import { type Provider, startProvider } from "./shell-provider.ts";
-import { type ConsoleSuite, expectAccessible, screenshot, useConsole } from "./support.ts";
+import { type ConsoleSuite, expectAccessible, HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
 
 let provider: Provider | undefined;
 const suite: ConsoleSuite = useConsole(async () => {
@@ -142,3 +143,36 @@ test.each(["", "events"])(
     expect(total).toBeLessThanOrEqual(300_000);
   },
 );
+
+describe("the API reference", () => {
+  test("shows any user a method's command, and its fields to any depth", async () => {
+    const page = await suite.open("", { scope: "events.write" });
+    await goTo(page, "API reference");
+    await expectText(page, `export WEIR_URL=${suite.weir.baseUrl}`);
+    await review(page, "api-reference");
+
+    await page.getByLabel("Find a method").fill("createsubscription");
+    await page.keyboard.press("Enter");
+    const command = page.getByRole("group", { name: "Create subscription with curl" });
+    expect(await command.innerText()).toContain(
+      'curl "$WEIR_URL/weir.v1.SubscriptionService/CreateSubscription"',
+    );
+    await page
+      .getByRole("button", { name: /^subscription Subscription/ })
+      .first()
+      .click();
+    await page.getByRole("button", { name: /^webhook Webhook/ }).click();
+    await expectText(page, "The most requests in flight across all workers");
+    await review(page, "api-reference-method");
+  });
+
+  test("shows a description as text", async () => {
+    const page = await suite.open("", { scope: "events.write" });
+    await page.route("**/openapi.json", async (route) => {
+      const document = (await (await route.fetch()).json()) as { info: object };
+      await route.fulfill({ json: { ...document, info: { ...document.info, description: HOSTILE_HTML } } });
+    });
+    await goTo(page, "API reference");
+    await expectText(page, HOSTILE_HTML);
+  });
+});

@@ -1,7 +1,7 @@
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import axe from "axe-core";
+import type axe from "axe-core";
 import { type Browser, type Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from "vitest";
 
@@ -25,10 +25,15 @@ export interface ConsoleSuite {
    */
   open(path: string, options?: OpenOptions): Promise<Page>;
   /** Opens any address with the same checks. */
-  visit(url: string, allowOrigin?: string): Promise<Page>;
+  visit(url: string, allowOrigin?: string, options?: PageOptions): Promise<Page>;
 }
 
-interface OpenOptions {
+interface PageOptions {
+  /** Makes the page poll every second, for a test that would otherwise wait up to 15 s for each refresh. */
+  readonly pollsOften?: boolean;
+}
+
+interface OpenOptions extends PageOptions {
   readonly scope?: string;
   readonly token?: string | null;
   readonly allowOrigin?: string;
@@ -54,8 +59,8 @@ export function useConsole(options: WeirOptions | (() => Promise<WeirOptions>) =
     await browser?.close();
     await weir?.[Symbol.asyncDispose]();
   });
-  const visit: ConsoleSuite["visit"] = (url, allowOrigin) =>
-    openPage(browser as Browser, url, [weir?.baseUrl, allowOrigin]);
+  const visit: ConsoleSuite["visit"] = (url, allowOrigin, pageOptions) =>
+    openPage(browser as Browser, url, [weir?.baseUrl, allowOrigin], pageOptions);
   return {
     visit,
     get weir() {
@@ -63,7 +68,11 @@ export function useConsole(options: WeirOptions | (() => Promise<WeirOptions>) =
     },
     async open(path, { scope, allowOrigin, ...given } = {}) {
       const { token = await (weir as Weir).token(scope === undefined ? {} : { scope }) } = given;
-      return visit(`${weir?.baseUrl}/console/${path}${token === null ? "" : `#token=${token}`}`, allowOrigin);
+      return visit(
+        `${weir?.baseUrl}/console/${path}${token === null ? "" : `#token=${token}`}`,
+        allowOrigin,
+        given,
+      );
     },
   };
 }
@@ -73,6 +82,7 @@ export async function openPage(
   browser: Browser,
   url: string,
   origins: readonly (string | undefined)[],
+  { pollsOften = false }: PageOptions = {},
 ): Promise<Page> {
   const context = await browser.newContext({
     viewport: { width: 1440, height: 900 },
@@ -82,6 +92,11 @@ export async function openPage(
     permissions: ["clipboard-read", "clipboard-write"],
   });
   context.setDefaultTimeout(30_000);
+  if (pollsOften)
+    await context.addInitScript(`{
+      const original = setInterval;
+      setInterval = (action, ms, ...args) => original(action, Math.min(ms, 1000), ...args);
+    }`);
   const page = await context.newPage();
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(`Uncaught error: ${error.message}`));
@@ -106,13 +121,22 @@ export async function openPage(
   return page;
 }
 
+/** The options of axe-core, as code for the page. Rules that cannot be serious are skipped, and only colours differ between themes. */
+const AXE_OPTIONS = {
+  light: `rules: Object.fromEntries(axe._audit.rules
+    .filter(({ impact }) => impact === "minor" || impact === "moderate")
+    .map(({ id }) => [id, { enabled: false }]))`,
+  dark: `runOnly: ["color-contrast"]`,
+};
+
 /** Fails if axe-core finds a serious or critical violation in either theme. */
 export async function expectAccessible(page: Page): Promise<void> {
-  await page.evaluate(axe.source);
+  if (await page.evaluate<boolean>("window.axe === undefined"))
+    await page.evaluate(readFileSync(new URL(import.meta.resolve("axe-core/axe.min.js")), "utf8"));
   await inBothThemes(page, async (theme) => {
-    const only = theme === "dark" ? `runOnly: ["color-contrast"]` : "";
-    const { violations } = await page.evaluate<axe.AxeResults>(
-      `axe.run({ resultTypes: ["violations"], ${only} })`,
+    // Only the violations are returned, because copying the whole report takes long.
+    const violations = await page.evaluate<axe.Result[]>(
+      `axe.run({ resultTypes: ["violations"], ${AXE_OPTIONS[theme]} }).then(({ violations }) => violations)`,
     );
     const serious = violations
       .filter(({ impact }) => impact === "serious" || impact === "critical")
@@ -132,7 +156,10 @@ export async function screenshot(page: Page, name: string): Promise<void> {
   );
 }
 
-async function inBothThemes(page: Page, action: (theme: string) => Promise<unknown>): Promise<void> {
+async function inBothThemes(
+  page: Page,
+  action: (theme: "dark" | "light") => Promise<unknown>,
+): Promise<void> {
   for (const colorScheme of ["dark", "light"] as const) {
     await page.emulateMedia({ colorScheme });
     await page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");

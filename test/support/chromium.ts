@@ -11,7 +11,8 @@ export const HAS_CHROMIUM: boolean =
 export async function launchChromium(): Promise<Browser> {
   const executablePath = INSTALLED ?? (await (await import("@sparticuz/chromium")).default.executablePath());
   // The sandbox does not work as root. The package's default arguments would disable CORS checks.
-  const args = ["--no-sandbox", "--font-render-hinting=none"];
+  // Without a GPU, Chromium would emulate one, which takes more CPU than drawing in software.
+  const args = ["--no-sandbox", "--font-render-hinting=none", "--disable-gpu"];
   for (let tries = 1; ; tries += 1) {
     try {
       return await chromium.launch({ executablePath, args });

@@ -4,15 +4,18 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { reportFaults } from "#postgres/consumers/worker-faults.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
+import { holdRestored, releaseRestored } from "../../server/restores/restore.ts";
 import { EXTREME_TIMES } from "../event-store/times.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
+import { createClients } from "../server/clients.ts";
+import { button, expectText } from "./admin.ts";
 import { screenshot, useConsole } from "./support.ts";
 
 const suite = useConsole({ workers: false });
 
 it("the overview shows work that has stopped, with what to do", async () => {
   await using db = openDatabase(suite.weir.databaseUrl);
-  const page = await suite.open("");
+  const page = await suite.open("", { pollsOften: true });
   const message = "retention: view january depends on table events.event_2020_01. Drop what depends on it.";
   await reportFaults(db, "worker", [{ role: "maintain", message }]);
   await expect
@@ -32,4 +35,23 @@ it("lists events of the years 0001 and 9999, with their histogram", async () => 
     await page.getByText(time).first().waitFor();
   expect(await page.getByRole("alert").count()).toBe(0);
   await screenshot(page, "events-extreme-times");
+});
+
+it("shows the hold after a restore to the operator, and maintenance to a tenant, whose link works afterwards", async () => {
+  await using db = openDatabase(suite.weir.databaseUrl);
+  const { tenants } = createClients(suite.weir.baseUrl, await suite.weir.token());
+  const { portalUrl } = await tenants.createTenantToken({ parent: "tenants/acme" });
+  await holdRestored(db, []);
+
+  const overview = await suite.open("", { pollsOften: true });
+  await expectText(overview, "restore --release");
+  await screenshot(overview, "overview-restore-hold");
+  const portal = await suite.visit(portalUrl);
+  await expectText(portal, "Access is paused for maintenance");
+  await screenshot(portal, "portal-restore-hold");
+
+  await releaseRestored(db);
+  await button(portal, "Retry").click();
+  await portal.getByRole("heading", { name: "Endpoints" }).first().waitFor();
+  await expect.poll(() => overview.getByText("on hold").count(), { timeout: 60_000 }).toBe(0);
 });
