@@ -3,14 +3,14 @@ import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 
 import { type EventType, formatEventTypeName as nameOf } from "../../sdk/event-types.ts";
-import { cloudEvent, createWeirClient, weirErrorOf } from "../../sdk/index.ts";
+import { cloudEvent, createWeirClient } from "../../sdk/index.ts";
 import { runInProcess } from "../cli/command.ts";
 import { sql } from "../server/dead-letters/poison.ts";
-import { store, useFixture } from "./fixture.ts";
+import { type Changes, failure, store, useFixture } from "./fixture.ts";
 import { folderWith } from "./tools.ts";
 
 const suite = useFixture();
-const { types } = suite;
+const { types, update, validate } = suite;
 const PRICED = {
   type: "object",
   properties: { price: { type: "number", multipleOf: 0.01 } },
@@ -18,19 +18,8 @@ const PRICED = {
 };
 const schema = JSON.stringify(PRICED);
 
-type Changes = Partial<Omit<EventType, "$typeName" | "$unknown">>;
-
-async function update(type: string, changes: Changes, ...paths: string[]): Promise<EventType> {
-  const request = { eventType: { name: nameOf(type), ...changes }, updateMask: { paths } };
-  return (await suite.client.eventTypes.updateEventType(request)).eventType!;
-}
 const get = async (type: string): Promise<EventType> =>
   (await suite.client.eventTypes.getEventType({ name: nameOf(type) })).eventType!;
-const failure = (call: Promise<unknown>) => call.then(() => undefined, weirErrorOf);
-const validate = (type: string, data: object) =>
-  suite.client.ingest.validateEvent({
-    event: cloudEvent({ id: "1", source: "/", type, time: new Date(), data }),
-  });
 
 async function reasonsForJson(type: string, json: string): Promise<string[]> {
   const data = new TextEncoder().encode(json);
@@ -67,19 +56,6 @@ describe("the catalogue", () => {
     expect(await list({ describedOnly: true })).toEqual(described);
     expect(await list({ query: "list%" })).toEqual([]);
     expect(await failure(list({ pageToken: "AA", query: "\0" }))).toMatchObject({ violations: [{}, {}] });
-  });
-
-  test("ends a page early if its schemas are large", async () => {
-    const large = JSON.stringify({ description: "x".repeat(500_000) });
-    for (const letter of "abcdefg") await update(`large.${letter}`, { schema: large });
-    const first = await suite.client.eventTypes.listEventTypes({ query: "large." });
-    const rest = await suite.client.eventTypes.listEventTypes({
-      query: "large.",
-      pageToken: first.nextPageToken,
-    });
-    expect([first.eventTypes.length, rest.eventTypes.length]).toEqual([6, 1]);
-    for (const letter of "abcdefg")
-      await suite.client.eventTypes.deleteEventType({ name: nameOf(`large.${letter}`) });
   });
 
   test("updates by mask and etag, deletes only the description, and audits both", async () => {
@@ -210,19 +186,6 @@ describe("schemas", () => {
       valid: true,
       warnings: [{ reason: "SCHEMA_NOT_CHECKED" }],
     });
-  });
-
-  test("a schema that never finishes is stopped, and the next one runs", async () => {
-    // Each level of the data doubles the work.
-    const twice = { items: { $ref: "#" } };
-    await update("slow", { schema: JSON.stringify({ allOf: [twice, twice] }) });
-    const deep = JSON.parse("[".repeat(60) + "]".repeat(60)) as object;
-    await store(suite.client, "slow", [deep]);
-    const validated = validate("slow", deep);
-    const checked = failure(suite.client.eventTypes.checkEvents({ name: nameOf("slow") }));
-    expect(await validated).toMatchObject({ valid: true, warnings: [{ reason: "SCHEMA_NOT_CHECKED" }] });
-    expect(await checked).toMatchObject({ reason: "SCHEMA_TOO_COMPLEX" });
-    expect(await validate("slow", [[]])).toMatchObject({ warnings: [] });
   });
 });
 

@@ -1,9 +1,12 @@
 import { afterAll, beforeAll } from "vitest";
 
-import { cloudEvent, createWeirClient, Stage, type WeirClient } from "../../sdk/index.ts";
+import { type EventType, formatEventTypeName } from "../../sdk/event-types.ts";
+import { cloudEvent, createWeirClient, Stage, type WeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { type Run, runInProcess } from "../cli/command.ts";
 import { untilConsuming } from "../sdk/running-consumer.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
+
+export type Changes = Partial<Omit<EventType, "$typeName" | "$unknown">>;
 
 /** A Weir with workers, shared by the tests of one file. */
 export interface Fixture {
@@ -11,6 +14,10 @@ export interface Fixture {
   readonly client: WeirClient;
   /** Runs `weir types` with these arguments. */
   types(this: void, ...args: readonly string[]): Promise<Run>;
+  /** Updates a type. `paths` is the update mask. */
+  update(this: void, type: string, changes: Changes, ...paths: string[]): Promise<EventType>;
+  /** Validates an event of this type and payload. */
+  validate(this: void, type: string, data: object): ReturnType<WeirClient["ingest"]["validateEvent"]>;
 }
 
 /** Starts a Weir for the tests of the calling file. */
@@ -31,7 +38,20 @@ export function useFixture(): Fixture {
       return client;
     },
     types: (...args) => runInProcess(["types", ...args, "--url", weir.baseUrl, "--token", token]),
+    async update(type, changes, ...paths) {
+      const request = { eventType: { name: formatEventTypeName(type), ...changes }, updateMask: { paths } };
+      return (await client.eventTypes.updateEventType(request)).eventType!;
+    },
+    validate: (type, data) =>
+      client.ingest.validateEvent({
+        event: cloudEvent({ id: "1", source: "/", type, time: new Date(), data }),
+      }),
   };
+}
+
+/** The error of a call, or undefined if it succeeds. */
+export function failure(call: Promise<unknown>): Promise<ReturnType<typeof weirErrorOf> | undefined> {
+  return call.then(() => undefined, weirErrorOf);
 }
 
 let nextId = 0;

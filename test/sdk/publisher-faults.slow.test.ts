@@ -11,18 +11,14 @@ import { event, logged, run } from "./published-events.ts";
 test("loses nothing and keeps the order per key across broken connections, lost responses and a server kill", async () => {
   const [keys, count] = [40, 6_000];
   const secret = randomBytes(32).toString("hex");
+  const env = { WEIR_JWT_SECRET: secret };
   await using stack = new AsyncDisposableStack();
-  const first = stack.use(await startWeir({ env: { WEIR_JWT_SECRET: secret } }));
+  const first = stack.use(await startWeir({ env }));
   const faulty = stack.use(await startFaultProxy(first.baseUrl));
   const replace = async (): Promise<void> => {
     first.server.kill();
     await first.server.exited;
-    const env = {
-      WEIR_JWT_SECRET: secret,
-      WEIR_TOPIC_EVENTS: first.topic,
-      WEIR_TOPIC_DEAD_LETTERS: first.deadLetterTopic,
-    };
-    faulty.target(stack.use(await startWeir({ env })).baseUrl);
+    faulty.target(stack.use(await startWeir({ env, databaseUrl: first.databaseUrl })).baseUrl);
   };
   const token = await new SignJWT({ scope: "events.write" })
     .setProtectedHeader({ alg: "HS256" })

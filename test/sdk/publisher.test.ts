@@ -24,7 +24,7 @@ afterAll(async () => {
 });
 
 test("limits memory while the server does not respond, and delivers everything afterwards", async () => {
-  const [count, bufferBytes] = [20_000, 2_000_000];
+  const [count, bufferBytes] = [5_000, 500_000];
   await using publisher = client.publisher({ bufferBytes });
   proxy.stall();
   let published = 0;

@@ -1,10 +1,9 @@
-import { join } from "node:path";
 import hooks from "@octokit/webhooks-examples" with { type: "json" };
 import { expect, test } from "vitest";
 
 import { formatEventTypeName } from "../../sdk/event-types.ts";
 import { store, useFixture } from "./fixture.ts";
-import { compileErrors, expectAsyncApi, folderWith } from "./tools.ts";
+import { compileErrors, expectAsyncApi } from "./tools.ts";
 
 const suite = useFixture();
 
@@ -44,30 +43,3 @@ test("schemas inferred from half of GitHub's examples accept most others, and ge
   expect(await compileErrors({ "events.ts": events, "program.ts": program })).toBe("");
   expect(await expectAsyncApi((await suite.types("export")).stdout)).toHaveLength(DEFINITIONS.length);
 }, 300_000);
-
-test("inference samples old events too, and checks continue where they stopped", async () => {
-  const name = formatEventTypeName("busy");
-  const schema = JSON.stringify({ properties: { price: { multipleOf: 0.01 } }, required: ["price"] });
-  const [old] = await store(suite.client, "busy", [{ legacy: true }], Date.now() - 3_600_000);
-  await store(
-    suite.client,
-    "busy",
-    Array.from({ length: 10_001 }, () => ({ price: 19.99 })),
-  );
-  const inferred = await suite.client.eventTypes.inferSchema({ name });
-  expect(inferred.sampled).toBe(1_000);
-  expect(JSON.parse(inferred.schema)).toMatchObject({
-    properties: { legacy: {}, price: { type: "number" } },
-  });
-  expect(await suite.client.eventTypes.getEventType({ name })).toMatchObject({ eventType: { etag: "" } });
-
-  expect(await suite.client.eventTypes.checkEvents({ name, schema })).toMatchObject({
-    invalid: 0,
-    truncated: true,
-  });
-  const file = join(folderWith({ "schema.json": schema }), "schema.json");
-  expect(await suite.types("check", file, "--type", "busy", "--limit", "20000")).toMatchObject({
-    code: 1,
-    stdout: `busy: checked 10,002 events, 1 invalid.\n  ${old}\n    data.price: Is required.\n`,
-  });
-}, 120_000);

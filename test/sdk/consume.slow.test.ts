@@ -1,0 +1,43 @@
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+
+import { type ConsumeHandler, createWeirClient, type WeirClient } from "../../sdk/index.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { startConsuming } from "./consuming.ts";
+
+let fixture: DeliveryFixture;
+let weir: WeirClient;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture();
+  weir = createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
+}, 60_000);
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+test("extends the lease while the handler runs", async () => {
+  // The first extension is due after a third of the lease, and may be late by the rest.
+  const subscription = await fixture.pull({ lease: millis(12_000) });
+  await subscription.publish("a");
+  const gate = Promise.withResolvers<void>();
+  const started = Promise.withResolvers<void>();
+  const consumer = startConsuming(weir, subscription, () => (started.resolve(), gate.promise));
+  await started.promise;
+  const leaseEnd = async (): Promise<bigint> => (await subscription.delivery("a")).nextAttemptTime!.seconds;
+  const first = await leaseEnd();
+  await expect.poll(leaseEnd).toBeGreaterThan(first);
+  gate.resolve();
+  await consumer.stop();
+  expect((await subscription.until("a", "DELIVERED")).attemptCount).toBe(1);
+});
+
+test("survives a server restart, and delivers an ack that was due during it", async () => {
+  const subscription = await fixture.pull({ lease: millis(120_000) });
+  await subscription.publish("before");
+  const lost = Promise.withResolvers<void>();
+  const handler = vi.fn<ConsumeHandler>(() => lost.promise);
+  const consumer = startConsuming(weir, subscription, handler, { onLost: () => lost.resolve() });
+  await expect.poll(() => handler).toHaveBeenCalledOnce();
+  await fixture.weir.restartServer();
+  await subscription.publish("after");
+  for (const id of ["before", "after"])
+    expect((await subscription.until(id, "DELIVERED")).attemptCount).toBe(1);
+  await consumer.stop();
+}, 60_000);

@@ -1,0 +1,70 @@
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
+
+import { copyRepository } from "../dev/package.ts";
+import { blocksOf, ROOT } from "../docs/markdown.ts";
+import { need, type Offer, offer, run } from "../interop/program.ts";
+
+// Installs sdk/python as its README says, in a new virtual environment.
+
+export const TIMEOUT_MS = 600_000;
+const BLOCKS = blocksOf("sdk/python/README.md");
+
+export const folder: string = mkdtempSync(join(tmpdir(), "weir-python-"));
+const clone = join(folder, "clone");
+export const project: string = join(folder, "project");
+export const sources: string = join(clone, "sdk/python");
+
+export const python: Offer<void> = await offer("the Python package", () =>
+  need(
+    "python3",
+    ["-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 11))"],
+    "Python 3.11 with venv",
+  ),
+);
+
+/** The variables of every script. Tests add to them. */
+export const env: Record<string, string> = {
+  WEIR: clone,
+  PIP_CONSTRAINT: join(sources, "requirements-dev.txt"),
+};
+
+/** Runs a script in the project's folder, and returns its standard output. */
+export async function bash(script: string, path: readonly string[] = [join(folder, "bin")]): Promise<string> {
+  const PATH = [...path, join(project, ".venv/bin"), process.env["PATH"]].join(delimiter);
+  const options = { cwd: project, env: { ...env, PATH }, timeout: TIMEOUT_MS };
+  const { code, stdout, output } = await run("bash", ["-e", "-o", "pipefail", "-c", script], options);
+  if (code !== 0) throw new Error(`${script}\n${output}`);
+  return stdout;
+}
+
+/** Like `bash`, but every command of Node.js fails. */
+export const withoutNode = (script: string): Promise<string> => bash(script, [join(folder, "no-node")]);
+
+const SCRIPTS = BLOCKS.flatMap(({ language, text }) => (language === "sh" ? [text] : []));
+/** The README's shell blocks after the one that installs. */
+export const commands: readonly string[] = SCRIPTS.slice(1);
+export const programs: readonly Readonly<Record<"name" | "text", string>>[] = BLOCKS.filter(
+  ({ language }) => language === "python",
+).map(({ text }) => ({
+  name: /^# (\w+\.py)\n/.exec(text)![1]!,
+  text,
+}));
+
+/** Installs the package and the README's programs. Returns what removes them. */
+export async function installPackage(): Promise<() => void> {
+  for (const name of ["project", "bin", "no-node"]) mkdirSync(join(folder, name));
+  symlinkSync(join(ROOT, "cli/weir.mjs"), join(folder, "bin/weir"));
+  for (const name of ["node", "npm", "npx"])
+    writeFileSync(join(folder, "no-node", name), "#!/bin/sh\nexit 127\n", { mode: 0o755 });
+  for (const { name, text } of programs) writeFileSync(join(project, name), text);
+  await copyRepository(clone);
+  await withoutNode(SCRIPTS[0]!);
+  return () => rmSync(folder, { recursive: true, force: true });
+}
+
+/** Installs pytest, ruff, mypy and the build backend. */
+export async function installTools(): Promise<void> {
+  await bash(`pip install -r "$PIP_CONSTRAINT"`);
+}

@@ -1,0 +1,3 @@
+import { describeSamples } from "./samples.ts";
+
+describeSamples("release");
