@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 
 import { type Received, startReceiver } from "../deliveries/receiver.ts";
 
-// A stand-in for Svix's API on loopback. openapi.slow.test.ts validates it against Svix's OpenAPI file.
+// A stand-in for Svix's API on loopback. openapi.release.test.ts validates it against Svix's OpenAPI file.
 
 type Json = Readonly<Record<string, unknown>>;
 
