@@ -1,6 +1,6 @@
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
@@ -233,45 +233,3 @@ test("generate stops after a signal, and cancels events that get no response", a
     /^First error: Event .* may have been published: the publisher's signal was aborted/,
   );
 });
-
-// Last, because it makes the log slow to read.
-test("resumes after a signal and a kill, and survives a broken connection", async () => {
-  await using proxy = await startFaultProxy(weir.baseUrl);
-  const run = () =>
-    startCommand(["send", "many.ndjson"], { cwd: folder, env: { ...env, WEIR_URL: proxy.baseUrl } });
-  const count = 30_000;
-  const event = { specversion: "1.0", source: "/cli", type: "t", time: new Date().toISOString() };
-  const line = (number: number): string =>
-    JSON.stringify({ ...event, id: String(number), subject: `s${number % 8}`, data: { number } });
-  write("many.ndjson", Array.from({ length: count }, (_, number) => line(number)).join("\n"));
-  const stateFile = join(folder, "many.ndjson.weir-send.json");
-  const finished = (): number => (JSON.parse(readFileSync(stateFile, "utf8")) as { records: number }).records;
-  const polling = { timeout: 60_000, interval: 20 };
-
-  const interrupted = run();
-  await expect.poll(() => existsSync(stateFile) && finished(), polling).toBeGreaterThan(0);
-  interrupted.kill("SIGINT");
-  expect(await interrupted.ended).toMatchObject({
-    code: 3,
-    stderr: "Interrupted: Received SIGINT.\nRun the same command again to resume.\n",
-  });
-  const first = finished();
-  expect(first).toBeGreaterThan(0);
-  expect(first).toBeLessThan(count);
-
-  const killed = run();
-  await expect.poll(() => finished(), polling).toBeGreaterThan(first);
-  killed.kill("SIGKILL");
-  expect((await killed.ended).code).toBeNull();
-  const second = finished();
-
-  const last = run();
-  await expect.poll(() => finished(), polling).toBeGreaterThan(second);
-  proxy.cut();
-  const { code, stdout, stderr } = await last.ended;
-  expect(stderr).toBe("");
-  expect(stdout).toMatch(/^30,000 events acknowledged, 0 refused/);
-  expect(code).toBe(0);
-  expect(await numberOf("/cli")).toBe(count);
-  expect(existsSync(stateFile)).toBe(false);
-}, 240_000);

@@ -325,15 +325,8 @@ test("with a tenant's token, it waits at the rate limit", async () => {
 });
 
 test("a tenant's token manages its own, and its export names the tenant", async () => {
-  const { stdout } = await runWithEnv(env, [
-    "tenants",
-    "token",
-    "self",
-    "--url",
-    fixture.weir.baseUrl,
-    "--token",
-    token,
-  ]);
+  const env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: token };
+  const { stdout } = await runWithEnv(env, ["tenants", "token", "self"]);
   const asTenant = { WEIR_TOKEN: stdout.trim() };
   const file = "subscriptions:\n  a: {pull: {}}\n";
   expect((await apply(file, asTenant)).stdout).toBe("Created tenants/self/subscriptions/a\n");
