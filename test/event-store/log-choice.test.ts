@@ -32,21 +32,6 @@ function watch(db: Parameters<typeof createChoiceWatch>[0], env: object, startsU
   return { ready: service.ready, ended, [Symbol.asyncDispose]: async () => void (stop.abort(), await ended) };
 }
 
-test.concurrent.for([
-  ["an earlier release created keeps Kafka, although it has no event", true],
-  ["an interrupted first migration left behind is still new", false],
-] as const)("a database that %s", async ([, isReleased], { expect }) => {
-  await using database = await createDatabaseBefore("0061");
-  await using db = openDatabase(database.url);
-  if (isReleased) await db.pool.query("drop table migration.new_database");
-  await migrate({ url: database.url, logger: silentLogger });
-  const refusal = await chooseLog(db, "postgres").catch((error: Error) => error.message);
-  expect(refusal).toBe(
-    isReleased ? "This installation's event log is Kafka. Set WEIR_KAFKA_BROKERS." : undefined,
-  );
-  expect((await readLogChoice(db.pool))?.kind).toBe(isReleased ? "kafka" : "postgres");
-});
-
 test("the choice can change until a process has started on Kafka, which may have acknowledged an event", async () => {
   await using own = await open();
   const { db } = own;
@@ -144,6 +129,21 @@ test.each([
     expect(await readLogChoice(own.db.pool)).toEqual({ kind, isUsed: false });
   },
 );
+
+test.concurrent.for([
+  ["an earlier release created keeps Kafka, although it has no event", true],
+  ["an interrupted first migration left behind is still new", false],
+] as const)("a database that %s", async ([, isReleased], { expect }) => {
+  await using database = await createDatabaseBefore("0061");
+  await using db = openDatabase(database.url);
+  if (isReleased) await db.pool.query("drop table migration.new_database");
+  await migrate({ url: database.url, logger: silentLogger });
+  const refusal = await chooseLog(db, "postgres").catch((error: Error) => error.message);
+  expect(refusal).toBe(
+    isReleased ? "This installation's event log is Kafka. Set WEIR_KAFKA_BROKERS." : undefined,
+  );
+  expect((await readLogChoice(db.pool))?.kind).toBe(isReleased ? "kafka" : "postgres");
+});
 
 test.concurrent("a running process ends when the choice changes", async ({ expect }) => {
   await using own = await open();

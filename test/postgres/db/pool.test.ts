@@ -51,37 +51,6 @@ test("a checked-out connection that breaks fails its next statement and nothing 
   await db.pool.query("select 1");
 });
 
-test("the probe times out on a server that accepts connections but never responds", async () => {
-  const server = createServer(() => {}).listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as { port: number };
-  await using db = openDatabase(`postgres://weir:weir@127.0.0.1:${port}/weir`, { connectTimeoutMs: 300 });
-  expect(await probe(db)).toMatch(/is unavailable: .*(no response within 1000 ms|timeout)/);
-  expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
-  server.close();
-});
-
-test("the client times out if the server stops responding during a statement", async () => {
-  await using proxy = await createProxy(suite.url);
-  await using db = openDatabase(proxy.url, { statementTimeoutMs: 200 });
-  await db.pool.query("select 1");
-  proxy.silence();
-  const failure = await failureOf(db.pool.query("select 2"));
-  expect(failure).toMatchObject({ message: "Query read timeout" });
-  expect(classify(failure)).toBe("unavailable");
-});
-
-test("an exhausted pool is unavailable to callers, but does not fail the probe", async () => {
-  await using db = openDatabase(suite.url, { poolSize: 1, connectTimeoutMs: 1_000 });
-  // The timeout also applies to opening the connection.
-  const client = await vi.waitFor(() => db.pool.connect(), { timeout: 30_000 });
-  expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
-  expect(countConnections(db)).toEqual({ idle: 0, used: 1, waiting: 0 });
-  await expect.poll(() => probe(db)).toBeUndefined();
-  client.release();
-  expect(countConnections(db)).toEqual({ idle: 1, used: 0, waiting: 0 });
-});
-
 test("the probe fails if the database rejects new connections, even though its own connection works", async () => {
   const role = `guest_${randomUUID().slice(0, 8)}`;
   const asSuperuser = (statement: string): Promise<unknown> => suite.db.pool.query(statement);
@@ -190,7 +159,44 @@ test("listeners share one connection, hear only their own channel, and all resum
   await expect.poll(connections).toBe(0);
 });
 
-test("a listener replaces a connection that has gone silent", async () => {
+test.concurrent("the probe times out on a server that accepts connections but never responds", async ({
+  expect,
+}) => {
+  const server = createServer(() => {}).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as { port: number };
+  await using db = openDatabase(`postgres://weir:weir@127.0.0.1:${port}/weir`, { connectTimeoutMs: 300 });
+  expect(await probe(db)).toMatch(/is unavailable: .*(no response within 1000 ms|timeout)/);
+  expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
+  server.close();
+});
+
+test.concurrent("the client times out if the server stops responding during a statement", async ({
+  expect,
+}) => {
+  await using proxy = await createProxy(suite.url);
+  await using db = openDatabase(proxy.url, { statementTimeoutMs: 200 });
+  await db.pool.query("select 1");
+  proxy.silence();
+  const failure = await failureOf(db.pool.query("select 2"));
+  expect(failure).toMatchObject({ message: "Query read timeout" });
+  expect(classify(failure)).toBe("unavailable");
+});
+
+test.concurrent("an exhausted pool is unavailable to callers, but does not fail the probe", async ({
+  expect,
+}) => {
+  await using db = openDatabase(suite.url, { poolSize: 1, connectTimeoutMs: 1_000 });
+  // The timeout also applies to opening the connection.
+  const client = await vi.waitFor(() => db.pool.connect(), { timeout: 30_000 });
+  expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
+  expect(countConnections(db)).toEqual({ idle: 0, used: 1, waiting: 0 });
+  await expect.poll(() => probe(db)).toBeUndefined();
+  client.release();
+  expect(countConnections(db)).toEqual({ idle: 1, used: 0, waiting: 0 });
+});
+
+test.concurrent("a listener replaces a connection that has gone silent", async ({ expect }) => {
   await using proxy = await createProxy(suite.url);
   const heard: (string | undefined)[] = [];
   const listener = createListener(proxy.url, silentLogger, 50).on("news", (payload) => heard.push(payload));
@@ -203,4 +209,4 @@ test("a listener replaces a connection that has gone silent", async () => {
   await expect.poll(() => heard.length, { timeout: 25_000 }).toBeGreaterThan(1);
   await suite.db.pool.query("notify news, 'a'");
   await expect.poll(() => heard).toContain("a");
-}, 60_000);
+});
