@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
@@ -7,35 +6,15 @@ import { probe } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 
-import { openBroker } from "../../kafka/broker.ts";
-import { createApplication, record } from "../../outbox/application.ts";
-import { PARTITIONS, startRelay } from "../../outbox/relays.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../fixture.ts";
 import { diagnose } from "./diagnose.ts";
 import { createOwnedDatabase, listSchemas, type OwnedDatabase, queryOnce } from "./owned-database.ts";
-import { PGBOUNCER, type PgBouncer, startPgBouncer } from "./pgbouncer.ts";
+import { isSkipped, leftoversIn, type PgBouncer, startPgBouncer } from "./pgbouncer.ts";
 import { EXPECTED_ROUND_TRIP, runRoundTrip } from "./round-trip.ts";
-
-const isSkipped = PGBOUNCER === undefined && process.env["WEIR_TEST_INTEROP"] !== "required";
-if (isSkipped)
-  process.stderr.write("\nSKIPPED: the tests with PgBouncer. Install the package pgbouncer.\n\n");
 
 const REJECTED = /pooler is in transaction or statement mode.*pool_mode = session/;
 const READ_POOL = { readOnly: true, settings: SEARCH_SETTINGS };
-
-/**
- * Everything that an earlier client has left in the backend. PgBouncer itself sets the first two excluded settings, and
- * PostgreSQL resets the third for every transaction.
- */
-const leftoversIn = (url: string): Promise<unknown[]> =>
-  queryOnce(
-    url,
-    `select name from pg_settings where source = 'session'
-      and name not in ('application_name', 'client_encoding', 'transaction_isolation')
-    union all select pg_listening_channels() union all select name from pg_prepared_statements
-    union all select locktype from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()`,
-  );
 
 describe.skipIf(isSkipped)("PgBouncer in session mode", () => {
   const stack = new AsyncDisposableStack();
@@ -114,25 +93,5 @@ describe.skipIf(isSkipped)("PgBouncer that shares backends", () => {
 
     expect((await everyBackend(() => leftoversIn(pooler.url))).flat()).toEqual([]);
     expect(await listSchemas(database.url)).toEqual([]);
-  });
-
-  it("serves an outbox, whose relay polls instead of listening and leaves nothing behind", async () => {
-    await using shop = await createApplication();
-    await using broker = await openBroker();
-    await using pooler = await startPgBouncer(shop.relayUrl, {
-      pool_mode: "transaction",
-      default_pool_size: 1,
-    });
-    const warn = vi.fn<(message: string, fields?: unknown) => void>();
-    const topic = await broker.topic(PARTITIONS);
-    await using _ = startRelay({ broker, topic, url: pooler.url, log: { ...silentLogger, warn } });
-    await expect.poll(() => warn.mock.calls).toHaveLength(1);
-    expect(warn.mock.lastCall).toMatchObject([
-      expect.stringContaining("relying on polling"),
-      { error: { message: expect.stringContaining("transaction mode") } },
-    ]);
-    await record(shop.app, { id: "a" });
-    await expect.poll(() => shop.count("published")).toBe(1);
-    expect(await leftoversIn(pooler.url)).toEqual([]);
   });
 });

@@ -5,11 +5,17 @@ import { postgresOwner } from "../../../dev/database/owner.ts";
 import { startChild, untilReady } from "../../../dev/process/child.ts";
 import { freePort } from "../../../dev/process/ports.ts";
 import { createServiceFolder } from "../../support/local-services.ts";
+import { queryOnce } from "./owned-database.ts";
 
 /** The path of PgBouncer, or undefined if it is not installed. Debian puts it outside an ordinary user's PATH. */
-export const PGBOUNCER: string | undefined = [...(process.env["PATH"] ?? "").split(delimiter), "/usr/sbin"]
+const PGBOUNCER: string | undefined = [...(process.env["PATH"] ?? "").split(delimiter), "/usr/sbin"]
   .map((folder) => join(folder, "pgbouncer"))
   .find((path) => existsSync(path));
+
+/** Whether the tests that need PgBouncer are skipped. */
+export const isSkipped: boolean = PGBOUNCER === undefined && process.env["WEIR_TEST_INTEROP"] !== "required";
+if (isSkipped)
+  process.stderr.write("\nSKIPPED: the tests with PgBouncer. Install the package pgbouncer.\n\n");
 
 /** A PgBouncer in front of one database. */
 export interface PgBouncer extends AsyncDisposable {
@@ -68,3 +74,16 @@ export async function startPgBouncer(
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }
+
+/**
+ * Everything that an earlier client has left in the backend. PgBouncer itself sets the first two excluded settings, and
+ * PostgreSQL resets the third for every transaction.
+ */
+export const leftoversIn = (url: string): Promise<unknown[]> =>
+  queryOnce(
+    url,
+    `select name from pg_settings where source = 'session'
+      and name not in ('application_name', 'client_encoding', 'transaction_isolation')
+    union all select pg_listening_channels() union all select name from pg_prepared_statements
+    union all select locktype from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()`,
+  );
