@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 

@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { expect, onTestFinished, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";

@@ -18,8 +18,9 @@ export function startStoreCommand(
   cluster: Pick<TestCluster, "env">,
   args: string,
 ): StoreCommand {
-  const cli = join(import.meta.dirname, "../../../cli/weir.mjs");
-  const env = { ...cluster.env, WEIR_DATABASE_URL: databaseUrl };
+  const bundle = process.env["WEIR_TEST_BUNDLE"]!;
+  const cli = join(bundle, "weir.mjs");
+  const env = { ...cluster.env, WEIR_DATABASE_URL: databaseUrl, NODE_COMPILE_CACHE: join(bundle, "cache") };
   const child = spawn(process.execPath, [cli, "store", ...args.split(" ")], { env });
   let output = "";
   for (const stream of [child.stdout, child.stderr])

@@ -53,7 +53,7 @@ function migrate(...flags: readonly string[]): Promise<unknown> {
     WEIR_TOPIC_DEAD_LETTERS: deadLetterTopic,
     WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1",
   };
-  const cli = join(import.meta.dirname, "../../../cli/weir.mjs");
+  const cli = join(process.env["WEIR_TEST_BUNDLE"]!, "weir.mjs");
   return promisify(execFile)(process.execPath, [cli, "migrate", ...flags], { env });
 }
 

@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { beforeAll, expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";

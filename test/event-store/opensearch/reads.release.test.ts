@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { beforeAll, describe, expect, test, vi } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
