@@ -22,7 +22,7 @@ export interface StoreUnderTest {
   readonly maintenance: StoreMaintenance<Tx>;
   /** Whether events are written with their checkpoint. Otherwise a batch that is rejected leaves its events behind. */
   readonly isAtomic: boolean;
-  /** The share of the random cases to run, for a store that is slow to test. Default: all. */
+  /** The share of the random cases to run. Default: all. */
   readonly share?: number;
   /** Removes every event. */
   clear(): Promise<void>;

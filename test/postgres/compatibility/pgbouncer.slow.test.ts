@@ -27,7 +27,13 @@ describe.skipIf(isSkipped)("PgBouncer in session mode", () => {
   });
   afterAll(() => stack.disposeAsync());
 
-  it("stores, finds and delivers events", { timeout: 120_000 }, async () => {
+  it.concurrent("says so if the pool has no spare connection for checking its mode", async ({ expect }) => {
+    await using full = await startPgBouncer(database.url, { pool_mode: "session", default_pool_size: 1 });
+    await using db = openDatabase(full.url);
+    await expect(db.pool.query("select 1")).rejects.toThrow("needs one spare connection");
+  });
+
+  it.concurrent("stores, finds and delivers events", { timeout: 120_000 }, async ({ expect }) => {
     expect(await runRoundTrip(pooler.url)).toEqual(EXPECTED_ROUND_TRIP);
     expect((await diagnose(pooler.url))["PostgreSQL pooler"]?.message).toBe("The pooler is in session mode.");
   });
@@ -63,12 +69,6 @@ describe.skipIf(isSkipped)("PgBouncer in session mode", () => {
     await expect.poll(() => onNotify.mock.calls).toHaveLength(1);
     await queryOnce(pooler.url, "notify news, 'hello'");
     await expect.poll(() => onNotify.mock.lastCall).toEqual(["hello"]);
-  });
-
-  it("says so if the pool has no spare connection for checking its mode", async () => {
-    await using full = await startPgBouncer(database.url, { pool_mode: "session", default_pool_size: 1 });
-    await using db = openDatabase(full.url);
-    await expect(db.pool.query("select 1")).rejects.toThrow("needs one spare connection");
   });
 });
 

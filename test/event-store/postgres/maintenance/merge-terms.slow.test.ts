@@ -14,10 +14,8 @@ import { createTestDatabase } from "../../../support/database.ts";
 
 const soon = { timeout: 30_000, interval: 25 };
 
-async function store(db: Database, count: number): Promise<void> {
-  const events = Array.from({ length: count }, (_, index) =>
-    sketchEvent({ offset: BigInt(index), subject: "findable" }),
-  );
+async function store(db: Database, count: number, subject = "findable"): Promise<void> {
+  const events = Array.from({ length: count }, (_, index) => sketchEvent({ offset: BigInt(index), subject }));
   await transaction(db, (tx) => insertEvents(tx, events));
 }
 
@@ -64,7 +62,7 @@ test("writers leave all merging to the index role", async () => {
   await using db = openDatabase(database.url);
   await leavePending(db);
   // By default, PostgreSQL makes a writer merge at 4 MiB.
-  for (let round = 0; round < 24; round += 1) await store(db, 2_000);
+  await store(db, 2_000, Array.from({ length: 200 }, (_, index) => `w${index}`).join(" "));
   expect((await mergeTerms(db))!.bytes).toBeGreaterThan(6 * 1024 * 1024);
 });
 

@@ -105,3 +105,19 @@ export const restart = (db: Database, offset: number): Promise<unknown> =>
     }));
     await moveCheckpoints(tx, createEventStore(db), { group: "persist", moves });
   });
+
+/** Generates a backlog of rows in SQL, numbered from `first`. */
+export async function fill(db: Database, partition: number, rows: number, first = 0): Promise<void> {
+  await db.pool.query(
+    `insert into events.event (occurred_at, receive_time, "offset", partition, data_size, severity, source, id, type, topic, principal, tags, extensions, terms)
+     select now() - n * interval '1 minute', now(), n * 3, $1::int, 0, n % 24 + 1, '/s' || n % 4, n || '/' || $1::int, 't' || n % 3, 'events', 'alice', '{}', '{}', '{}'
+     from generate_series($3::int, $2::int - 1) as n`,
+    [partition, first + rows, first],
+  );
+  await db.pool.query(
+    `insert into consumer.checkpoint (group_id, topic, partition, epoch, owner, next_offset, high_water)
+     values ('persist', 'events', $1::int, 1, 'test', $2, $2)
+     on conflict (group_id, topic, partition) do update set next_offset = $2, high_water = $2, updated_at = now()`,
+    [partition, (first + rows) * 3],
+  );
+}

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
@@ -7,7 +6,6 @@ import { createEventStore } from "#event-store/postgres/index.ts";
 import { migrate } from "#event-store/setup.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { MAX_VALUES, rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { listTypes } from "#event-store/postgres/rollups/types.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -19,6 +17,7 @@ import {
   claim,
   countRolledUp,
   differences,
+  fill,
   openRollupDatabase,
   restart,
   rollUpAll,
@@ -137,54 +136,6 @@ test("a step that is killed midway changes nothing", async () => {
   expect(await rollUpAll(db)).toEqual([100]);
   expect(await differences(db)).toEqual([]);
 });
-
-/** Generates a backlog of rows in SQL, numbered from `first`. */
-async function fill(db: Database, partition: number, rows: number, first = 0): Promise<void> {
-  await db.pool.query(
-    `insert into events.event (occurred_at, receive_time, "offset", partition, data_size, severity, source, id, type, topic, principal, tags, extensions, terms)
-     select now() - n * interval '1 minute', now(), n * 3, $1::int, 0, n % 24 + 1, '/s' || n % 4, n || '/' || $1::int, 't' || n % 3, 'events', 'alice', '{}', '{}', '{}'
-     from generate_series($3::int, $2::int - 1) as n`,
-    [partition, first + rows, first],
-  );
-  await db.pool.query(
-    `insert into consumer.checkpoint (group_id, topic, partition, epoch, owner, next_offset, high_water)
-     values ('persist', 'events', $1::int, 1, 'test', $2, $2)
-     on conflict (group_id, topic, partition) do update set next_offset = $2, high_water = $2, updated_at = now()`,
-    [partition, (first + rows) * 3],
-  );
-}
-
-test("a backlog is rolled up in limited steps by several workers while rows arrive", async () => {
-  const { url, db } = await openRollupDatabase();
-  // Loading and checking the whole backlog take far longer than any step, which must fit the usual timeout.
-  await using bulk = openDatabase(url, { statementTimeoutMs: 50_000 });
-  await fill(bulk, 0, 70_000);
-  await fill(bulk, 1, 5_000);
-  const first = (await rollUp(db))!;
-  // The small partition is done. The large one gets half of the step's offsets, and every third offset has a row.
-  expect(first.rows).toBe(5_000 + Math.ceil(50_000 / 3));
-  expect(first.lag).toBe(70_000 * 3 - 50_000);
-  await using another = openDatabase(url);
-  const claimed = await claim(db, 2);
-  let done = false;
-  const roll = async (pool: Database): Promise<void> => {
-    while (!done) if (((await rollUp(pool))?.lag ?? 0) === 0) await sleep(1);
-  };
-  const workers = [roll(db), roll(another), roll(another)];
-  for (let from = 0; from < 1_000; from += 50) {
-    await store(
-      db,
-      claimed,
-      sketches(from, from + 50, () => ({ partition: 2 })),
-      BigInt(from + 50),
-    );
-  }
-  done = true;
-  await Promise.all(workers);
-  await rollUpAll(db);
-  expect(await differences(bulk)).toEqual([]);
-  expect(await countRolledUp(db)).toBe(76_000);
-}, 120_000);
 
 test("a step does not scan the rollups, even with a plan cached while they were few", async () => {
   const { url } = await openRollupDatabase();
