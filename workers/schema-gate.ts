@@ -31,6 +31,7 @@ export function createSchemaGate(
   db: Database,
   log: Logger,
   checkIntervalMs: number = CHECK_INTERVAL_MS,
+  retryMs: number = RETRY_MS,
 ): SchemaGate {
   const ready = Promise.withResolvers<void>();
   let ahead: string | undefined;
@@ -70,7 +71,7 @@ export function createSchemaGate(
             `The database is missing the migrations ${listMigrations(difference.pending)}: run \`${weirCommand("migrate")}\`, then start again`,
           );
         }
-        await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
+        await sleep(retryMs, undefined, { signal }).catch(() => undefined);
       }
       ready.resolve();
       // From here on, the roles report an unavailable database.

@@ -18,7 +18,7 @@ test("a paused group reports its current lag, also from a worker that starts dur
     transaction(db, (tx) => commandGroup(tx, { group, command, by: "alice" }));
 
   {
-    await using worker = bench.work();
+    await using worker = bench.work({ lagIntervalMs: 100 });
     await expect.poll(states, soon).toEqual(["RUNNING"]);
     await send("PAUSE");
     await expect.poll(states, soon).toEqual(["PAUSED"]);
@@ -33,7 +33,7 @@ test("a paused group reports its current lag, also from a worker that starts dur
   }
   // The other partition has never had a record.
   await bench.publish(...eventRecords(bench, 2), ...eventRecords(bench, 3, 1));
-  await using worker = bench.work();
+  await using worker = bench.work({ lagIntervalMs: 100 });
   await expect.poll(() => worker.metric(lagOf(0)), soon).toBe(2);
   expect(await worker.metric(lagOf(1))).toBe(3);
 }, 120_000);

@@ -6,7 +6,7 @@ import { loadConfig } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type LogHarness } from "../event-log/harness.ts";
-import { type Broker, openBroker } from "../kafka/broker.ts";
+import { type Broker, harnessOf, openBroker } from "../kafka/broker.ts";
 import { openHarness, openLogAt } from "../postgres-log/harness.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 
@@ -19,7 +19,7 @@ export const MAX_BYTES: Readonly<Record<"events" | "deadLetters", number>> = {
 
 /** The event log of a bench, with its two topics. */
 export interface BenchLog
-  extends Pick<LogHarness, "eventLog" | "telemetry" | "recreateTopic">, AsyncDisposable {
+  extends Pick<LogHarness, "eventLog" | "telemetry" | "topic" | "recreateTopic">, AsyncDisposable {
   /** Undefined if the log is in PostgreSQL. */
   readonly broker: Broker | undefined;
   readonly events: string;
@@ -62,6 +62,7 @@ export async function openKafkaBenchLog(partitions: number): Promise<BenchLog> {
       WEIR_TOPIC_EVENTS: events,
       WEIR_TOPIC_DEAD_LETTERS: deadLetters,
     },
+    topic: (...args) => harnessOf(broker).topic(...args),
     recreateTopic: (topic, count) => broker.recreateTopic(topic, count),
     openClients: (_databaseUrl, log) => ({
       createProducer: (options) => kafkaClient.createProducer({ ...options, connection, log }),

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { type AcceptedEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
-import { type OutgoingRecord } from "#event-log/log.ts";
+import { type OutgoingRecord, type ReceivedRecord } from "#event-log/log.ts";
 import { encodeRecord } from "#event-log/record.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
@@ -17,7 +17,7 @@ import { uniqueName } from "../event-log/harness.ts";
 import { type Broker, createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
-import { defaultEventLog } from "../support/event-log.ts";
+import { defaultEventLog, readLog } from "../support/event-log.ts";
 import { type BenchLog, MAX_BYTES, openKafkaBenchLog, openPostgresBenchLog } from "./bench-log.ts";
 
 /** The topics, the group and the database of one test. */
@@ -33,6 +33,8 @@ export interface Bench extends AsyncDisposable {
   readonly group: string;
   /** Publishes records and resolves once all are acknowledged. */
   publish(...records: readonly OutgoingRecord[]): Promise<void>;
+  /** All current records of a topic, by partition and offset. */
+  read(topic: string): Promise<readonly ReceivedRecord[]>;
   /** Starts a persist role in this process. */
   work(options?: WorkOptions): Worker;
   /** The next offset in the group's checkpoint. */
@@ -56,6 +58,7 @@ export interface WorkOptions {
   readonly deadLetters?: string;
   /** How long publishing a dead letter may take. */
   readonly publishTimeoutMs?: number;
+  readonly lagIntervalMs?: number;
   /** Wraps the handler that the consumer calls. */
   readonly wrap?: (persist: Persist) => Persist;
 }
@@ -105,6 +108,8 @@ export async function openBench(
       const failed = results.find(({ outcome }) => outcome !== "acknowledged");
       if (failed !== undefined) throw new Error(`not published: ${JSON.stringify(failed)}`);
     },
+    read: (topic) =>
+      readLog({ brokers: log.broker?.connection.brokers.join(",") ?? "", databaseUrl: database.url }, topic),
     work: (options) => startWorker({ log, databaseUrl: database.url, events, deadLetters, group }, options),
     async checkpoint(partition) {
       const { rows } = await db.pool.query<{ next_offset: string | null }>(
@@ -176,6 +181,7 @@ function startWorker(
     group,
     topic: events,
     admin,
+    lagIntervalMs: options.lagIntervalMs,
     telemetry,
     log,
   });

@@ -1,31 +1,13 @@
 /** @module-tag kafka */
-import { setTimeout as sleep } from "node:timers/promises";
 
 import pg from "pg";
-import { expect, test, vi } from "vitest";
+import { test, vi } from "vitest";
 
-import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
-import { createEventStore } from "#event-store/postgres/index.ts";
-
+import { unaccounted } from "./audit.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
-import { startWorkerProcess, type WorkerProcess } from "./process.ts";
+import { startWorkerProcess } from "./process.ts";
 
 const soon = { timeout: 40_000, interval: 100 };
-
-/** The number of unaccounted offsets below high_water, over all partitions. */
-async function unaccounted(bench: Bench): Promise<bigint> {
-  const { group, events: topic } = bench;
-  let sum = 0n;
-  for (const [partition, { highWater: to, logSince }] of await readConsumedPartitions(bench.db, {
-    group,
-    topic,
-  })) {
-    const range = { group, topic, partition, from: 0n, to, logSince };
-    sum += (await accountFor(bench.db, createEventStore(bench.db), range, AbortSignal.timeout(60_000)))
-      .unaccounted;
-  }
-  return sum;
-}
 
 async function owner(bench: Bench, partition = 0): Promise<string | undefined> {
   const { rows } = await bench.db.pool.query<{ owner: string }>(
@@ -35,7 +17,9 @@ async function owner(bench: Bench, partition = 0): Promise<string | undefined> {
   return rows[0]?.owner;
 }
 
-test("a worker that is suspended in the middle of a batch is fenced when it resumes", async () => {
+test.concurrent("a worker that is suspended in the middle of a batch is fenced when it resumes", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   const env = { WEIR_DATABASE_STATEMENT_TIMEOUT: "2s", WEIR_WORKER_ROLES: "persist" };
   await using paused = await startWorkerProcess(bench, env);
@@ -74,8 +58,8 @@ test("a worker that is suspended in the middle of a batch is fenced when it resu
     .poll(() => paused.output(), soon)
     .toMatch(/Another worker has taken|Consuming was interrupted|A partition cannot be consumed/);
   await expect.poll(() => bench.broker.members(bench.group), soon).toBe(2);
-  expect(await metric(paused, 'weir_persist_records_total{outcome="written"}')).toBe(5);
-  expect(await metric(paused, 'weir_persist_records_total{outcome="redelivered"}')).toBe(0);
+  expect(await paused.metric('weir_persist_records_total{outcome="written"}')).toBe(5);
+  expect(await paused.metric('weir_persist_records_total{outcome="redelivered"}')).toBe(0);
   expect([await bench.committed(0), await bench.checkpoint(0), await bench.rows()]).toEqual([15n, 15n, 15]);
 
   // Both keep running, and each event is stored once.
@@ -86,67 +70,9 @@ test("a worker that is suspended in the middle of a batch is fenced when it resu
   expect(other.child.exit()).toBeUndefined();
 }, 150_000);
 
-test("scaling from 1 to 4 to 1 workers under load causes no loss and no duplicates", async () => {
-  const partitions = 6;
-  await using bench = await openBench(partitions);
-  let published = 0;
-  const load = new AbortController();
-  const loading = (async () => {
-    while (!load.signal.aborted) {
-      // Limit the backlog, because Kafka accepts records faster than they are stored.
-      if (published - (await bench.rows()) > 5_000) {
-        await sleep(20);
-        continue;
-      }
-      const records = Array.from({ length: partitions }, (_, partition) =>
-        eventRecords(bench, 20, partition),
-      );
-      await bench.publish(...records.flat());
-      published += records.flat().length;
-    }
-  })();
-  const owners = async (): Promise<number> =>
-    (await bench.db.pool.query("select from consumer.checkpoint group by owner")).rowCount ?? 0;
-  const goesOn = async (): Promise<void> => {
-    const before = await bench.rows();
-    await expect.poll(() => bench.rows(), soon).toBeGreaterThan(before + 500);
-  };
-
-  await using first = await startWorkerProcess(bench);
-  await goesOn();
-  {
-    await using second = await startWorkerProcess(bench);
-    await using third = await startWorkerProcess(bench);
-    await using fourth = await startWorkerProcess(bench);
-    await expect.poll(owners, soon).toBe(4);
-    await goesOn();
-    // Stop one worker and kill another. The third stops at the end of this block.
-    await second.child.stop();
-    fourth.child.kill();
-    await fourth.child.exited;
-    await goesOn();
-    expect(third.child.exit()).toBeUndefined();
-  }
-  await expect.poll(owners, soon).toBe(1);
-  await goesOn();
-  load.abort();
-  await loading;
-  await expect.poll(() => bench.rows(), { ...soon, timeout: 60_000 }).toBe(published);
-  await expect
-    .poll(() => metric(first, `weir_consumer_partitions{group="${bench.group}",state="assigned"}`))
-    .toBe(partitions);
-  const { rows } = await bench.db.pool.query<{ next: number; highest: number }>(
-    `select next_offset::int as next, (select max("offset")::int + 1 from events.event e where e.partition = c.partition) as highest
-     from consumer.checkpoint c`,
-  );
-  expect(rows).toHaveLength(partitions);
-  for (const { next, highest } of rows) expect(next).toBe(highest);
-  expect(await unaccounted(bench)).toBe(0n);
-  const { rowCount } = await bench.db.pool.query("select from events.duplicate");
-  expect(rowCount).toBe(0);
-}, 180_000);
-
-test("workers share the partitions, and if one is killed the others store every event once", async () => {
+test.concurrent("workers share the partitions, and if one is killed the others store every event once", async ({
+  expect,
+}) => {
   await using bench = await openBench(4);
   await using one = await startWorkerProcess(bench);
   await using other = await startWorkerProcess(bench);
@@ -165,9 +91,3 @@ test("workers share the partitions, and if one is killed the others store every 
   await expect.poll(() => bench.rows(), { ...soon, timeout: 60_000 }).toBe(2_400);
   await expect.poll(() => other.readyz(), soon).toMatchObject({ status: "ready" });
 }, 120_000);
-
-async function metric(worker: WorkerProcess, name: string): Promise<number> {
-  const page = await (await fetch(`${worker.url}/metrics`)).text();
-  const line = page.split("\n").find((each) => each.startsWith(`${name} `));
-  return Number(line?.slice(name.length + 1) ?? 0);
-}

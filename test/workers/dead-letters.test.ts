@@ -1,15 +1,11 @@
-/** @module-tag kafka */
 import { randomBytes } from "node:crypto";
 
-import type { Message } from "kafkajs";
 import { expect, test } from "vitest";
 
-import { type DeadLetterReason, decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
+import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { asReceived } from "#core/testing/kafka-message.ts";
-import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
-import { type OutgoingRecord, type ReceivedRecord, type RecordHeader } from "#event-log/log.ts";
+import { type OutgoingRecord, type RecordHeader } from "#event-log/log.ts";
 
-import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
@@ -37,10 +33,6 @@ const CE: RecordHeader[] = [
   ["ce_source", text("/test")],
   ["ce_type", text("com.example.test")],
 ];
-
-async function lettersOf(bench: Bench): Promise<readonly ReceivedRecord[]> {
-  return readTopic(bench.broker.connection.brokers.join(","), bench.deadLetters);
-}
 
 const UNDECODABLE: readonly (readonly [reason: DeadLetterReason, content: Partial<OutgoingRecord>])[] = [
   ["UNKNOWN_MODE", { value: text("no event"), timestamp: 1_700_000_000_123 }],
@@ -74,7 +66,7 @@ test("an undecodable record becomes a dead letter in the documented format, and 
   expect(await bench.checkpoint(0)).toBe(6n);
   expect(await bench.rows()).toBe(2);
 
-  const letters = await lettersOf(bench);
+  const letters = await bench.read(bench.deadLetters);
   expect(letters).toHaveLength(UNDECODABLE.length);
   for (const [index, letter] of letters.entries()) {
     const [reason] = UNDECODABLE[index]!;
@@ -132,7 +124,7 @@ test("a batch of only poison records advances the checkpoint", async () => {
   await expect.poll(() => bench.committed(0), soon).toBe(3n);
   expect(await bench.checkpoint(0)).toBe(3n);
   expect(await bench.rows()).toBe(0);
-  expect(await lettersOf(bench)).toHaveLength(3);
+  expect(await bench.read(bench.deadLetters)).toHaveLength(3);
 });
 
 test("only the records that PostgreSQL rejects are dead-lettered, and the rest of their batch is stored", async () => {
@@ -155,7 +147,7 @@ test("only the records that PostgreSQL rejects are dead-lettered, and the rest o
   expect(await bench.checkpoint(0)).toBe(63n);
   expect(await bench.rows()).toBe(60);
 
-  const letters = (await lettersOf(bench)).map(
+  const letters = (await bench.read(bench.deadLetters)).map(
     ({ value }) => (JSON.parse(String(value)) as { data: Letter }).data,
   );
   const unpersistable = letters.filter(({ reason }) => reason === "UNPERSISTABLE");
@@ -180,33 +172,3 @@ interface Letter {
   readonly headers: unknown;
   readonly value: string | null;
 }
-
-test.each<readonly [string, readonly RecordHeader[]]>([
-  ["half a million headers of three bytes", Array.from({ length: 500_000 }, () => ["a", null] as const)],
-  ["a header name of control characters, each six bytes in JSON", [["\u0001".repeat(1_900_000), text("x")]]],
-])(
-  "a record that is much larger as JSON is still dead-lettered in full: %s",
-  async (_, headers) => {
-    await using bench = await openBench();
-    // Weir's producer estimates record sizes conservatively and would reject this one.
-    const kafka = new kafkajs.Kafka({
-      brokers: [...bench.broker.connection.brokers],
-      logLevel: kafkajs.logLevel.NOTHING,
-    });
-    const foreignProducer = kafka.producer();
-    await foreignProducer.connect();
-    const message = { key: null, value: null, headers, partition: 0 } as unknown as Message;
-    await foreignProducer.send({ topic: bench.events, messages: [message] });
-    await foreignProducer.disconnect();
-    await bench.publish(...eventRecords(bench, 1));
-    await using _worker = bench.work();
-    await expect.poll(() => bench.committed(0), soon).toBe(2n);
-    expect(await bench.rows()).toBe(1);
-    const [letter, ...others] = await lettersOf(bench);
-    expect(others).toEqual([]);
-    const decoded = decodeDeadLetter(letter!.value!);
-    expect(decoded.ok && decoded.value.headers.length).toBe(headers.length);
-    expect(decoded.ok && decoded.value.headers[0]![0] === headers[0]![0]).toBe(true);
-  },
-  60_000,
-);

@@ -1,30 +1,19 @@
-/** @module-tag kafka */
 import { test } from "vitest";
 
 import { type OutgoingRecord } from "#event-log/log.ts";
 
+import { uniqueName } from "../event-log/harness.ts";
 import { type RecordingLogger } from "../kafka/broker.ts";
-import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench, type Worker } from "./bench.ts";
+import { POISON, poison, raiseFor } from "./rejections.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
-
-/** Makes PostgreSQL raise a SQLSTATE for every row with this id. */
-async function raiseFor(bench: Bench, id: string, sqlstate: string): Promise<void> {
-  await bench.db.pool.query(`
-    create or replace function public.refuse() returns trigger language plpgsql as $$
-      begin
-        if new.id = '${id}' then raise exception using errcode = '${sqlstate}', message = 'told to'; end if;
-        return new;
-      end $$;
-    create or replace trigger refuse before insert on events.event for each row execute function public.refuse()`);
-}
 
 const cure = (bench: Bench): Promise<unknown> => bench.db.pool.query("drop function public.refuse cascade");
 
 /** The offsets and reasons of the records in the dead-letter topic. */
 async function letters(bench: Bench): Promise<string[]> {
-  const records = await readTopic(bench.broker.connection.brokers.join(","), bench.deadLetters);
+  const records = await bench.read(bench.deadLetters);
   return records.map(({ value }) => {
     const { data } = JSON.parse(String(value)) as { data: { offset: number; reason: string } };
     return `${data.offset} ${data.reason}`;
@@ -46,10 +35,6 @@ async function rowsOf(bench: Bench, partition: number): Promise<number[]> {
   );
   return rows.map(({ at }) => at);
 }
-
-const POISON = "poison";
-const poison = (bench: Bench, partition = 0): OutgoingRecord =>
-  eventRecord(bench, accepted({ id: POISON }), partition);
 
 const failed = (worker: Worker): Promise<number> =>
   worker.metric('weir_persist_batches_total{outcome="failed"}');
@@ -226,41 +211,6 @@ test.concurrent("poison records are found at every position in a batch", async (
   }
 });
 
-test.concurrent("gaps between records are recorded as skips, even if part of the batch is rejected", async ({
-  expect,
-}) => {
-  await using bench = await openBench();
-  await raiseFor(bench, POISON, "22000");
-  const abort = (...texts: string[]): Promise<void> =>
-    bench.broker.transactions(
-      bench.events,
-      texts.map((text) => ["abort", text]),
-    );
-  // Each aborted transaction takes two offsets: the record and the abort marker.
-  await abort("a");
-  await bench.publish(...eventRecords(bench, 2), poison(bench));
-  await abort("b", "c");
-  await bench.publish(...eventRecords(bench, 3));
-  await abort("d");
-  await using worker = bench.work();
-  await expect.poll(() => bench.committed(0), soon).toBe(14n);
-  const { rows } = await bench.db.pool.query<{ at: number; kind: string }>(
-    `select generate_series(from_offset, to_offset - 1)::int as at, kind from consumer.skip
-     union all select "offset"::int, reason from consumer.dead_letter
-     union all select "offset"::int, 'row' from events.event order by at`,
-  );
-  expect(rows.map(({ at }) => at)).toEqual(Array.from({ length: 14 }, (_, at) => at));
-  const kinds = Map.groupBy(rows, ({ kind }) => kind);
-  expect(new Map([...kinds].map(([kind, found]) => [kind, found.length]))).toEqual(
-    new Map([
-      ["NO_RECORD", 8],
-      ["UNPERSISTABLE", 1],
-      ["row", 5],
-    ]),
-  );
-  expect(await worker.metric('weir_persist_skipped_total{kind="NO_RECORD"}')).toBe(8);
-});
-
 test.concurrent("a batch of only undecodable and rejected records is dead-lettered completely", async ({
   expect,
 }) => {
@@ -305,7 +255,7 @@ test.concurrent("a rejected record blocks its partition while the dead-letter to
   expect,
 }) => {
   await using bench = await openBench(2);
-  const missing = bench.broker.name("missing");
+  const missing = uniqueName("missing");
   await raiseFor(bench, POISON, "22000");
   await bench.publish(...eventRecords(bench, 2), poison(bench), ...eventRecords(bench, 2));
   await bench.publish(...eventRecords(bench, 3, 1));
@@ -317,7 +267,7 @@ test.concurrent("a rejected record blocks its partition while the dead-letter to
   expect((await rowsOf(bench, 0)).every((offset) => offset < 2)).toBe(true);
   expect((await bench.checkpoint(0)) ?? 0n).toBeLessThanOrEqual(2n);
 
-  await bench.broker.topic(1, {}, missing);
+  await bench.log.topic(1, { name: missing });
   await expect.poll(() => bench.committed(0), { ...soon, timeout: 45_000 }).toBe(5n);
   expect(await rowsOf(bench, 0)).toEqual([0, 1, 3, 4]);
   expect(await indexed(bench)).toEqual(["2 UNPERSISTABLE"]);

@@ -1,21 +1,16 @@
-/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { ensureMonthlyPartition, ensurePartitions } from "#event-store/postgres/partitions/partitions.ts";
 
-import { createDeadLetters } from "../support/dead-letters.ts";
-import { kafkaClient } from "../support/kafka-client.ts";
-import { eventRecords, openBench } from "./bench.ts";
+import { openBench } from "./bench.ts";
 import { startWorkerProcess } from "./process.ts";
+import { letters } from "./redrive-fixture.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
 
 test("a worker process applies WEIR_RETENTION and restores missing rows of the dead-letter index", async () => {
   await using bench = await openBench();
-  const { connection, log, telemetry } = bench.broker;
-  const topics = [{ name: bench.deadLetters, maxMessageBytes: 1_048_576 }];
-  await using producer = kafkaClient.createProducer({ connection, topics, log, telemetry });
-  await createDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, eventRecords(bench, 5));
+  await letters(bench, 5);
   await bench.db.pool.query("delete from consumer.dead_letter");
   await ensureMonthlyPartition(bench.db, "2020-01");
   await ensureMonthlyPartition(bench.db, "2020-02");

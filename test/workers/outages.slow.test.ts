@@ -1,8 +1,7 @@
 /** @module-tag kafka */
-import { expect, test } from "vitest";
+import { test } from "vitest";
 
 import { createProxy } from "../postgres/fixture.ts";
-import { readTopic } from "../support/topic.ts";
 import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
@@ -10,7 +9,7 @@ const soon = { timeout: 30_000, interval: 50 };
 const later = { timeout: 45_000, interval: 50 };
 
 async function letters(bench: Bench): Promise<number> {
-  return (await readTopic(bench.broker.connection.brokers.join(","), bench.deadLetters)).length;
+  return (await bench.read(bench.deadLetters)).length;
 }
 
 function isStopped(worker: Worker): boolean {
@@ -20,7 +19,10 @@ function isStopped(worker: Worker): boolean {
   );
 }
 
-test("a database outage stops the partition without dead-lettering anything, until the database is back", async () => {
+// Not concurrent, because it must read a metric between two retries.
+test("a database outage stops the partition without dead-lettering anything, until the database is back", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await using proxy = await createProxy(bench.databaseUrl);
   await using worker = bench.work({ databaseUrl: proxy.url });
@@ -47,7 +49,9 @@ test("a database outage stops the partition without dead-lettering anything, unt
   expect(worker.role.unhealthyReason).toBeUndefined();
 }, 90_000);
 
-test("a database that accepts connections but never responds counts as unavailable", async () => {
+test.concurrent("a database that accepts connections but never responds counts as unavailable", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await using proxy = await createProxy(bench.databaseUrl);
   await using worker = bench.work({
@@ -63,7 +67,9 @@ test("a database that accepts connections but never responds counts as unavailab
   expect(await letters(bench)).toBe(0);
 }, 90_000);
 
-test("a worker started during a database outage begins once the database is back", async () => {
+test.concurrent("a worker started during a database outage begins once the database is back", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await using proxy = await createProxy(bench.databaseUrl);
   await proxy.cut();
@@ -79,7 +85,9 @@ test("a worker started during a database outage begins once the database is back
   expect(await bench.rows()).toBe(5);
 }, 90_000);
 
-test("an unavailable dead-letter topic blocks only the partition that needs it", async () => {
+test.concurrent("an unavailable dead-letter topic blocks only the partition that needs it", async ({
+  expect,
+}) => {
   await using bench = await openBench(2);
   const missing = bench.broker.name("missing");
   const poison = {
@@ -102,6 +110,6 @@ test("an unavailable dead-letter topic blocks only the partition that needs it",
 
   await bench.broker.topic(1, {}, missing);
   await expect.poll(() => bench.committed(0), later).toBe(4n);
-  expect(await readTopic(bench.broker.connection.brokers.join(","), missing)).toHaveLength(1);
+  expect(await bench.read(missing)).toHaveLength(1);
   expect(await bench.rows()).toBe(8);
 }, 90_000);

@@ -1,14 +1,11 @@
-/** @module-tag kafka */
 import { createHash, randomBytes } from "node:crypto";
 
-import type { Message } from "kafkajs";
 import { describe, expect, test } from "vitest";
 
 import { getEvent } from "#event-store/postgres/lookup.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
-import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 
@@ -84,7 +81,7 @@ describe("the persist role", () => {
       await using _first = bench.work();
       await expect.poll(() => bench.committed(0), soon).toBe(50n);
     }
-    // Send half of the events again, and delete both the checkpoint and Kafka's offsets.
+    // Send half of the events again, and delete both the checkpoint and the log's committed offsets.
     await bench.publish(...records.slice(25));
     await bench.db.pool.query("delete from consumer.checkpoint");
     await bench.forgetGroup();
@@ -110,39 +107,6 @@ describe("the persist role", () => {
     for (const partition of [0, 1, 2]) expect(await bench.checkpoint(partition)).toBe(1_500n);
     expect(await worker.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(0);
   });
-});
-
-test("skips offsets without a readable record, so that the lag reaches 0", async () => {
-  await using bench = await openBench();
-  await bench.publish(...eventRecords(bench, 3));
-  const kafka = new kafkajs.Kafka({
-    brokers: [...bench.broker.connection.brokers],
-    logLevel: kafkajs.logLevel.NOTHING,
-  });
-  const foreign = kafka.producer({ transactionalId: bench.group, maxInFlightRequests: 1, idempotent: true });
-  await foreign.connect();
-  const record = {
-    key: null,
-    value: Buffer.from("given up"),
-    headers: [],
-    partition: 0,
-  } as unknown as Message;
-  const transaction = await foreign.transaction();
-  await transaction.send({ topic: bench.events, messages: [record] });
-  await transaction.abort();
-  await foreign.disconnect();
-
-  await using worker = bench.work();
-  // Three events, the aborted record and the abort marker.
-  await expect.poll(() => bench.committed(0), soon).toBe(5n);
-  expect(await bench.checkpoint(0)).toBe(5n);
-  expect(await bench.rows()).toBe(3);
-  expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
-  expect(await worker.metric('weir_persist_skipped_total{kind="NO_RECORD"}')).toBe(2);
-  const { rows } = await bench.db.pool.query(
-    "select from_offset::int, to_offset::int, kind from consumer.skip",
-  );
-  expect(rows).toEqual([{ from_offset: 3, to_offset: 5, kind: "NO_RECORD" }]);
 });
 
 /** Replaces the payload with its hash, to keep diffs small. */

@@ -1,4 +1,8 @@
 /** @module-tag kafka */
+import { execFile } from "node:child_process";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
@@ -9,6 +13,7 @@ import { prepare } from "../../workers/prepare.ts";
 import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../kafka/broker.ts";
 import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
 import { createEmptyDatabase } from "../support/database.ts";
+import { openBench } from "./bench.ts";
 
 let broker: Broker;
 beforeAll(async () => {
@@ -124,4 +129,24 @@ test("does not retry permanent errors, and reports both services", async () => {
     expect.stringContaining('"no_such_database" does not exist'),
     expect.stringContaining(`${topics.events} has 5 partitions and 2 are configured`),
   ]);
+});
+
+test("npm run migrate reports topics with too few replicas, and how to fix them", async () => {
+  await using bench = await openBench();
+  const { stdout } = await promisify(execFile)(process.execPath, ["workers/setup.ts"], {
+    cwd: join(import.meta.dirname, "../.."),
+    env: {
+      PATH: process.env["PATH"],
+      WEIR_LOG_FORMAT: "json",
+      WEIR_DATABASE_URL: bench.databaseUrl,
+      WEIR_KAFKA_BROKERS: bench.broker.connection.brokers.join(","),
+      WEIR_TOPIC_EVENTS: bench.events,
+      WEIR_TOPIC_EVENTS_PARTITIONS: String(bench.partitions),
+      WEIR_TOPIC_DEAD_LETTERS: bench.deadLetters,
+      WEIR_TOPIC_DEAD_LETTERS_PARTITIONS: "1",
+      WEIR_TOPIC_REPLICATION: "3",
+    },
+  });
+  expect(stdout).toContain(`${bench.events} has 1 of 3, ${bench.deadLetters} has 1 of 3`);
+  expect(stdout).toContain("kafka-reassign-partitions.sh");
 });

@@ -25,6 +25,8 @@ export interface WorkerProcess extends AsyncDisposable {
   readyz(): Promise<Readyz | undefined>;
   /** The values of all series on /metrics that start with `name`. */
   metrics(name: string): Promise<number[]>;
+  /** The value of one series on /metrics; 0 if it is missing. */
+  metric(series: string): Promise<number>;
   /** Its log output so far. */
   output(): string;
 }
@@ -52,6 +54,11 @@ export async function startWorkerProcess(
     },
   });
   const url = `http://127.0.0.1:${port}`;
+  async function metrics(name: string): Promise<number[]> {
+    const page = await (await fetch(`${url}/metrics`)).text();
+    const lines = page.split("\n").filter((each) => each.startsWith(name));
+    return lines.map((line) => Number(line.slice(line.lastIndexOf(" ") + 1)));
+  }
   return {
     child,
     url,
@@ -62,11 +69,8 @@ export async function startWorkerProcess(
         return undefined;
       }
     },
-    async metrics(name) {
-      const page = await (await fetch(`${url}/metrics`)).text();
-      const lines = page.split("\n").filter((each) => each.startsWith(name));
-      return lines.map((line) => Number(line.slice(line.lastIndexOf(" ") + 1)));
-    },
+    metrics,
+    metric: async (series) => (await metrics(`${series} `))[0] ?? 0,
     output: () => readFileSync(logFile, "utf8"),
     async [Symbol.asyncDispose]() {
       await child.stop();

@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { begin } from "../outbox/application.ts";

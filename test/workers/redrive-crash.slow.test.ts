@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { openBench } from "./bench.ts";

@@ -4,13 +4,12 @@ import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
 import { topicTable } from "#event-log/topics.ts";
 import { getRedrive, type Redrive, type NewRedrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
 import { loadConfig } from "#runtime/config.ts";
+import { silentLogger } from "#runtime/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createRedriveRole, type RedriveRoleOptions } from "../../workers/dead-letters/redrive-role.ts";
 import { createRecordingLogger } from "../kafka/broker.ts";
 import { createDeadLetters } from "../support/dead-letters.ts";
-import { kafkaClient } from "../support/kafka-client.ts";
-import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord } from "./bench.ts";
 
 /** Polling options for a redrive's progress. */
@@ -18,11 +17,19 @@ export const soon = { timeout: 40_000, interval: 25 };
 
 /** A producer for one topic. The caller disposes of it. */
 export function createProducer(
-  { broker: { connection, log, telemetry } }: Bench,
+  { log, databaseUrl }: Bench,
   name: string,
   maxMessageBytes = 1_048_576,
-): Producer {
-  return kafkaClient.createProducer({ connection, topics: [{ name, maxMessageBytes }], log, telemetry });
+): Pick<Producer, "publish"> & AsyncDisposable {
+  const stack = new AsyncDisposableStack();
+  const clients = stack.use(log.openClients(databaseUrl, silentLogger));
+  const producer = stack.use(
+    clients.createProducer({ topics: [{ name, maxMessageBytes }], telemetry: log.telemetry }),
+  );
+  return {
+    publish: (record, signal) => producer.publish(record, signal),
+    [Symbol.asyncDispose]: () => stack.disposeAsync(),
+  };
 }
 
 /** Creates dead letters for events with four different keys. */
@@ -72,14 +79,13 @@ export interface Running extends AsyncDisposable {
 
 /** Runs a redrive role in this process. */
 export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Running {
-  const { connection, admin } = bench.broker;
+  const { admin } = bench.log.eventLog;
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const [{ maxMessageBytes }] = topicTable(loadConfig(["topics"], {}).topics);
-  const producer = kafkaClient.createProducer({
-    connection,
+  const clients = bench.log.openClients(bench.databaseUrl, log);
+  const producer = clients.createProducer({
     topics: [{ name: bench.events, maxMessageBytes }],
-    log,
     telemetry,
     publishTimeoutMs: 20_000,
   });
@@ -108,6 +114,7 @@ export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Run
       stopping.abort();
       await running;
       await producer.close(1_000);
+      await clients[Symbol.asyncDispose]();
     },
   };
 }
@@ -121,7 +128,7 @@ export async function currentRedrive(bench: Bench, { id }: Redrive): Promise<Red
 
 /** The ids of the replayed events, in offset order. */
 export async function replayedIds(bench: Bench): Promise<number[]> {
-  const records = await readTopic(bench.broker.connection.brokers.join(","), bench.events);
+  const records = await bench.read(bench.events);
   return records
     .filter(({ headers }) => headers.some(([name]) => name === "weir-replay-of"))
     .map(({ headers }) => Number(headers.find(([name]) => name === "ce_id")?.[1]));

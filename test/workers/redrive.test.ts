@@ -1,5 +1,4 @@
-/** @module-tag kafka */
-import { expect, test } from "vitest";
+import { test } from "vitest";
 
 import { controlRedrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
 
@@ -18,7 +17,9 @@ import {
   upTo,
 } from "./redrive-fixture.ts";
 
-test("replays and marks every dead letter once and in order, except those created after it started", async () => {
+test.concurrent("replays and marks every dead letter once and in order, except those created after it started", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await letters(bench, 1_200);
   const insert = (offset: number, attempt: number, topic: string) =>
@@ -42,7 +43,7 @@ test("replays and marks every dead letter once and in order, except those create
   await expect.poll(() => running.metric('weir_redrive_letters_total{outcome="replayed"}'), soon).toBe(1_200);
 });
 
-test("starts a new redrive without waiting for the next poll", async () => {
+test.concurrent("starts a new redrive without waiting for the next poll", async ({ expect }) => {
   await using bench = await openBench();
   await letters(bench, 1);
   await using _running = run(bench, { pollMs: 3_600_000 });
@@ -53,7 +54,9 @@ test("starts a new redrive without waiting for the next poll", async () => {
   }
 });
 
-test("uses PostgreSQL's clock, not the workers', to decide which dead letters existed at its start", async () => {
+test.concurrent("uses PostgreSQL's clock, not the workers', to decide which dead letters existed at its start", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await letters(bench, 4);
   await bench.db.pool.query(
@@ -69,7 +72,7 @@ test("uses PostgreSQL's clock, not the workers', to decide which dead letters ex
   expect(await replayedIds(bench)).toEqual([1, 2, 3]);
 });
 
-test("replays only dead letters with the given reason", async () => {
+test.concurrent("replays only dead letters with the given reason", async ({ expect }) => {
   await using bench = await openBench();
   await letters(bench, 10);
   await bench.db.pool.query(`update consumer.dead_letter set reason = 'MALFORMED' where "offset" % 2 = 0`);
@@ -79,7 +82,9 @@ test("replays only dead letters with the given reason", async () => {
   expect(await replayedIds(bench)).toEqual([0, 2, 4, 6, 8]);
 });
 
-test("replays only dead letters that match its filter, with `now` as its start time", async () => {
+test.concurrent("replays only dead letters that match its filter, with `now` as its start time", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await letters(bench, 10);
   await bench.db.pool.query(
@@ -99,7 +104,7 @@ test("replays only dead letters that match its filter, with `now` as its start t
   expect(await replayedIds(bench)).toEqual([6, 8]);
 });
 
-test("completes even if the dead-letter topic now has fewer partitions", async () => {
+test.concurrent("completes even if the dead-letter topic now has fewer partitions", async ({ expect }) => {
   await using bench = await openBench();
   await letters(bench, 4);
   await bench.db.pool.query(`update consumer.dead_letter set letter_partition = 5 where "offset" % 2 = 0`);
@@ -109,7 +114,9 @@ test("completes even if the dead-letter topic now has fewer partitions", async (
   expect((await currentRedrive(bench, redrive)).counts).toEqual({ REPLAYED: 2, UNDECODABLE: 2 });
 });
 
-test("allows one open redrive per group, and returns its id to a second attempt", async () => {
+test.concurrent("allows one open redrive per group, and returns its id to a second attempt", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   const first = await start(bench);
   expect(await startRedrive(bench.db, redriveRequest(bench))).toEqual({ begun: undefined, open: first.id });
@@ -118,7 +125,7 @@ test("allows one open redrive per group, and returns its id to a second attempt"
   await start(bench);
 });
 
-test("respects its rate limit", async () => {
+test.concurrent("respects its rate limit", async ({ expect }) => {
   await using bench = await openBench();
   await letters(bench, 150);
   const redrive = await start(bench, { maxPerSecond: 50 });
@@ -130,7 +137,7 @@ test("respects its rate limit", async () => {
   expect(await unreplayed(bench)).toBe(0);
 });
 
-test("pausing, resuming and cancelling take effect within one chunk", async () => {
+test.concurrent("pausing, resuming and cancelling take effect within one chunk", async ({ expect }) => {
   await using bench = await openBench();
   await letters(bench, 200);
   const redrive = await start(bench, { maxPerSecond: 10 });
@@ -156,7 +163,9 @@ test("pausing, resuming and cancelling take effect within one chunk", async () =
   expect(new Set(await replayedIds(bench))).toEqual(new Set(upTo(200)));
 });
 
-test("stops after the current chunk when paused or cancelled, even at full speed", async () => {
+test.concurrent("stops after the current chunk when paused or cancelled, even at full speed", async ({
+  expect,
+}) => {
   for (const to of ["PAUSED", "CANCELLED"] as const) {
     await using bench = await openBench();
     await letters(bench, 1_300);
@@ -181,7 +190,9 @@ test("stops after the current chunk when paused or cancelled, even at full speed
   }
 });
 
-test("only one of two workers runs it, and a worker that loses its lease stops", async () => {
+test.concurrent("only one of two workers runs it, and a worker that loses its lease stops", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await letters(bench, 300);
   const redrive = await start(bench, { maxPerSecond: 50 });
@@ -200,7 +211,9 @@ test("only one of two workers runs it, and a worker that loses its lease stops",
   expect(ids.length).toBeLessThanOrEqual(350);
 });
 
-test("waits while Kafka accepts nothing, reports the dead letter and the reason, and resumes without a gap", async () => {
+test.concurrent("waits while the log accepts nothing, reports the dead letter and the reason, and resumes without a gap", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await letters(bench, 40);
   const redrive = await start(bench, { maxPerSecond: 10 });
@@ -229,40 +242,4 @@ test("waits while Kafka accepts nothing, reports the dead letter and the reason,
   await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
   expect(await currentRedrive(bench, redrive)).toMatchObject({ error: undefined, counts: { REPLAYED: 40 } });
   expect(new Set(await replayedIds(bench))).toEqual(new Set(upTo(40)));
-});
-
-test("counts and skips records that Kafka rejects or that are too large to replay", async () => {
-  await using bench = await openBench();
-  await letters(bench, 40, (record, index) =>
-    // This fits in the topic, but not with the replay headers.
-    index === 7 ? { ...record, value: new Uint8Array(2 * 1024 * 1024 - 61 - 200) } : record,
-  );
-  const redrive = await start(bench);
-  await using producer = createProducer(bench, bench.events, 16 * 1024 * 1024);
-  await using running = run(bench, {
-    producer: {
-      // The broker rejects these, each in a batch with other records.
-      publish: (record, signal) =>
-        producer.publish(
-          idOf(record).endsWith("5") ? { ...record, value: new Uint8Array(3_000_000) } : record,
-          signal,
-        ),
-    },
-  });
-  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
-  expect(await currentRedrive(bench, redrive)).toMatchObject({
-    error: undefined,
-    counts: { REPLAYED: 35, REFUSED: 4, TOO_LARGE: 1 },
-  });
-  const left = [5, 7, 15, 25, 35];
-  expect((await replayedIds(bench)).toSorted((a, b) => a - b)).toEqual(
-    upTo(40).filter((id) => !left.includes(id)),
-  );
-  const { rows } = await bench.db.pool.query<{ offset: string }>(
-    'select "offset" from consumer.dead_letter where replayed_at is null order by "offset"',
-  );
-  expect(rows.map(({ offset }) => Number(offset))).toEqual(left);
-  await expect.poll(() => running.metric('weir_redrive_letters_total{outcome="too_large"}'), soon).toBe(1);
-  expect(await running.metric('weir_redrive_letters_total{outcome="refused"}')).toBe(4);
-  expect(running.lines().filter((line) => line.includes("the redrive skips it"))).toHaveLength(4);
 });

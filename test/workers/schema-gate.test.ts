@@ -14,7 +14,7 @@ test("waits for an unavailable database, logs each reason once, and then continu
   await using db = withoutProbeTimeout(openDatabase(proxy.url));
   const query = vi.spyOn(db.probes, "query");
   const log = createRecordingLogger();
-  const gate = createSchemaGate(db, log);
+  const gate = createSchemaGate(db, log, undefined, 20);
   const stop = new AbortController();
   const running = gate.run(stop.signal);
 

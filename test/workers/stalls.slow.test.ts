@@ -1,6 +1,6 @@
 /** @module-tag kafka */
 import pg from "pg";
-import { expect, test } from "vitest";
+import { test } from "vitest";
 
 import { type Bench, eventRecords, openBench } from "./bench.ts";
 
@@ -16,16 +16,16 @@ async function holding(bench: Bench, statement: string): Promise<AsyncDisposable
   return { [Symbol.asyncDispose]: () => client.end() };
 }
 
-test.each([
+test.concurrent.for([
   ["the events table", "lock table events.event", "records from offset 3 on have been waiting to be stored"],
   [
     "the checkpoint row",
     "select from consumer.checkpoint for update",
     "records from offset 3 on have been waiting to be stored",
   ],
-])(
+] as const)(
   "reports that a batch is waiting for a lock on %s, and since when",
-  async (_, statement, text) => {
+  async ([, statement, text], { expect }) => {
     await using bench = await openBench();
     await using worker = bench.work({ statementTimeoutMs: 30_000 });
     await bench.publish(...eventRecords(bench, 3));
@@ -44,10 +44,9 @@ test.each([
     await expect.poll(() => worker.role.unhealthyReason, soon).toBeUndefined();
     expect(stallWarnings(worker.log.lines)).toHaveLength(1);
   },
-  60_000,
 );
 
-test("reports that a takeover is blocked", async () => {
+test.concurrent("reports that a takeover is blocked", async ({ expect }) => {
   await using bench = await openBench();
   {
     await using _worker = bench.work();
@@ -61,7 +60,9 @@ test("reports that a takeover is blocked", async () => {
   await expect.poll(() => worker.role.unhealthyReason, soon).toContain("has been waiting to be taken over");
 }, 60_000);
 
-test("reports that another producer's open transaction is blocking a partition", async () => {
+test.concurrent("reports that another producer's open transaction is blocking a partition", async ({
+  expect,
+}) => {
   await using bench = await openBench();
   await using worker = bench.work();
   await bench.publish(...eventRecords(bench, 2));

@@ -18,15 +18,16 @@ export interface PersistRoleOptions
   readonly persist: Persist;
   /** Makes OpenSearch one of the likely causes of a stall. */
   readonly usesOpenSearch?: boolean;
+  /** How often log end offsets are fetched for the lag metrics. */
+  readonly lagIntervalMs?: number | undefined;
 }
 
-/** How often log end offsets are fetched for the lag metrics. */
 const LAG_INTERVAL_MS = 5_000;
 const STALL_INTERVAL_MS = 1_000;
 
 /** Stores the events topic whenever the group's desired state is RUNNING. */
 export function createPersistRole(options: PersistRoleOptions): Role {
-  const { persist, group, topic, worker, telemetry, log } = options;
+  const { persist, group, topic, worker, telemetry, log, lagIntervalMs = LAG_INTERVAL_MS } = options;
   const stalls = createStallDetector(persist, log, options.usesOpenSearch ?? false);
   const leftGroup = createWakeup();
   const member = createGroupMember({
@@ -43,7 +44,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
 
   async function watchBacklog(signal: AbortSignal): Promise<void> {
     using backlog = createBacklog({ ...options, owner: worker });
-    await repeat({ intervalMs: LAG_INTERVAL_MS, signal, wakeup: leftGroup }, async () =>
+    await repeat({ intervalMs: lagIntervalMs, signal, wakeup: leftGroup }, async () =>
       stalls.update(await backlog.refresh()),
     );
   }
