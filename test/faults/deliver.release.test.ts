@@ -1,0 +1,3 @@
+import { testDeliveryKills } from "./suites.ts";
+
+testDeliveryKills({ events: 2_000, kills: 4 });
