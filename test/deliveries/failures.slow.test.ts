@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 

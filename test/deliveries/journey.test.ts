@@ -1,4 +1,3 @@
-import { tmpdir } from "node:os";
 import { stripVTControlCharacters } from "node:util";
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
@@ -10,7 +9,7 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type WaitForEventRequest, type WaitForEventRequestSchema } from "#gen/weir/v1/search_pb.ts";
 
 import { describeJourney } from "../../cli/journey/format.ts";
-import { startCommand } from "../cli/command.ts";
+import { runWithEnv } from "../cli/command.ts";
 import { createClients, rejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { sketch, toMessage } from "../server/events.ts";
@@ -158,7 +157,7 @@ describe("the journey", () => {
       WEIR_URL: fixture.weir.baseUrl,
       WEIR_TOKEN: await fixture.weir.token({ scope: "events.read" }),
     };
-    const { stdout } = await startCommand(["where", name], { cwd: tmpdir(), env }).ended;
+    const { stdout } = await runWithEnv(env, ["where", name]);
     expect(
       stdout
         .trim()

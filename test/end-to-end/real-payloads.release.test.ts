@@ -1,0 +1,3 @@
+import { testRealPayloads } from "./real-payloads.ts";
+
+testRealPayloads(10_000);

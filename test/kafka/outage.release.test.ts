@@ -1,0 +1,4 @@
+/** @module-tag kafka */
+import { describeOutages } from "./outages.ts";
+
+describeOutages("kafkajs");

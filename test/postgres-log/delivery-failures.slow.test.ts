@@ -1,3 +1,0 @@
-import { describeAgain } from "../support/describe-again.ts";
-
-describeAgain("deliveries/failures.slow.test.ts");
