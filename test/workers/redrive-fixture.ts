@@ -42,7 +42,8 @@ export async function letters(
   const records = Array.from({ length: count }, (_, index) =>
     change(eventRecord(bench, accepted({ id: `${index}`, source: `/key/${index % 4}` })), index),
   );
-  await createDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, records);
+  const { db, group, events, deadLetters } = bench;
+  await createDeadLetters({ db, group, events, deadLetters, producer, deadLettersPartitions: 1 }, records);
 }
 
 /** A request to redrive every dead letter at the maximum rate. */
