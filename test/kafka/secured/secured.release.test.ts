@@ -20,9 +20,11 @@ describe("kafkajs", () => {
   describeLeastRights(suite, "verify");
 });
 
-// The modes do not depend on the client, so one run of each covers both.
 describe("platformatic", () => {
-  describeLeastRights(useClient(shared, "platformatic"), "manage");
+  const suite = useClient(shared, "platformatic");
+  describeRestrictions(suite);
+  // The modes do not depend on the client, so one run of each covers both.
+  describeLeastRights(suite, "manage");
 });
 
 // Last, because it changes the cluster.
