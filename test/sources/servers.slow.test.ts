@@ -12,7 +12,7 @@ import { createClients, httpRejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { WITHOUT_JWT } from "../support/keys.ts";
-import { startWeir, type Weir } from "../support/weir.ts";
+import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
 import {
   createSource,
   fromGitHub,
@@ -31,11 +31,13 @@ interface Hook {
   readonly examples: readonly { readonly action?: string }[];
 }
 
+/** Only one test needs Kafka. */
+const start = (options: WeirOptions) => startWeir({ eventLog: "postgres", ...options });
 const clientsOf = async (weir: Weir) => createClients(weir.baseUrl, await weir.token());
 const at = ({ baseUrl }: Weir, id: string) => ({ url: `${baseUrl}/v1/inbound/${id}` });
 
 test("each of GitHub's examples, sent twice, is stored once with its type", async () => {
-  await using weir = await startWeir({ workers: true, env: { ...WITH_KEY, WEIR_WORKER_ROLES: "persist" } });
+  await using weir = await start({ workers: true, env: { ...WITH_KEY, WEIR_WORKER_ROLES: "persist" } });
   const operator = await clientsOf(weir);
   const source = await createSource(operator, "code");
   const examples = (hooks as unknown as readonly Hook[]).flatMap(({ name, examples: payloads }) =>
@@ -47,8 +49,12 @@ test("each of GitHub's examples, sent twice, is stored once with its type", asyn
   );
   expect(examples.length).toBeGreaterThan(300);
 
-  for (const { payload, ...options } of [...examples, ...examples])
-    expect(await statusOf(source, await fromGitHub(JSON.stringify(payload), options))).toBe(200);
+  const unsent = [...examples, ...examples].values();
+  const send = async (): Promise<void> => {
+    for (const { payload, ...options } of unsent)
+      expect(await statusOf(source, await fromGitHub(JSON.stringify(payload), options))).toBe(200);
+  };
+  await Promise.all(Array.from({ length: 16 }, send));
 
   await vi.waitFor(async () => {
     const duplicates = await sql(
@@ -69,9 +75,9 @@ test("each of GitHub's examples, sent twice, is stored once with its type", asyn
 });
 
 test("the public server accepts a new source and a new secret at once, and saves its rejections when it stops", async () => {
-  await using main = await startWeir({ env: { ...WITH_KEY, WEIR_PUBLIC_URL: "https://hooks.example.com/" } });
+  await using main = await start({ env: { ...WITH_KEY, WEIR_PUBLIC_URL: "https://hooks.example.com/" } });
   const env = { ...WITH_KEY, ...WITHOUT_JWT, WEIR_TENANTS_ONLY: "true" };
-  await using open = await startWeir({ databaseUrl: main.databaseUrl, env });
+  await using open = await start({ databaseUrl: main.databaseUrl, env });
   const operator = await clientsOf(main);
 
   const { name, url } = await createSource(operator, "code");
@@ -85,10 +91,23 @@ test("the public server accepts a new source and a new secret at once, and saves
   expect(await rejectionsOf(operator, "code", 1)).toMatchObject([{ deliveryId: "late" }]);
 });
 
-test("without PostgreSQL, known sources receive, others get 503, and the counts are saved afterwards", async () => {
+test("weir restore lists the sources, which keep receiving during the hold", async () => {
+  await using weir = await start({ env: WITH_KEY });
+  const source = await createSource(await clientsOf(weir), "code");
+  const env = { WEIR_DATABASE_URL: weir.databaseUrl };
+  const { stdout } = await startCommand(["restore"], { cwd: tmpdir(), env }).ended;
+  expect(stdout).toContain("Sources: 1\n    sources/code\n");
+  expect(await statusOf(source, await fromGitHub("{}"))).toBe(200);
+});
+
+// These mostly wait for timers. deadline.unit.test.ts checks how long a provider waits for its answer.
+
+test.concurrent("without PostgreSQL, known sources receive, others get 503, and the counts are saved afterwards", async ({
+  expect,
+}) => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
-  await using weir = await startWeir({ eventLog: "kafka", databaseUrl: proxy.url, env: WITH_KEY });
+  await using weir = await start({ eventLog: "kafka", databaseUrl: proxy.url, env: WITH_KEY });
   const operator = await clientsOf(weir);
   const source = await createSource(operator, "code");
 
@@ -111,11 +130,13 @@ test("without PostgreSQL, known sources receive, others get 503, and the counts 
   expect((await operator.sources.getSource({ name: source.name })).source!.health!.acceptedCount).toBe(1n);
 });
 
-test("if the event log hangs, the provider gets 503 long before the server's own deadline", async () => {
+test.concurrent("if the event log hangs, the provider gets 503 whatever the server's own deadline", async ({
+  expect,
+}) => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
   const env = { ...WITH_KEY, WEIR_REQUEST_TIMEOUT: "1h", WEIR_REQUEST_TIMEOUT_MAX: "1h" };
-  await using weir = await startWeir({ eventLog: "postgres", databaseUrl: proxy.url, env });
+  await using weir = await start({ databaseUrl: proxy.url, env });
   const operator = await clientsOf(weir);
   const source = await createSource(operator, "code");
 
@@ -128,19 +149,12 @@ test("if the event log hangs, the provider gets 503 long before the server's own
   expect(await rejectionsOf(operator, "code", 1)).toMatchObject([{ deliveryId: "unlucky", verified: true }]);
 });
 
-test("weir restore lists the sources, which keep receiving during the hold", async () => {
-  await using weir = await startWeir({ env: WITH_KEY });
-  const source = await createSource(await clientsOf(weir), "code");
-  const env = { WEIR_DATABASE_URL: weir.databaseUrl };
-  const { stdout } = await startCommand(["restore"], { cwd: tmpdir(), env }).ended;
-  expect(stdout).toContain("Sources: 1\n    sources/code\n");
-  expect(await statusOf(source, await fromGitHub("{}"))).toBe(200);
-});
-
-test("unfinished requests cannot keep a signed one out, and end when the provider would stop waiting", async () => {
+test.concurrent("unfinished requests cannot keep a signed one out, and get 504 whatever the server's own deadline", async ({
+  expect,
+}) => {
   const limits = { WEIR_READ_LIMIT: "2MiB", WEIR_MAX_BATCH_SIZE: "1MiB", WEIR_MAX_BODY_MEMORY: "4MiB" };
   const deadlines = { WEIR_REQUEST_TIMEOUT: "1h", WEIR_REQUEST_TIMEOUT_MAX: "1h" };
-  await using weir = await startWeir({ env: { ...WITH_KEY, ...limits, ...deadlines } });
+  await using weir = await start({ env: { ...WITH_KEY, ...limits, ...deadlines } });
   const operator = await clientsOf(weir);
   const source = await createSource(operator, "code");
   const { headers } = await fromGitHub("{}", { secret: "wrong" });
@@ -160,13 +174,15 @@ test("unfinished requests cannot keep a signed one out, and end when the provide
   for (const request of unfinished) request.destroy();
 });
 
-test("workers re-encrypt a source's secret, and a server without its key answers 503 until it is rotated", async () => {
+test.concurrent("workers re-encrypt a source's secret, and a server without its key answers 503 until it is rotated", async ({
+  expect,
+}) => {
   const [next, unrelated] = [randomBytes(32).toString("base64"), randomBytes(32).toString("base64")];
-  await using old = await startWeir({ env: WITH_KEY });
+  await using old = await start({ env: WITH_KEY });
   const { databaseUrl } = old;
   const scheme = { provider: Provider.GITHUB };
   const { name } = await createSource(await clientsOf(old), "code", { scheme });
-  await using rotated = await startWeir({ databaseUrl, env: { WEIR_SECRET_KEYS: next } });
+  await using rotated = await start({ databaseUrl, env: { WEIR_SECRET_KEYS: next } });
   const status = async (weir: Weir) => statusOf(at(weir, "code"), await fromGitHub("{}"));
   expect(await status(rotated)).toBe(503);
 
@@ -176,7 +192,7 @@ test("workers re-encrypt a source's secret, and a server without its key answers
   });
   await vi.waitFor(async () => expect(await status(rotated)).toBe(200), { timeout: 120_000, interval: 250 });
 
-  await using lost = await startWeir({ databaseUrl, env: { WEIR_SECRET_KEYS: unrelated } });
+  await using lost = await start({ databaseUrl, env: { WEIR_SECRET_KEYS: unrelated } });
   await (await clientsOf(lost)).sources.rotateSourceSecret({ name, secret: SECRET });
   expect(await status(lost)).toBe(200);
 });
