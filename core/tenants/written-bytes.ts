@@ -1,6 +1,6 @@
 /**
  * What an operation adds to PostgreSQL's files until the next vacuum, with indexes and without texts. They are
- * rounded up, and test/tenants/growth.slow.test.ts measures those of deliveries.
+ * rounded up, and test/tenants/growth.release.test.ts measures those of deliveries.
  */
 export const WRITTEN_BYTES = {
   /** A new delivery, or a new version of one, as when it is leased or queued again. */

@@ -118,9 +118,8 @@ test("a consumer whose errors exceed the burst is slowed down, and loses no leas
   expect(attempts).toEqual(Array.from({ length: 180 }, () => 2));
 }, 120_000);
 
-test("once its burst is spent, a tenant that writes all it can adds less than 5 MB a minute", async ({
-  annotate,
-}) => {
+// `npm run torture -- tenant` measures how fast such a tenant can make the database grow.
+test("a tenant that writes all it can spends its burst and is limited, and what it has queued is still sent", async () => {
   const tenant = await tenantWithEvents();
   const { deliveries, subscriptions, main } = tenant;
   let requests = 0;
@@ -164,12 +163,7 @@ test("once its burst is spent, a tenant that writes all it can adds less than 5 
     const unsent = `select count(*) from delivery.delivery join delivery.subscription on key = subscription
       where subscription.id like '%/hook' and due_at < now()`;
     await expect.poll(() => valueOf(unsent), SLOWLY).toBe(0);
-    const [before, startedAt] = [await size(), performance.now()];
-    await sleep(45_000);
-    const bytesPerMinute = ((await size()) - before) / ((performance.now() - startedAt) / 60_000);
-    await annotate(`${Math.round(bytesPerMinute)} bytes a minute`);
-    expect(bytesPerMinute).toBeLessThan(5_000_000);
-    expect(reasons).toContain("TENANT_LIMIT");
+    await expect.poll(() => reasons, SLOWLY).toContain("TENANT_LIMIT");
   } finally {
     done.abort();
     await load;
