@@ -5,7 +5,7 @@ import { randomInt } from "node:crypto";
 import { fileURLToPath } from "node:url";
 
 const SUITES: Readonly<Record<string, string>> = {
-  requests: "test/server/fuzz/requests.slow.test.ts",
+  requests: "test/server/fuzz/requests.release.test.ts",
   filter: "test/core/filter-fuzz.unit.test.ts",
 };
 

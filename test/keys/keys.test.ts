@@ -1,5 +1,4 @@
 import { randomUUID } from "node:crypto";
-import { tmpdir } from "node:os";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
@@ -8,7 +7,7 @@ import { MAX_KEYS } from "#postgres/keys/keys.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { SCOPES } from "../../server/auth/scopes.ts";
 import { checkApiKeys } from "../../server/doctor/api-keys.ts";
-import { runInProcess, startCommand } from "../cli/command.ts";
+import { runInProcess, runWithEnv } from "../cli/command.ts";
 import { type Clients, createClients, httpRejectionOf, PROTOCOLS, rejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { sketch, toMessage } from "../server/events.ts";
@@ -221,7 +220,7 @@ test("without JWT settings, a server rejects every JWT and says how to create th
   expect((await fetch(`${bare.baseUrl}/console/config.json`)).status).toBe(200);
 
   const env = { WEIR_DATABASE_URL: bare.databaseUrl };
-  const first = await startCommand(["keys", "create", "admin", "--local"], { cwd: tmpdir(), env }).ended;
+  const first = await runWithEnv(env, ["keys", "create", "admin", "--local"]);
   expect(first).toMatchObject({ code: 0, stderr: expect.stringContaining("every scope") as string });
 
   const admin = createClients(bare.baseUrl, first.stdout.trim());

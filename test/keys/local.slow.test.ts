@@ -1,12 +1,11 @@
 import { tmpdir } from "node:os";
 import { expect, test } from "vitest";
 
-import { startCommand } from "../cli/command.ts";
+import { runWithEnv, startCommand } from "../cli/command.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 
-const run = (url: string, line: string) =>
-  startCommand(line.split(" "), { cwd: tmpdir(), env: { WEIR_DATABASE_URL: url } }).ended;
+const run = (url: string, line: string) => runWithEnv({ WEIR_DATABASE_URL: url }, line.split(" "));
 const saying = (text: string): string => expect.stringContaining(text) as string;
 
 test(
@@ -25,7 +24,8 @@ test(
       stderr: saying("already exists"),
     });
 
-    expect((await run(url, "restore")).stdout).toContain("API keys: 1\n    apiKeys/leaked\n");
+    const restore = startCommand(["restore"], { cwd: tmpdir(), env: { WEIR_DATABASE_URL: url } });
+    expect((await restore.ended).stdout).toContain("API keys: 1\n    apiKeys/leaked\n");
     expect(await run(url, "keys delete leaked --local")).toMatchObject({ code: 0 });
     expect(await run(url, "keys list --local")).toMatchObject({ code: 0, stdout: saying("No keys.") });
     const entries = await sql({ databaseUrl: url }, "select result from admin.audit_entry order by id");

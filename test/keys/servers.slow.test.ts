@@ -1,4 +1,5 @@
-import { expect, test, vi } from "vitest";
+/** @module-tag kafka */
+import { test, vi } from "vitest";
 
 import { createProxy } from "../postgres/fixture.ts";
 import { createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
@@ -10,9 +11,11 @@ import { postEvent } from "./publish.ts";
 vi.setConfig({ testTimeout: 180_000 });
 const PATIENT = { timeout: 90_000, interval: 250 };
 
-test("another server accepts a new key at once, records its use, and ends its stream after its deletion", async () => {
-  await using first = await startWeir();
-  await using second = await startWeir({ databaseUrl: first.databaseUrl });
+test.concurrent("another server accepts a new key at once, records its use, and ends its stream after its deletion", async ({
+  expect,
+}) => {
+  await using first = await startWeir({ eventLog: "postgres" });
+  await using second = await startWeir({ eventLog: "postgres", databaseUrl: first.databaseUrl });
   const { apiKeys } = createClients(first.baseUrl, await first.token());
   const { secret } = await apiKeys.createApiKey({ apiKeyId: "reader", apiKey: { scopes: ["events.read"] } });
   await apiKeys.createApiKey({ apiKeyId: "unused", apiKey: { scopes: ["events.read"] } });
@@ -27,7 +30,9 @@ test("another server accepts a new key at once, records its use, and ends its st
   expect(await ended).toMatchObject({ reason: "TOKEN_INVALID" });
 });
 
-test("without PostgreSQL, known keys only publish, others can retry, and a new server is not ready", async () => {
+test.concurrent("without PostgreSQL, known keys only publish, others can retry, and a new server is not ready", async ({
+  expect,
+}) => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
   await using weir = await startWeir({ databaseUrl: proxy.url, env: WITHOUT_JWT });

@@ -1,24 +1,18 @@
-/** @module-tag kafka */
-import { randomUUID } from "node:crypto";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pg from "pg";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
 import { checkTokens } from "../../server/doctor/tokens.ts";
 import { startCommand } from "../cli/command.ts";
-import { openBroker } from "../kafka/broker.ts";
 import { createApplication } from "../outbox/application.ts";
 import { createEmptyDatabase } from "../support/database.ts";
-import { kafkaBrokers } from "../support/event-log.ts";
 import { type Issuer, startIssuer } from "../support/issuer.ts";
 import { startDurablePostgres } from "../support/local-services.ts";
-
-vi.setConfig({ testTimeout: 60_000 });
 
 let issuer: Issuer;
 let durable: string;
@@ -33,44 +27,24 @@ function runDoctor(env: Readonly<Record<string, string>>, ...args: string[]) {
   return startCommand(["doctor", ...args], { cwd: tmpdir(), env }).ended;
 }
 
-/** Settings for a new installation on the run's brokers. */
-function settings(databaseUrl: string) {
-  const name = `test.doctor.${randomUUID()}`;
-  return {
-    ...issuer.env,
-    WEIR_KAFKA_BROKERS: kafkaBrokers(),
-    WEIR_DATABASE_URL: databaseUrl,
-    WEIR_TOPIC_EVENTS: `${name}.events`,
-    WEIR_TOPIC_DEAD_LETTERS: `${name}.dlq`,
-    WEIR_PERSIST_GROUP: name,
-  };
-}
-
-test("passes a new installation, and changes nothing in Kafka, the database or an outbox", async () => {
-  await using broker = await openBroker();
+test("passes a new installation, and changes nothing in the database or an outbox", async () => {
   await using database = await createEmptyDatabase(durable);
   await using shop = await createApplication();
   const token = await issuer.token({ scope: "events.write" });
   const env = {
-    ...settings(database.url),
-    // Starting Weir would correct this topic's settings.
-    WEIR_TOPIC_EVENTS: await broker.topic(1, { "retention.ms": "3600000" }),
-    WEIR_TOPIC_EVENTS_PARTITIONS: "1",
+    ...issuer.env,
+    WEIR_DATABASE_URL: database.url,
     WEIR_OUTBOXES: `shop=${shop.relayUrl}`,
     WEIR_TOKEN: token,
   };
   await using stack = new AsyncDisposableStack();
   const pool = stack.adopt(new pg.Pool({ connectionString: database.url }), (each) => each.end());
   const snapshot = async () => ({
-    topics: await broker.admin.describeTopics([env.WEIR_TOPIC_EVENTS, env.WEIR_TOPIC_DEAD_LETTERS]),
-    log: await broker.admin.logRanges(env.WEIR_TOPIC_EVENTS),
-    offsets: await broker.admin.committedOffsets(env.WEIR_PERSIST_GROUP, env.WEIR_TOPIC_EVENTS),
     catalog: (await pool.query("select oid from pg_class union all select oid from pg_namespace order by 1"))
       .rows,
     relays: (await shop.owner.query("table weir.relays")).rows,
   });
-  // A new broker has no group coordinator at first.
-  const before = await vi.waitFor(snapshot, { timeout: 30_000 });
+  const before = await snapshot();
 
   const { code, stdout, stderr } = await runDoctor(env, "--json");
   const { ok, findings } = JSON.parse(stdout) as { ok: boolean; findings: Finding[] };
@@ -82,7 +56,6 @@ test("passes a new installation, and changes nothing in Kafka, the database or a
       "PostgreSQL processes",
       "PostgreSQL clock",
       "Outbox shop",
-      "Kafka version",
       "Issuer clock",
       "Token keys",
       "Sample token",
@@ -102,8 +75,8 @@ test("reports every problem with a remedy, and exits with 1", async () => {
   const role = new URL(shop.relayUrl).username;
   await shop.owner.query(`revoke delete on weir.outbox from ${role}`);
   const { code, stdout } = await runDoctor({
-    ...settings(database.url),
     ...skewed.env,
+    WEIR_DATABASE_URL: database.url,
     WEIR_KAFKA_BROKERS: "no port",
     WEIR_JWT_AUDIENSE: "weir",
     WEIR_OUTBOXES: `shop=${shop.relayUrl},empty=${database.url},denied=${denied.href}`,
@@ -159,26 +132,3 @@ test("points out a local Weir's settings file, and a token that starts with Bear
   expect(stdout).toContain("set -a; . .weir/env; set +a");
   expect(stdout).toContain('Remove "Bearer" from WEIR_TOKEN');
 });
-
-test.each(["platformatic", "kafkajs"])(
-  "loads %s before it opens a connection, whose timeout that could use up",
-  async (client) => {
-    await using database = await createEmptyDatabase(durable);
-    // Only the entry point of kafkajs counts, because it loads a few small files with each kind of request.
-    const observer = `
-    import { subscribe } from "node:diagnostics_channel";
-    import { registerHooks } from "node:module";
-    subscribe("net.client.socket", () => console.error("connect"));
-    registerHooks({ load(url, context, next) {
-      if (url.includes("/@platformatic/kafka/") || url.endsWith("/kafkajs/index.js")) console.error("load");
-      return next(url, context);
-    } });`;
-    const { stderr } = await runDoctor({
-      ...settings(database.url),
-      WEIR_KAFKA_CLIENT: client,
-      NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(observer)}`,
-    });
-    const steps = stderr.split("\n").filter((line) => line === "load" || line === "connect");
-    expect(steps.filter((step, index) => step !== steps[index - 1]).slice(-3)).toEqual(["load", "connect"]);
-  },
-);

@@ -12,7 +12,7 @@ import { freePort } from "../../dev/process/ports.ts";
 import { createCertificate } from "../support/certificate.ts";
 import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
 import { createClients } from "./clients.ts";
-import { sketch, toMessage, toStructured } from "./events.ts";
+import { sketch, toStructured } from "./events.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 
@@ -81,28 +81,11 @@ describe("startup", () => {
 
   it("fails if a topic does not match the settings", async () => {
     const weir = await start();
-    const env = { WEIR_TOPIC_EVENTS: weir.topic, WEIR_TOPIC_EVENTS_PARTITIONS: "4" };
+    const env = { WEIR_TOPIC_EVENTS_PARTITIONS: "4" };
     const failure = startWeir({ env, databaseUrl: weir.databaseUrl });
-    await expect(failure).rejects.toThrow(`${weir.topic} has 3 partitions and 4 are configured`);
-  });
-
-  it("does not wait for PostgreSQL, and accepts events without it", async () => {
-    const databaseUrl = `postgres://weir:weir@127.0.0.1:${await freePort()}/weir`;
-    const weir = await start({ databaseUrl, until: "listening" });
-    await untilReady(weir.server, async () => (await readyz(weir)).report["status"] === "partial", {
-      timeoutMs: 20_000,
-    });
-    const { status, report } = await readyz(weir);
-    expect(status).toBe(200);
-    expect(report["services"]).toMatchObject({
-      "weir.v1.IngestService": { ready: true },
-      "weir.v1.SearchService": {
-        ready: false,
-        reasons: [expect.stringMatching(/^postgresql: .*ECONNREFUSED/)],
-      },
-    });
-    const { ingest } = createClients(weir.baseUrl, await weir.token());
-    expect((await ingest.createEvent({ event: toMessage(sketch()) })).receipt?.position?.offset).toBe(0n);
+    await expect(failure).rejects.toThrow(
+      `${weir.topic} has 3 partitions, but WEIR_TOPIC_EVENTS_PARTITIONS is 4`,
+    );
   });
 });
 

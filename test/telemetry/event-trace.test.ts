@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { randomBytes } from "node:crypto";
 import { fromJson, type JsonValue } from "@bufbuild/protobuf";
 import pg from "pg";
@@ -11,7 +10,7 @@ import { type ReceivedRecord } from "#event-log/log.ts";
 
 import { createClients, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage, toStructured } from "../server/events.ts";
-import { readTopic } from "../support/topic.ts";
+import { readLog } from "../support/event-log.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";
 
@@ -47,6 +46,7 @@ beforeAll(async () => {
       env: {
         WEIR_OTLP_ENDPOINT: `${sink.url}/`,
         WEIR_TRACE_SAMPLING: "0",
+        WEIR_WORKER_ROLES: "persist",
         // Longer than any test, so that an export to a silent endpoint never ends.
         OTEL_EXPORTER_OTLP_TIMEOUT: "600000",
         WEIR_TOPIC_EVENTS_PARTITIONS: String(PARTITIONS),
@@ -94,7 +94,7 @@ async function spansOf({ traceId }: Caller): Promise<EventSpans> {
 }
 
 async function recordOf(id: string): Promise<ReceivedRecord> {
-  const records = await readTopic(weir.brokers, weir.topic);
+  const records = await readLog(weir, weir.topic);
   const found = records.find(({ headers }) => headerOf(headers, "ce_id") === id);
   if (found === undefined) throw new Error(`There is no record of event ${id}`);
   return found;
@@ -183,7 +183,7 @@ describe("an event", () => {
       });
       // The offset is known only from the acknowledgement, so this also proves that the span ends after that.
       expect(producer.attributes).toEqual({
-        "messaging.system.name": "kafka",
+        "messaging.system.name": weir.eventLog === "kafka" ? "kafka" : "postgresql",
         "messaging.operation.name": "send",
         "messaging.operation.type": "send",
         "messaging.destination.name": weir.topic,

@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { expect, test } from "vitest";
 
 import { takeSnapshot } from "../../../server/consumers/snapshot.ts";
@@ -16,7 +15,7 @@ test("a batch that is stored during a snapshot does not put the committed offset
   }
   await storeOne();
 
-  const { admin } = bench.broker;
+  const { admin } = bench.log.eventLog;
   const busy: typeof admin = {
     ...admin,
     async committedOffsets(group, topic) {
@@ -31,7 +30,7 @@ test("a batch that is stored during a snapshot does not put the committed offset
     topic: bench.events,
     clientId: "weir",
   };
-  // Kafka's part is left out if it takes longer than a few seconds.
+  // The log's part is left out if it takes longer than a few seconds.
   const order = async (): Promise<unknown> => {
     const { log, checkpoints } = await takeSnapshot(sources, bench.group, new AbortController().signal);
     const offsets = [log?.committed.get(0), checkpoints[0]?.nextOffset, log?.ranges.get(0)?.end];

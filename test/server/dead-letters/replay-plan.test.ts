@@ -1,13 +1,9 @@
-/** @module-tag kafka */
 import { expect, test } from "vitest";
-
-import { loadKafkaClient } from "#event-log/kafka/client.ts";
 
 import { readSelection } from "../../../server/dead-letters/selection.ts";
 import { planSelected } from "../../../server/dead-letters/replay-plan.ts";
-import { brokerConnection } from "../../kafka/broker.ts";
 import { useDatabase } from "../../postgres/fixture.ts";
-import { silentLogger } from "../../support/logger.ts";
+import { openLogOf } from "../../support/event-log.ts";
 
 const suite = useDatabase();
 
@@ -16,12 +12,11 @@ test("dead letters that were found are planned even after the time limit", async
     insert into consumer.dead_letter
       (time, record_time, "offset", partition, attempt, replays, group_id, topic, letter_topic, reason, detail)
     select now(), now(), n, 0, 99, 99, 'persist', 'events', 'dlq', 'MALFORMED', '' from generate_series(0, 9) n`);
-  const client = await loadKafkaClient("kafkajs");
-  await using admin = client.createAdmin({ connection: brokerConnection(), log: silentLogger });
+  await using eventLog = await openLogOf({ brokers: "", databaseUrl: suite.url });
   const plan = await planSelected(
     {
       database: suite.db,
-      admin,
+      admin: eventLog.admin,
       owner: { group: "persist", topic: "events", partitions: 1, maxMessageBytes: 1_000_000 },
       letters: { name: "dlq", partitions: 1 },
       scanMs: 0,

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import * as http2 from "node:http2";
 import * as net from "node:net";
-import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
+import { brotliCompressSync, constants, deflateSync, gzipSync } from "node:zlib";
 import { afterEach, describe, expect, it } from "vitest";
 import { jsonResponse, textResponse } from "../../../server/http/response.ts";
 import { type HttpCall, type HttpRoute } from "../../../server/http/http-routes.ts";
@@ -202,6 +202,10 @@ describe("a body", () => {
     return fetch(`${url}/v1/echo`, { method: "POST", body, headers });
   };
   const text = "x".repeat(LIMIT);
+  // The default quality would take seconds.
+  const bomb = brotliCompressSync(Buffer.alloc(50_000_000), {
+    params: { [constants.BROTLI_PARAM_QUALITY]: 4 },
+  });
 
   it.each([
     ["identity", Buffer.from(text)],
@@ -218,7 +222,7 @@ describe("a body", () => {
   it.each([
     ["too large", Buffer.from(`${text}x`), undefined, 413, "MESSAGE_TOO_LARGE"],
     ["too large in gzip", gzipSync(`${text}x`), "gzip", 413, "MESSAGE_TOO_LARGE"],
-    ["too large in br", brotliCompressSync(Buffer.alloc(50_000_000)), "br", 413, "MESSAGE_TOO_LARGE"],
+    ["too large in br", bomb, "br", 413, "MESSAGE_TOO_LARGE"],
     ["invalid gzip", Buffer.from(text), "gzip", 400, "INVALID_REQUEST"],
     ["truncated gzip", gzipSync(text).subarray(0, 20), "gzip", 400, "INVALID_REQUEST"],
     ["truncated br", brotliCompressSync("some text").subarray(0, 5), "br", 400, "INVALID_REQUEST"],

@@ -10,6 +10,11 @@ import { silentLogger } from "../../support/logger.ts";
 
 /** A timeout that no test reaches. */
 export const NEVER_MS = 600_000;
+export const HEADER_TIMEOUT_MS = 400;
+export const SHORT_TIMEOUTS: Partial<ListenerOptions> = {
+  headerTimeoutMs: HEADER_TIMEOUT_MS,
+  requestTimeoutMs: 900,
+};
 
 export const echo: RequestHandler = (request, response) => {
   response.writeHead(200, { "content-type": "text/plain" });

@@ -2,7 +2,6 @@ import { brotliCompressSync, gzipSync } from "node:zlib";
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { freePort } from "../../../dev/process/ports.ts";
 import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { httpRejectionOf } from "../clients.ts";
@@ -26,13 +25,9 @@ afterAll(() => weir[Symbol.asyncDispose]());
 const JSON_BATCH = { "content-type": "application/cloudevents-batch+json" };
 const PROTOBUF_BATCH = { "content-type": "application/cloudevents-batch+protobuf" };
 
-function post(
-  { headers, body }: HttpEvent,
-  path = "/v1/events:batchCreate",
-  server = weir,
-): Promise<Response> {
+function post({ headers, body }: HttpEvent, path = "/v1/events:batchCreate"): Promise<Response> {
   const authorized = { authorization: `Bearer ${token}`, ...headers };
-  return fetch(`${server.baseUrl}${path}`, { method: "POST", headers: authorized, body });
+  return fetch(`${weir.baseUrl}${path}`, { method: "POST", headers: authorized, body });
 }
 
 async function idsOnLog(source: string): Promise<string[]> {
@@ -206,17 +201,4 @@ test("a batch without a token or without the scope is rejected", async () => {
   const reader = await weir.token({ scope: "events.read" });
   const denied = await post({ ...batch, headers: { ...batch.headers, authorization: `Bearer ${reader}` } });
   expect(await httpRejectionOf(denied)).toMatchObject({ status: 403, reason: "SCOPE_MISSING" });
-});
-
-test("without a broker a batch gets 503 and Retry-After, even if some events are invalid", async () => {
-  await using brokerless = await startWeir({ brokers: `127.0.0.1:${await freePort()}`, until: "listening" });
-  token = await brokerless.token();
-  const response = await post(toJsonBatch([sketch({ id: "" }), sketch()]), undefined, brokerless);
-  expect(response.headers.get("retry-after")).toBe("1");
-  expect(response.status).toBe(503);
-  expect(await response.json()).toMatchObject({
-    code: "unavailable",
-    results: [{ error: { code: 3 } }, { error: { code: 14 } }],
-  });
-  token = await weir.token();
 });

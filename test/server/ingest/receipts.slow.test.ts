@@ -1,4 +1,3 @@
-/** @module-tag kafka */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Receipt, Stage } from "#gen/weir/v1/event_pb.ts";
@@ -144,11 +143,11 @@ test("without a worker, a receipt reports ACCEPTED at its deadline over every pr
 
 test("a receipt ignores a checkpoint from an earlier incarnation of the topic", async () => {
   await using idle = await startWeir();
-  // As after Kafka lost its data: the group's checkpoints are far ahead of the new topic.
+  // As after the log lost its data: the group's checkpoints are far ahead of the new topic.
   await sql(
     idle,
     `insert into consumer.checkpoint (group_id, topic, partition, next_offset, high_water, owner, epoch)
-     select '${idle.topic.replace("events", "persist")}', '${idle.topic}', partition, 1000, 1000, 'a', 1 from generate_series(0, 2) as partition`,
+     select '${idle.group}', '${idle.topic}', partition, 1000, 1000, 'a', 1 from generate_series(0, 2) as partition`,
   );
   expect((await createBriefly(idle))?.stage).toBe(Stage.ACCEPTED);
 }, 60_000);

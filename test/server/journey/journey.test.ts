@@ -1,17 +1,15 @@
-/** @module-tag kafka */
 import { Code } from "@connectrpc/connect";
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { type LogPosition } from "#gen/weir/v1/event_pb.ts";
 
-import { brokerConnection, openBroker } from "../../kafka/broker.ts";
 import { createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
-import { headersOf, journeyOf, positionOf, whileBlocked } from "./journey.ts";
+import { deleteRecords, headersOf, journeyOf, positionOf, whileBlocked } from "./journey.ts";
 import { publish, sql, usePoisoned } from "../dead-letters/poison.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
-const suite = usePoisoned();
+const suite = usePoisoned(() => ({ env: { WEIR_WORKER_ROLES: "persist,redrive" } }));
 
 /** Sends an event and returns its position. */
 async function send(attributes: Record<string, string>, data?: string): Promise<LogPosition> {
@@ -68,7 +66,7 @@ describe("a journey", () => {
     expect((await journeyOf(suite.clients, request)).lines).toEqual(journey.lines);
   });
 
-  test("lists duplicates and conflicts, and gets the accept time at the requested position from Kafka", async () => {
+  test("lists duplicates and conflicts, and gets the accept time at the requested position from the log", async () => {
     const time = new Date().toISOString();
     const first = await send({ source: "/a", id: "again", time }, "one");
     await untilLines("events/%2Fa:again", 2);
@@ -301,10 +299,9 @@ describe("a journey", () => {
 test("rows from before the topic was recreated are not attributed to the event", async () => {
   const position = { topic: suite.weir.topic, partition: 1, offset: 1_000_000n };
   const name = "events/%2Fc:new";
-  await publish(suite.weir, [{ partition: 1, value: Buffer.from("no event") }]);
-  const has = async (): Promise<number> =>
-    (await sql(suite.weir, "select from consumer.checkpoint where partition = 1 and high_water > 0")).length;
-  await expect.poll(has, soon).toBe(1);
+  const [offset] = await publish(suite.weir, [{ partition: 1, value: Buffer.from("no event") }]);
+  const passed = "select from consumer.checkpoint where partition = 1 and high_water > $1";
+  await expect.poll(() => sql(suite.weir, passed, [offset]), soon).toHaveLength(1);
   await sql(
     suite.weir,
     `insert into events.duplicate (occurred_at, "offset", partition, differs, topic, source, id)
@@ -373,7 +370,7 @@ describe("an event in flight", () => {
     });
   });
 
-  test("is no longer in flight once Kafka has deleted its record", async () => {
+  test("is no longer in flight once the log has deleted its record", async () => {
     const name = "events/%2Fd:late";
     const position = await send({ source: "/d", id: "late", type: "com.example.unlucky" });
     await untilLines(name, 2);
@@ -381,8 +378,7 @@ describe("an event in flight", () => {
       const names = [suite.nameOf(position.offset, position.partition)];
       await suite.clients.deadLetters.replayDeadLetters({ names, dryRun: false });
       const { topic, partition, offset } = (await journeyOf(suite.clients, { name })).inFlight[0]!.position!;
-      await using broker = await openBroker(brokerConnection(suite.weir.brokers));
-      await broker.deleteRecords(topic, partition, offset + 1n);
+      await deleteRecords(suite.weir, topic, partition, offset + 1n);
       const journey = await journeyOf(suite.clients, { name });
       expect([journey.lines.length, journey.inFlight]).toEqual([3, []]);
       expect(journey.unknown).toEqual([

@@ -9,6 +9,9 @@ import {
 } from "#gen/weir/v1/search_pb.ts";
 import { type RecordHeader } from "#event-log/log.ts";
 
+import { brokerConnection, openBroker } from "../../kafka/broker.ts";
+import { openHarness } from "../../postgres-log/harness.ts";
+import { type Weir } from "../../support/weir.ts";
 import { type Clients } from "../clients.ts";
 
 /** Formats a station as one line: its kind, its position and its distinguishing details. */
@@ -77,4 +80,18 @@ export async function whileBlocked<T>(databaseUrl: string, work: () => Promise<T
   } finally {
     await holder.end();
   }
+}
+
+/** Deletes a partition's records before an offset, as the log's retention would. */
+export async function deleteRecords(
+  weir: Weir,
+  topic: string,
+  partition: number,
+  before: bigint,
+): Promise<void> {
+  await using log =
+    weir.eventLog === "kafka"
+      ? await openBroker(brokerConnection(weir.brokers))
+      : openHarness(weir.databaseUrl);
+  await log.deleteRecords(topic, partition, before);
 }

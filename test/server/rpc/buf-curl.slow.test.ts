@@ -1,11 +1,13 @@
 import { execFile, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
+import { globSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type Receiver, startReceiver } from "../../deliveries/receiver.ts";
 import { createTenantClients } from "../../support/tenants.ts";
+import { tierOf } from "../../support/tiers.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { publish, sql } from "../dead-letters/poison.ts";
 import { loadReference, type Reference } from "../openapi/reference.ts";
@@ -17,7 +19,10 @@ import { TENANT_METHODS } from "./tenant-methods.ts";
 import { DELIVERY_METHODS, deliverySetup, type MethodCase } from "./delivery-methods.ts";
 
 const ROOT = join(import.meta.dirname, "../../..");
-const BUF = join(ROOT, "node_modules/.bin/buf");
+/** npm's wrapper would start Node.js for every call. */
+const [BUF = join(ROOT, "node_modules/.bin/buf")] = globSync(
+  join(ROOT, `node_modules/@bufbuild/buf-${process.platform}-*/bin/buf`),
+);
 
 const EVENT = {
   id: "1",
@@ -60,7 +65,7 @@ beforeAll(async () => {
     interval: 200,
   });
   const [offset] = await publish(weir, [{ partition: 1, value: Buffer.from("no event") }]);
-  deadLetter = `deadLetters/${weir.topic.replace("events", "persist")}:${weir.topic}:1:${offset}`;
+  deadLetter = `deadLetters/${weir.group}:${weir.topic}:1:${offset}`;
   await vi.waitFor(
     () => curl(["--reflect"], "weir.admin.v1.DeadLetterAdminService/GetDeadLetter", { name: deadLetter }),
     { timeout: 20_000, interval: 200 },
@@ -71,7 +76,7 @@ beforeAll(async () => {
     `insert into admin.redrive (id, group_id, state, filter, max_per_second, dry_run, started_by, snapshot_time, ended_at)
      values ($1, $3, 'PAUSED', '', 10, false, 'alice', now(), null),
        ($2, $3, 'CANCELLED', '', 10, false, 'alice', now(), now())`,
-    [OPEN, ENDED, weir.topic.replace("events", "persist")],
+    [OPEN, ENDED, weir.group],
   );
 });
 afterAll(async () => {
@@ -99,8 +104,10 @@ async function curl(
 
 /** The name of the group that stores the events. */
 function consumer(): string {
-  return `consumers/${weir.topic.replace("events", "persist")}`;
+  return `consumers/${weir.group}`;
 }
+
+const eventsTopic = expect.stringMatching(/^(test\.|postgres~)events/) as string;
 
 /** Every unary method, with a request and the expected response. */
 const METHODS: Readonly<Record<string, MethodCase>> = {
@@ -136,11 +143,11 @@ const METHODS: Readonly<Record<string, MethodCase>> = {
   ],
   "weir.admin.v1.ConsumerAdminService/ClearCheckpoints": [
     () => ({ name: consumer() }),
-    { cleared: [{ topic: expect.stringContaining("test.events") as string }, {}] },
+    { cleared: [{ topic: eventsTopic }, {}] },
   ],
   "weir.admin.v1.ConsumerAdminService/RestartConsumer": [
     () => ({ name: consumer(), earliest: {} }),
-    { seeks: [{ topic: expect.stringContaining("test.events") as string }, {}, {}] },
+    { seeks: [{ topic: eventsTopic }, {}, {}] },
   ],
   "weir.admin.v1.ConsumerAdminService/StartConsumer": [
     () => ({ name: consumer() }),
@@ -280,7 +287,10 @@ describe("buf curl", () => {
     );
   });
 
-  it.each(Object.entries(METHODS))("calls %s through reflection", async (method, [message, expected]) => {
+  // Each call costs half a second, so only buf-curl.release.test.ts calls every method.
+  const isRelease = tierOf(expect.getState().testPath!) === "release";
+  const called = Object.entries(METHODS).filter(([method]) => isRelease || /Search|Health/.test(method));
+  it.each(called)("calls %s through reflection", async (method, [message, expected]) => {
     const request = typeof message === "function" ? (message as () => object)() : message;
     expect(await curl(["--reflect"], method, request)).toMatchObject(expected);
   });
@@ -326,7 +336,7 @@ describe("buf curl", () => {
     const output = await buf("-H", `authorization: Bearer ${token}`, "--data", "{}", url);
     const messages = JSON.parse(`[${output.trim().replaceAll("}\n{", "},{")}]`) as Record<string, unknown>[];
     expect(messages.map(({ topic, group }) => [topic, group])).toEqual(
-      Array(3).fill([weir.topic, expect.stringContaining("test.persist.")]),
+      Array(3).fill([weir.topic, weir.group]),
     );
     expect(messages).toContainEqual(
       expect.objectContaining({ stored: "1", highWater: expect.any(String) as string }),

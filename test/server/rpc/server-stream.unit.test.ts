@@ -14,7 +14,7 @@ let token: string;
 let wrongScopeToken: string;
 
 beforeAll(async () => {
-  server = await startRpcServer({ routes, maxStreams: 2 });
+  server = await startRpcServer({ routes: (router) => routes(router, () => (finished += 1)), maxStreams: 2 });
   [token, wrongScopeToken] = [await createToken("events.read"), await createToken("events.write")];
 });
 afterAll(() => server[Symbol.asyncDispose]());
@@ -22,7 +22,7 @@ afterAll(() => server[Symbol.asyncDispose]());
 let finished = 0;
 
 /** A stream whose behaviour is chosen by the request's filter. */
-function routes(router: ConnectRouter): void {
+function routes(router: ConnectRouter, onFinished?: () => void): void {
   router.service(TailService, {
     async *tailEvents({ filter }, { requestHeader, responseHeader, signal, protocolName }) {
       try {
@@ -39,7 +39,7 @@ function routes(router: ConnectRouter): void {
         while (filter === "endless")
           yield { message: { case: "opened", value: { cursor: "x".repeat(60_000) } } };
       } finally {
-        finished += 1;
+        onFinished?.();
       }
     },
   });
@@ -206,13 +206,13 @@ describe("a server stream", () => {
   const expiringToken = (): Promise<string> =>
     createToken("events.read", { exp: Math.floor(Date.now() / 1_000) - 28 });
 
-  test("ends when its token expires", async () => {
+  test.concurrent("ends when its token expires", async ({ expect }) => {
     const headers = { authorization: `Bearer ${await expiringToken()}` };
     const stream = await open({ body: request("stuck"), headers, signal: AbortSignal.timeout(10_000) });
     expect(await stream.text()).toContain('"code":"deadline_exceeded"');
   });
 
-  describe.each(["application/connect+proto", "application/grpc+proto"])(
+  describe.concurrent.each(["application/connect+proto", "application/grpc+proto"])(
     "whose %s client reads nothing",
     (type) => {
       function openUnread(session: http2.ClientHttp2Session, bearer: string): http2.ClientHttp2Stream {
@@ -225,19 +225,20 @@ describe("a server stream", () => {
         return stream.end(request("endless"));
       }
 
-      test("releases its slot and closes its handler when its token expires", async () => {
-        const session = http2.connect(server.url);
-        const before = finished;
+      test("releases its slot and closes its handler when its token expires", async ({ expect }) => {
+        let closed = 0;
+        await using own = await startRpcServer({ routes: (router) => routes(router, () => (closed += 1)) });
+        const session = http2.connect(own.url);
         try {
           await once(openUnread(session, await expiringToken()), "response");
-          await expect.poll(() => finished - before, { timeout: 10_000 }).toBe(1);
-          expect(server.rpc.streams).toBe(0);
+          await expect.poll(() => closed, { timeout: 10_000 }).toBe(1);
+          expect(own.rpc.streams).toBe(0);
         } finally {
           session.destroy();
         }
       });
 
-      test("is reset, but only after its deadline", async () => {
+      test("is reset, but only after its deadline", async ({ expect }) => {
         // A finished response is reset after 4 × 100 ms without progress, long before this deadline.
         const listener = { headerTimeoutMs: 500, idleTimeoutMs: 100 };
         await using own = await startRpcServer({ routes, listener, deadlines: { maxStreamMs: 1_500 } });

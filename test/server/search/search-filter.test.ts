@@ -83,13 +83,18 @@ describe("SearchEvents with a filter", () => {
   });
 
   test("keeps the first page's value of now on later pages", async () => {
-    // The filter matches all events now, but will exclude the oldest in a few seconds.
-    const age = Math.ceil((Date.now() - START) / 1_000) + 4;
-    const filter = `time >= now-${age}s`;
-    const first = await clients.search.searchEvents({ filter, pageSize: 30 });
-    await expect.poll(async () => (await found(filter)).includes("e0")).toBe(false);
-    const rest = await clients.search.searchEvents({ filter, pageToken: first.nextPageToken });
-    expect(ids(rest).at(-1)).toBe("e0");
+    const [relative, open] = [{ filter: "time <= now", orderBy: "time" }, { orderBy: "time" }];
+    const nextPages = await Promise.all(
+      [relative, open].map(async (request) => {
+        const { nextPageToken } = await clients.search.searchEvents({ ...request, pageSize: 30 });
+        return { ...request, pageToken: nextPageToken };
+      }),
+    );
+    const later = sketchEvent({ id: "later", time: new Date(Date.now() + 1).toISOString(), offset: 60n });
+    await transaction(database, (tx) => insertEvents(tx, [later]));
+    await expect.poll(() => found(relative.filter)).toContain("later");
+    const rest = await Promise.all(nextPages.map((request) => clients.search.searchEvents(request)));
+    expect(rest.map((page) => ids(page).at(-1))).toEqual(["e59", "later"]);
   });
 
   test.each(PROTOCOLS)(

@@ -59,8 +59,6 @@ test("tails see each event exactly once and in order while switching servers and
     databaseUrl: first.databaseUrl,
     env: {
       WEIR_JWT_SECRET: secret,
-      WEIR_TOPIC_EVENTS: first.topic,
-      WEIR_TOPIC_DEAD_LETTERS: first.deadLetterTopic,
       WEIR_PERSIST_GROUP: groupOf(first),
     },
   });

@@ -127,15 +127,6 @@ describe("TailEvents", () => {
     expect((await other.events(1))[0]?.cloudEvent?.type).toBe("second");
   });
 
-  test("rejects a cursor beyond the log's end instead of hiding new events", async () => {
-    await using tail = await openTail(suite.clients, {});
-    const start = { case: "cursor", value: `${tail.cursor}~0.99999999` } as const;
-    const rejection = await rejectionOf(
-      suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next(),
-    );
-    expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
-  });
-
   test("with last starts at the newest matches, oldest first, and continues with new events", async () => {
     const stored = await storeSeen(
       suite,
@@ -187,7 +178,18 @@ describe("TailEvents", () => {
     expect((await tail.events(1)).map(positionOf)).toEqual([storedPosition(next!)]);
   });
 
-  test("sends heartbeats whose cursor is past non-matching events", async () => {
+  test.concurrent("rejects a cursor beyond the log's end instead of hiding new events", async ({
+    expect,
+  }) => {
+    await using tail = await openTail(suite.clients, {});
+    const start = { case: "cursor", value: `${tail.cursor}~0.99999999` } as const;
+    const rejection = await rejectionOf(
+      suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next(),
+    );
+    expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
+  });
+
+  test.concurrent("sends heartbeats whose cursor is past non-matching events", async ({ expect }) => {
     await using tail = await openTail(suite.clients, { filter: "type = silent", ...seconds(1) });
     const { cursor } = tail;
     const storedAt = Math.floor(Date.now() / 1_000);
