@@ -6,6 +6,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createWeirAdminClient, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { silentLogger } from "../support/logger.ts";
 import { openLogOf } from "../support/event-log.ts";
 import { sketchEvent } from "../postgres/fixture.ts";
@@ -79,7 +80,7 @@ describe("with a worker that only stores events", () => {
   });
 
   test("due webhooks are a problem only if they are the operator's, healthy, and held by no worker", async () => {
-    const url = "http://127.0.0.1:1/";
+    const url = `http://${CLOSED_ADDRESS}/`;
     const hour = Date.now() + 3_600_000;
     const excuses = [
       "update delivery.subscription set state = 'PAUSED' where id = $1",

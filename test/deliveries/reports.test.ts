@@ -5,6 +5,7 @@ import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type ListSubscriptionsRequestSchema, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
 import { createClients, rejectionOf } from "../server/clients.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
 import { startReceiver } from "./receiver.ts";
 
@@ -133,7 +134,7 @@ describe("lists and charts", () => {
   it("subscriptions can be searched by id, description, URL and state, page by page", async () => {
     const [one, two, three] = [
       await fixture.pull({}, { description: "Needle at 100%" }),
-      await fixture.webhook({ url: "http://127.0.0.1:9/needle" }),
+      await fixture.webhook({ url: `http://${CLOSED_ADDRESS}/needle` }),
       await fixture.pull({}, { description: "needle at 1000" }),
     ];
     await fixture.clients.subscriptions.pauseSubscription({ name: three.name });

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { startLauncher } from "./launcher.ts";
 
@@ -62,7 +63,7 @@ describe("a failed start", () => {
   });
 
   it("says what is missing if OpenSearch needs Kafka, and there is neither Java nor Docker", async () => {
-    const settings = { WEIR_PORT: "0", WEIR_OPENSEARCH_URL: "http://127.0.0.1:1", PATH: "" };
+    const settings = { WEIR_PORT: "0", WEIR_OPENSEARCH_URL: `http://${CLOSED_ADDRESS}`, PATH: "" };
     expect(await failedStart(settings)).toMatch(/^Kafka needs Java 17 with Maven, or Docker;[^\n]*$/);
   });
 

@@ -14,7 +14,7 @@ export interface LogHarness {
   readonly hasTopicLimits: boolean;
   /** Opens the same log with other topic settings. */
   open(topics: TopicsConfig): Promise<EventLog>;
-  /** Opens a log at 127.0.0.1:1, where nothing listens. */
+  /** Opens a log at `CLOSED_ADDRESS`, where nothing listens. */
   openUnreachable(): Promise<EventLog>;
   /** Creates a topic and returns its name. */
   topic(

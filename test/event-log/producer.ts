@@ -2,6 +2,7 @@ import { describe, test } from "vitest";
 
 import { type EventLog, type Producer, type ProducerOptions, type PublishResult } from "#event-log/log.ts";
 
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { type LogHarness, textRecord, uniqueName } from "./harness.ts";
 
 /** States how records are published. */
@@ -95,7 +96,7 @@ export function describeProducer(harness: LogHarness): void {
     test("rejects records while the log is unreachable, and names its address", async ({ expect }) => {
       await using unreachable = await harness.openUnreachable();
       await using producer = open("anything", { publishTimeoutMs: 3_000 }, unreachable);
-      expect(producer.unhealthyReason).toMatch("127.0.0.1:1");
+      expect(producer.unhealthyReason).toMatch(CLOSED_ADDRESS);
       const waited = await producer.publish(textRecord("anything", 0, "first"));
       expect(waited).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
       await expect.poll(() => producer.unhealthyReason).toMatch(/ECONNREFUSED/);

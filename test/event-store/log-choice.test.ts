@@ -9,12 +9,13 @@ import { loadConfig } from "#runtime/config.ts";
 
 import { openHarness } from "../postgres-log/harness.ts";
 import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createDatabaseBefore, createTestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
 
 // Nothing here connects to these.
-const KAFKA = { WEIR_KAFKA_BROKERS: "127.0.0.1:1" };
-const OPENSEARCH = { WEIR_OPENSEARCH_URL: "http://127.0.0.1:1" };
+const KAFKA = { WEIR_KAFKA_BROKERS: CLOSED_ADDRESS };
+const OPENSEARCH = { WEIR_OPENSEARCH_URL: `http://${CLOSED_ADDRESS}` };
 
 async function open() {
   await using stack = new AsyncDisposableStack();

@@ -8,6 +8,7 @@ import { describe, expect, test } from "vitest";
 import { compileSchema } from "#json-schema/compile.ts";
 import { readDefinitions, writeDefinitions } from "../../cli/event-types/folder.ts";
 import { runInProcess } from "../cli/command.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { folderWith } from "./tools.ts";
 
 type Files = Readonly<Record<string, unknown>>;
@@ -248,7 +249,7 @@ test.each([
       "check",
       ...args,
       "--url",
-      "http://127.0.0.1:1",
+      `http://${CLOSED_ADDRESS}`,
       "--token",
       "t",
     ]);

@@ -13,6 +13,7 @@ import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 
 import { type LogHarness, uniqueName } from "../event-log/harness.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { kafkaBrokers } from "../support/event-log.ts";
 
 /** Both adapters implement the same contract, so its tests run once for each. */
@@ -216,7 +217,7 @@ export function harnessOf(broker: Broker): LogHarness {
   return {
     ...broker,
     open: (topics) => broker.openLog({ topics }),
-    openUnreachable: () => broker.openLog({ connection: brokerConnection("127.0.0.1:1") }),
+    openUnreachable: () => broker.openLog({ connection: brokerConnection(CLOSED_ADDRESS) }),
     topic: (partitions, { name, maxMessageBytes: bytes } = {}) =>
       broker.topic(partitions, bytes === undefined ? {} : { "max.message.bytes": String(bytes) }, name),
     hasTopicLimits: true,

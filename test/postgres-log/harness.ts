@@ -10,6 +10,7 @@ import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { type LogHarness, uniqueName } from "../event-log/harness.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 
 /** The event log in a migrated database, and a pool for looking behind its interface. */
 export interface PostgresLogHarness extends LogHarness, AsyncDisposable {
@@ -52,7 +53,7 @@ export function openHarness(url: string): PostgresLogHarness {
     isConcurrent: true,
     hasTopicLimits: false,
     open: (topics) => Promise.resolve(openLogAt(url, topics)),
-    openUnreachable: () => Promise.resolve(openLogAt("postgres://weir@127.0.0.1:1/weir")),
+    openUnreachable: () => Promise.resolve(openLogAt(`postgres://weir@${CLOSED_ADDRESS}/weir`)),
     topic: (partitions, { name = uniqueName("topic") } = {}) => create(name, partitions),
     async recreateTopic(topic, partitions) {
       await db.pool.query("delete from event_log.topic where name = $1", [topic]);

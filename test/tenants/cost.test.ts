@@ -7,6 +7,7 @@ import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixtur
 import { openPool } from "../faults/query.ts";
 import { createClients, PROTOCOLS, rejectionOf } from "../server/clients.ts";
 import { createCertificate, tlv } from "../support/certificate.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createSubscriber, type Init, PULL } from "./subscriber.ts";
 
 let fixture: DeliveryFixture;
@@ -29,7 +30,10 @@ function withRsaKey(bits: number, exponentBits = bits / 2): Init {
     undefined,
     createPrivateKey({ format: "der", type: "pkcs1", key: der }),
   );
-  const value = { url: "https://127.0.0.1:1/hook", tls: { clientCertificate: certificate, clientKey: key } };
+  const value = {
+    url: `https://${CLOSED_ADDRESS}/hook`,
+    tls: { clientCertificate: certificate, clientKey: key },
+  };
   return { filter: "type = none", destination: { case: "webhook", value } };
 }
 

@@ -14,6 +14,7 @@ import { loadWebhookDefaults } from "../../server/subscriptions/webhook-defaults
 import { runInProcess, startCommand } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { type Received, startReceiver } from "../deliveries/receiver.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createTenantClients } from "../support/tenants.ts";
 import { startTokenEndpoint } from "../webhooks/servers.ts";
 
@@ -23,7 +24,7 @@ const manual = readFileSync(join(import.meta.dirname, "../../docs/tenants.md"), 
 const DEFAULTS = /## Defaults for new endpoints.*?```json\n(.*?)```/s.exec(manual)![1]!;
 const USER_AGENT = "Acme-Webhooks/1.0";
 const TYPE = "com.acme.invoice.sent";
-const URL = "http://127.0.0.1:9/hook";
+const URL = `http://${CLOSED_ADDRESS}/hook`;
 
 let fixture: DeliveryFixture;
 let token: string;

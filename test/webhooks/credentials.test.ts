@@ -17,6 +17,7 @@ import {
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { createCertificate } from "../support/certificate.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { listen, startTokenEndpoint } from "./servers.ts";
 
 let fixture: DeliveryFixture;
@@ -130,7 +131,7 @@ describe("moving in", () => {
   });
 
   it("refuses an audience or a template's modifier while an older process is running", async () => {
-    const [url, format] = ["http://127.0.0.1:1/", WebhookFormat.TEMPLATE];
+    const [url, format] = [`http://${CLOSED_ADDRESS}/`, WebhookFormat.TEMPLATE];
     const oauth = { tokenUrl: url, clientId: "weir", clientSecret: "hunter2", audience: "orders" };
     const older = new pg.Client({
       connectionString: fixture.weir.databaseUrl,
@@ -167,7 +168,7 @@ describe("moving in", () => {
   });
 
   it("names every bad credential", async () => {
-    const url = "https://127.0.0.1:1/";
+    const url = `https://${CLOSED_ADDRESS}/`;
     const oauth = { tokenUrl: "https://[::1]/", scope: "a\nb" };
     expect(await fieldsOf(fixture.webhook({ url, oauth, headers: { Authorization: "a" } }))).toEqual([
       "oauth.token_url",
@@ -185,7 +186,7 @@ describe("moving in", () => {
       [{ ...TLS, clientKey: SERVER.key }, "tls.client_key"],
     ] as const)
       expect(await fieldsOf(fixture.webhook({ url, tls }))).toEqual([field]);
-    expect(await fieldsOf(fixture.webhook({ url: "http://127.0.0.1:1/", tls: TLS }))).toEqual(["tls"]);
+    expect(await fieldsOf(fixture.webhook({ url: `http://${CLOSED_ADDRESS}/`, tls: TLS }))).toEqual(["tls"]);
   });
 
   it("shows only the origin of a secret URL, and keeps the rest through updates", async () => {

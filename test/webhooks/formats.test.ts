@@ -7,6 +7,7 @@ import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { createClients } from "../server/clients.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {
@@ -51,7 +52,7 @@ describe("a template", () => {
   });
 
   it("is needed by its format, rejected with another, and dropped by a change of format", async () => {
-    const url = "http://127.0.0.1:1/";
+    const url = `http://${CLOSED_ADDRESS}/`;
     for (const webhook of [
       { format: TEMPLATE.format },
       { template: "{}" },
@@ -109,7 +110,7 @@ describe("a preview and a test", () => {
   });
 
   it("need events.read for an event, and say which event is not found", async () => {
-    const hook = await fixture.webhook({ url: "http://127.0.0.1:1/" });
+    const hook = await fixture.webhook({ url: `http://${CLOSED_ADDRESS}/` });
     const token = await fixture.weir.token({ scope: "subscriptions.write" });
     const limited = createClients(fixture.weir.baseUrl, token).subscriptions;
     const event = nameOf(hook, "none");

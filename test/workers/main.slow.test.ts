@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import { createProxy } from "../postgres/fixture.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { eventRecords, openBench } from "./bench.ts";
 import { startWorkerProcess } from "./process.ts";
@@ -76,7 +77,7 @@ test("reports an unavailable PostgreSQL or Kafka, and continues when it is back"
   await expect.poll(() => bench.rows(), soon).toBe(3);
   await expect.poll(() => workers.readyz(), soon).toMatchObject({ status: "ready" });
 
-  await using brokerless = await startWorkerProcess(bench, { WEIR_KAFKA_BROKERS: "127.0.0.1:1" });
+  await using brokerless = await startWorkerProcess(bench, { WEIR_KAFKA_BROKERS: CLOSED_ADDRESS });
   await expect
     .poll(() => brokerless.readyz(), soon)
     .toMatchObject({

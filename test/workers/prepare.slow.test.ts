@@ -12,6 +12,7 @@ import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 import { prepare } from "../../workers/prepare.ts";
 import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../kafka/broker.ts";
 import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
+import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { openBench } from "./bench.ts";
 
@@ -79,8 +80,8 @@ test("waits for services that are still starting", async () => {
 });
 
 test("gives up after the time limit, with one error per unavailable service", async () => {
-  const connection = { ...brokerConnection("127.0.0.1:1"), connectTimeoutMs: 200, requestTimeoutMs: 500 };
-  const databaseUrl = "postgres://weir:weir@127.0.0.1:1/weir";
+  const connection = { ...brokerConnection(CLOSED_ADDRESS), connectTimeoutMs: 200, requestTimeoutMs: 500 };
+  const databaseUrl = `postgres://weir:weir@${CLOSED_ADDRESS}/weir`;
   const errors = await prepare({
     databaseUrl,
     eventLog: await broker.openLog({ topics: topicSettings(), connection }),

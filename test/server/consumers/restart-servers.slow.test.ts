@@ -9,6 +9,7 @@ import { createRecordingLogger } from "../../kafka/broker.ts";
 import { holdBack } from "../../postgres/hold-back.ts";
 import { createRestartRunner } from "../../../server/consumers/restart-runner.ts";
 import { consume } from "../../event-log/consuming.ts";
+import { CLOSED_ADDRESS } from "../../support/closed-address.ts";
 import { openCluster, auditClean, type Cluster } from "./cluster.ts";
 import { type Clients, rejectionOf } from "../clients.ts";
 import { beginRestart, lastRestart } from "#postgres/consumers/restarts.ts";
@@ -82,7 +83,8 @@ test("without Kafka, a group is described from the database, commands still work
   await using _worker = bench.work();
   const get = async () => (await survivor.consumers.getConsumer({ name })).consumer;
   await expect.poll(get, soon).toMatchObject({ observedState: ConsumerState.RUNNING });
-  const apart = (await cluster.startServer({ brokers: "127.0.0.1:1", until: "listening" })).clients.consumers;
+  const apart = (await cluster.startServer({ brokers: CLOSED_ADDRESS, until: "listening" })).clients
+    .consumers;
   const { consumer } = await apart.getConsumer({ name });
   expect(consumer).toMatchObject({
     observedState: ConsumerState.RUNNING,

@@ -2,6 +2,7 @@
 import { Code } from "@connectrpc/connect";
 import { expect, test } from "vitest";
 
+import { CLOSED_ADDRESS } from "../../support/closed-address.ts";
 import { createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
 import { journeyOf, positionOf } from "./journey.ts";
@@ -69,7 +70,7 @@ test("while Kafka is unavailable, a journey has what PostgreSQL knows and lists 
 
 test("while PostgreSQL is unavailable, a journey fails like any other read", async () => {
   await using weir = await startWeir({
-    databaseUrl: "postgres://nobody@127.0.0.1:1/none",
+    databaseUrl: `postgres://nobody@${CLOSED_ADDRESS}/none`,
     until: "listening",
   });
   const { search } = createClients(weir.baseUrl, await weir.token());

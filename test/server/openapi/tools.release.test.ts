@@ -7,6 +7,7 @@ import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
+import { CLOSED_ADDRESS } from "../../support/closed-address.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { framesOf, loadReference, type Reference } from "./reference.ts";
 
@@ -121,7 +122,7 @@ describe("the commands in the document", () => {
   /** Runs a curl command, and fails unless the document describes its response. */
   async function curl({ method, path, source }: ReturnType<typeof commands>[number]) {
     const filled = source
-      .replace("https://HOST", "http://127.0.0.1:1")
+      .replace("https://HOST", `http://${CLOSED_ADDRESS}`)
       .replace("ACK_ID", "1-1")
       .replace("SOURCE:ID", "%2Fshop:order-1")
       .replace("redrives/ID", "redrives/00000000-0000-4000-8000-000000000001")
