@@ -90,7 +90,7 @@ test("gives up after the time limit, with one error per unavailable service", as
   });
   expect(errors).toEqual([
     expect.stringMatching(/^PostgreSQL did not become available within 0\.6 s: .*ECONNREFUSED/),
-    expect.stringMatching(/^Kafka did not become available within 0\.6 s: .*127\.0\.0\.1:1/),
+    expect.stringMatching(`^Kafka did not become available within 0\\.6 s: .*${CLOSED_ADDRESS}`),
   ]);
 });
 
