@@ -1,4 +1,5 @@
 // Runs before each test file.
+import { flushCompileCache } from "node:module";
 import fc from "fast-check";
 import { afterAll, vi } from "vitest";
 
@@ -10,3 +11,5 @@ fc.configureGlobal({ seed: SEED });
 
 // The next file may run in the same process.
 afterAll(() => void vi.useRealTimers().unstubAllEnvs());
+// Node.js otherwise writes the cache on exit, so each process of a first run would strip and compile the same modules.
+afterAll(() => flushCompileCache());
