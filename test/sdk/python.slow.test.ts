@@ -1,11 +1,24 @@
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
+import { cpSync, globSync } from "node:fs";
+import { join } from "node:path";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { bash, commands, env, installPackage, installTools, project, python, TIMEOUT_MS } from "./python.ts";
+import {
+  bash,
+  commands,
+  env,
+  installPackage,
+  installTools,
+  programs,
+  project,
+  python,
+  sources,
+  TIMEOUT_MS,
+} from "./python.ts";
 
 let weir: Weir;
 
@@ -65,8 +78,22 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
     expect(await bash("weir deliveries list billing")).toMatch(/delivered/i);
   });
 
-  test("its own tests pass against a real Weir", async () => {
-    await installTools();
-    expect(await bash(`pytest -q "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);
+  describe("with its development tools", () => {
+    beforeAll(installTools, TIMEOUT_MS);
+
+    test("its own tests pass against a real Weir", async () => {
+      expect(await bash(`pytest -q "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);
+    });
+
+    test("it passes ruff and mypy, and so do the README's programs with its types", async () => {
+      const [generated] = globSync(join(project, ".venv/lib/*/site-packages/weir/gen"));
+      cpSync(generated!, join(sources, "src/weir/gen"), { recursive: true });
+      // With one cache, the second run does not check the libraries again.
+      const output = await bash(`
+        export MYPY_CACHE_DIR="$PWD/.mypy_cache"
+        mypy --strict ${programs.map(({ name }) => name).join(" ")}
+        cd "${sources}"; ruff format --check; ruff check; mypy`);
+      expect(output.match(/^Success/gm)).toHaveLength(2);
+    });
   });
 });

@@ -11,7 +11,7 @@ import { need, type Offer, offer, run } from "../interop/program.ts";
 export const TIMEOUT_MS = 600_000;
 const BLOCKS = blocksOf("sdk/python/README.md");
 
-export const folder: string = mkdtempSync(join(tmpdir(), "weir-python-"));
+const folder: string = mkdtempSync(join(tmpdir(), "weir-python-"));
 const clone = join(folder, "clone");
 export const project: string = join(folder, "project");
 export const sources: string = join(clone, "sdk/python");
