@@ -133,7 +133,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
   ],
   "docs/webhooks.md": [
-    ...runBy("test/cli/webhooks.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
+    ...runBy("test/cli/webhooks.slow.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
     {
       has: "create chat",
       replace: { "https://hooks.slack.com": "$RECEIVER" },
@@ -168,7 +168,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /stripe\.invoice\.paid/,
     },
     { has: "weir search", prints: /evt_1[^]*amount_paid/ },
-    ...runBy("test/cli/sources.test.ts", "constructEvent"),
+    ...runBy("test/cli/sources.slow.test.ts", "constructEvent"),
     { has: "create billing", before: STRIPE_SECRET, prints: /^Filter +principal = "sources\/payments"$/m },
     {
       has: "deliveries recover",

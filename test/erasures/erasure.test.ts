@@ -1,33 +1,28 @@
 import { randomUUID } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code } from "@connectrpc/connect";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
 import { type Erasure } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Summary } from "#gen/weir/v1/search_pb.ts";
-import { announceJob } from "#postgres/db/jobs.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { holdEvents } from "#postgres/retention/held-events.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 
-import { runInProcess } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { findPgDump, run } from "../deploy/programs.ts";
-import { PAYLOADS } from "../event-store/payload-cases.ts";
 import { type Application, createApplication, record } from "../outbox/application.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { type Clients, rejectionOf } from "../server/clients.ts";
-import { publish, sql } from "../server/dead-letters/poison.ts";
+import { publish } from "../server/dead-letters/poison.ts";
 import { createTenantClients } from "../support/tenants.ts";
-import { erase, rewind, textOf, until, untilCompleted } from "./fixture.ts";
+import { erase, rewind, textOf, until } from "./fixture.ts";
 
 const pgDump = findPgDump();
 const MARKER = `marker${randomUUID().replaceAll("-", "")}`;
@@ -69,8 +64,6 @@ afterAll(async () => {
 
 const getEvent = async (source: string, id: string) =>
   (await clients.search.getEvent({ name: formatEventName(source, id) })).event!;
-const weir = async (...args: readonly string[]) =>
-  runInProcess([...args, "--url", fixture.weir.baseUrl, "--token", await fixture.weir.token()]);
 
 describe("a marker that is erased", () => {
   let webhook: TestSubscription;
@@ -289,99 +282,4 @@ describe("a marker that is erased", () => {
     }
     expect(await clients.deadLetters.getDeadLetterDepth({})).toMatchObject({ total: 1n, unresolved: 1n });
   });
-});
-
-test("a word erases no event that only has a word with the same hash", async () => {
-  const pull = await fixture.pull();
-  const [word, other] = ["javfyis", "jcglixa"];
-  for (const text of [word, other])
-    await pull.publish({ id: String(text === word), ...JSON_TYPE, data: JSON.stringify({ text }) });
-  expect((await clients.search.searchEvents({ filter: word })).events).toHaveLength(2);
-  expect((await erase(clients, word)).counts).toMatchObject({ events: 1n });
-  expect(textOf(await getEvent(pull.source, "false"))).toContain(other);
-});
-
-test("subscriptions and erasures read payloads as people send them", async () => {
-  const subscription = await fixture.pull({}, { filter: "data.amount > 100 OR data.tag:new OR 90210" });
-  const attributes = { specversion: "1.0", source: "/crm", type: "note", time: new Date().toISOString() };
-  await publish(
-    fixture.weir,
-    Object.entries(PAYLOADS).map(([id, [mediaType, value]]) => ({
-      headers: [
-        ...Object.entries({ ...attributes, id }).map(([name, text]) => [`ce_${name}`, text] as const),
-        ["content-type", mediaType] as const,
-      ],
-      value,
-    })),
-  );
-  const search = async () => (await clients.search.searchEvents({ filter: 'source = "/crm"' })).events;
-  await until(async () => (await search()).length === Object.keys(PAYLOADS).length);
-
-  expect((await subscription.deliveries()).map(({ event }) => event).toSorted()).toEqual(
-    ["cut-emoji", "form", "id-number", "id-string"].map((id) => formatEventName("/crm", id)),
-  );
-
-  // As Weir 0.3 stored it: a search sees no paths in it, so the negation finds it.
-  await sql(fixture.weir, "update events.event set data_form = null, readable_data = null where id = 'nul'");
-  expect((await erase(clients, "id = nul NOT data.note:*")).counts).toMatchObject({ events: 0n });
-
-  await erase(clients, 'data.customer.email = "kim@example.com" OR data.email = "kim@example.com" OR 90210');
-  const { events: left } = await clients.search.searchEvents({ filter: 'source = "/crm" datacontenttype:*' });
-  expect(left.map(({ name }) => name).toSorted()).toEqual(
-    ["binary", "latin1", "lines", "nan", "nul", "other-numbers", "xml"].map((id) =>
-      formatEventName("/crm", id),
-    ),
-  );
-});
-
-test("it counts a partition that was detached while it ran", async () => {
-  await db.pool.query("create table events.event_2001_01 ()");
-  onTestFinished(async () => void (await db.pool.query("drop table events.event_2001_01")));
-  const { rows } = await db.pool.query<{
-    id: string;
-  }>(`insert into admin.erasure (phase, reason, outboxes, started_by, started_at)
-    values ('ENDING', '', '{}', 'alice', now()) returning id`);
-  await announceJob(db.pool);
-  const { counts } = await untilCompleted(clients, `erasures/${rows[0]!.id}`);
-  expect(counts).toMatchObject({ detachedPartitions: 1n });
-});
-
-test("the list is honoured when events are stored anew, and can be exported and applied again", async () => {
-  const pull = await fixture.pull();
-  const folder = mkdtempSync(join(tmpdir(), "weir-erasure-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const send = (id: string) => pull.publish({ id, time: TIME, subject: "carol" });
-  const forget = (id: string) => db.pool.query("delete from events.event where id = $1", [id]);
-  await send("lost");
-  await send("restored");
-
-  const planned = await weir("erase", "subject = carol");
-  expect(planned).toMatchObject({ code: 0, stdout: expect.stringMatching(/^events +2$/m) as string });
-  expect((await getEvent(pull.source, "lost")).eraseTime).toBeUndefined();
-  const done = await weir("erase", "subject = carol", "--yes");
-  expect(done).toMatchObject({ code: 0, stdout: expect.stringMatching(/^state +completed$/m) as string });
-  const { eraseTime } = await getEvent(pull.source, "lost");
-
-  await forget("lost");
-  await db.pool.query("delete from delivery.delivery where event_id = 'lost'");
-  await send("lost");
-  expect(await getEvent(pull.source, "lost")).toMatchObject({ eraseTime });
-  expect(await pull.deliveries()).toHaveLength(1);
-
-  const exported = (await weir("erasures", "export")).stdout;
-  const file = join(folder, "erased.jsonl");
-  writeFileSync(file, exported);
-  await db.pool.query("delete from admin.erased_item");
-  await forget("restored");
-  await send("restored");
-  expect((await weir("erasures", "apply", file)).code).toBe(0);
-  expect(textOf(await getEvent(pull.source, "restored"))).toContain("carol");
-  // As Windows PowerShell's > saves it.
-  writeFileSync(file, `\ufeff${exported}${exported}`.replaceAll("\n", "\r\n"), "utf16le");
-  expect((await weir("erasures", "apply", file, "--yes")).code).toBe(0);
-  expect(await getEvent(pull.source, "restored")).toMatchObject({ eraseTime });
-  expect((await weir("erasures", "export")).stdout).toBe(exported);
-
-  writeFileSync(file, `${exported}{"name":"events/a:b"}\n`);
-  expect(await weir("erasures", "apply", file, "--yes")).toMatchObject({ code: 2 });
 });
