@@ -15,7 +15,8 @@ import { POISON, publish, publishPoison, sql, usePoisoned } from "./poison.ts";
 const soon = { timeout: 30_000, interval: 50 };
 const bytes = (text: string): Buffer => Buffer.from(text);
 
-const suite = usePoisoned();
+// One test has six calls wait in the database at once.
+const suite = usePoisoned(() => ({ env: { WEIR_ADMIN_DATABASE_POOL: "8" } }));
 
 beforeAll(() => publishPoison(suite), 90_000);
 
@@ -205,10 +206,17 @@ describe("a replay", () => {
     const filter = `partition = 0 AND offset <= ${Math.max(...plan.map(({ name }) => Number(name.split(":").at(-1))))}`;
     const run = () =>
       suite.clients.deadLetters.replayDeadLetters({ names: plan.map(({ name }) => name), dryRun: false });
-    const [redrive, ...runs] = await Promise.all([
+    // A call that arrives after a replay asks for another, so none may publish until all have their plan.
+    await using rowLocks = await lock("select from consumer.dead_letter for update");
+    const started = Promise.all([
       suite.clients.deadLetters.startRedrive({ filter, reason: "MALFORMED", dryRun: false }),
       ...Array.from({ length: 6 }, run),
     ]);
+    const waiting = `select from pg_stat_activity
+      where datname = current_database() and wait_event_type = 'Lock' and query like '%for update of d'`;
+    await expect.poll(() => sql(suite.weir, waiting), soon).toHaveLength(7);
+    await rowLocks.release();
+    const [redrive, ...runs] = await started;
     await expect
       .poll(
         async () =>
