@@ -15,7 +15,7 @@ if (suite === undefined) {
   process.exitCode = 2;
 } else {
   const root = fileURLToPath(new URL("..", import.meta.url));
-  const { status } = spawnSync(process.execPath, ["node_modules/vitest/vitest.mjs", "run", suite], {
+  const { status } = spawnSync(process.execPath, ["dev/test.mjs", suite], {
     cwd: root,
     stdio: "inherit",
     env: { WEIR_FUZZ_CASES: "1000000", WEIR_FUZZ_SEED: String(randomInt(2 ** 31)), ...process.env },
