@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type pg from "pg";
 
 import { queryRow } from "./connection.ts";
@@ -35,6 +36,7 @@ export const SHOW_FEATURE_LEVEL: string = `select pg_catalog.pg_advisory_lock_sh
   pg_catalog.set_config('weir.feature_level', '${FEATURES.length}', false)`;
 
 const TIMEOUT_MS = 5_000;
+const RECHECK_DELAYS_MS = [10, 50, 100];
 
 // A running server or worker queries its database every few seconds, so it always has a session. The helpers of a
 // parallel query have their leader's name, but not its lock.
@@ -67,8 +69,12 @@ export function findRunningProcesses(db: Pick<pg.ClientBase, "query">): Promise<
 
 async function findProcesses(db: Pick<pg.ClientBase, "query">, text: string): Promise<readonly string[]> {
   const look = async () => (await queryRow<{ processes: string[] }>(db, text, TIMEOUT_MS)).processes;
-  // A session that is just ending has lost its lock and is still listed.
-  return (await look()).length === 0 ? [] : look();
+  // A session that is just ending has lost its lock and is still listed, and on a busy machine stays so for a moment.
+  for (const delayMs of RECHECK_DELAYS_MS) {
+    if ((await look()).length === 0) return [];
+    await sleep(delayMs);
+  }
+  return look();
 }
 
 /** Lists processes in a message. A long list is shortened to its first two and a count. */
