@@ -65,6 +65,28 @@ describe("repeat", () => {
     expect(state.isOpen).toBe(false);
   });
 
+  test("backs off while nothing happens, and returns to its interval when something does", async () => {
+    const activity = { quietSince: performance.now() };
+    const { times } = start({ backOff: { activity, maxMs: 4_500 } });
+    await advance(15_500);
+    expect(times.splice(0)).toEqual([0, 1_000, 2_000, 3_000, 4_000, 5_000, 9_500, 14_000]);
+    activity.quietSince = performance.now();
+    await advance(2_000);
+    expect(times).toEqual([16_000, 17_000]);
+  });
+
+  test("does not back off after a step that names its wait, when woken, or if activity is unknown", async () => {
+    const { state, wakeOn } = createChannel();
+    const activity = { quietSince: -Infinity };
+    const { times } = start({ wakeOn, backOff: { activity, maxMs: 60_000 } }, [{ waitMs: 30 }]);
+    await advance(2_500);
+    state.notify();
+    await advance(2_500);
+    activity.quietSince = Infinity;
+    await advance(2_000);
+    expect(times).toEqual([0, 30, 2_500, 5_500, 6_500]);
+  });
+
   test("rejects and stops listening if a step fails", async () => {
     const { state, wakeOn } = createChannel();
     const options = { intervalMs: INTERVAL_MS, signal: stop.signal, wakeOn };
@@ -74,9 +96,9 @@ describe("repeat", () => {
 });
 
 describe("a periodic task", () => {
-  function start(step: () => Promise<NextStep>) {
+  function start(step: () => Promise<NextStep>, options: Pick<RepeatOptions, "backOff"> = {}) {
     const log = { ...silentLogger, info: vi.fn<Logger["info"]>(), warn: vi.fn<Logger["warn"]>() };
-    const task = createPeriodicTask("Sweeping", INTERVAL_MS, log, step);
+    const task = createPeriodicTask("Sweeping", INTERVAL_MS, log, step, options);
     return { task, log, running: task.run(stop.signal) };
   }
 
@@ -106,6 +128,13 @@ describe("a periodic task", () => {
     step.mockResolvedValueOnce();
     await advance(2_000);
     expect(task).toMatchObject({ error: "Sweeping failed: down", lastingError: undefined });
+  });
+
+  test("does not back off while it fails", async () => {
+    const step = vi.fn<() => Promise<void>>().mockRejectedValueOnce(new Error("down")).mockResolvedValue();
+    start(step, { backOff: { activity: { quietSince: -Infinity }, maxMs: 60_000 } });
+    await advance(10_000);
+    expect(step).toHaveBeenCalledTimes(2);
   });
 
   test("takes another step at once if it was woken during one", async () => {

@@ -10,6 +10,29 @@ export interface WakeChannel {
   readonly channel: string;
 }
 
+/** Knows for how long nothing has happened. */
+export interface Activity {
+  /** When something last happened, by `performance.now()`. Infinity while it cannot tell. */
+  readonly quietSince: number;
+}
+
+/**
+ * Lets a loop skip its steps while nothing happens. It is back at its interval as soon as something does, and never skips
+ * after a step that named its own wait.
+ */
+export interface BackOff {
+  readonly activity: Activity;
+  /** The longest time between two steps. */
+  readonly maxMs: number;
+}
+
+/** The longest back-off of a poll for events, because their notification can be lost. */
+export const EVENT_BACK_OFF_MS = 5_000;
+/** The longest back-off of any other loop. */
+export const UPKEEP_BACK_OFF_MS = 30_000;
+/** A loop backs off only after a step that began this long after the last activity, and so saw what followed from it. */
+export const SETTLE_MS = 5_000;
+
 /** Options of {@link repeat}. */
 export interface RepeatOptions {
   /** The time from the end of one step to the start of the next. */
@@ -20,6 +43,7 @@ export interface RepeatOptions {
   /** Starts the next step early. */
   readonly wakeup?: Wakeup;
   readonly wakeOn?: WakeChannel | undefined;
+  readonly backOff?: BackOff | undefined;
 }
 
 /** Runs one step after another until the signal is aborted. Rejects if a step does: see {@link createPeriodicTask}. */
@@ -27,14 +51,24 @@ export async function repeat(
   options: RepeatOptions,
   step: () => Promise<NextStep> | NextStep,
 ): Promise<void> {
-  const { intervalMs, signal, waitsFirst = false, wakeup = createWakeup(), wakeOn } = options;
+  const { intervalMs, signal, waitsFirst = false, wakeup = createWakeup(), wakeOn, backOff } = options;
   const listening = wakeOn?.listener.on(wakeOn.channel, wakeup.notify);
   listening?.open();
   using _closing = { [Symbol.dispose]: () => listening?.close() };
   if (waitsFirst) await wakeup.wait(intervalMs, signal);
   while (!signal.aborted) {
+    const startedAt = performance.now();
     const next = await step();
-    if (next !== true) await wakeup.wait(typeof next === "object" ? next.waitMs : intervalMs, signal);
+    if (typeof next === "object") await wakeup.wait(next.waitMs, signal);
+    else if (next !== true) await rest(startedAt);
+  }
+
+  async function rest(lastStepAt: number): Promise<void> {
+    const until = performance.now() + Math.max(intervalMs, backOff?.maxMs ?? 0);
+    for (let waitMs = intervalMs; waitMs > 0; waitMs = Math.min(intervalMs, until - performance.now())) {
+      if ((await wakeup.wait(waitMs, signal)) || signal.aborted) return;
+      if (backOff === undefined || backOff.activity.quietSince + SETTLE_MS > lastStepAt) return;
+    }
   }
 }
 
@@ -62,7 +96,7 @@ export function createPeriodicTask(
   intervalMs: number,
   log: Logger,
   step: (signal: AbortSignal) => Promise<NextStep>,
-  wakeOn?: WakeChannel,
+  options: Pick<RepeatOptions, "wakeOn" | "backOff"> = {},
 ): PeriodicTask {
   const wakeup = createWakeup();
   let lastError: string | undefined;
@@ -82,6 +116,7 @@ export function createPeriodicTask(
       if (lastError === undefined) failingSince = performance.now();
       isLasting = performance.now() - failingSince >= LASTING_MS;
       lastError = message;
+      return { waitMs: intervalMs };
     }
   }
 
@@ -93,6 +128,6 @@ export function createPeriodicTask(
     get lastingError() {
       return isLasting ? lastError : undefined;
     },
-    run: (signal) => repeat({ intervalMs, signal, wakeup, wakeOn }, () => attempt(signal)),
+    run: (signal) => repeat({ ...options, intervalMs, signal, wakeup }, () => attempt(signal)),
   };
 }

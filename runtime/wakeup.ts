@@ -3,9 +3,9 @@ export interface Wakeup {
   readonly notify: () => void;
   /**
    * Resolves when `notify` is called, `ms` have passed or the signal is aborted. A notification since the previous wait
-   * counts too. Never rejects.
+   * counts too. Returns whether there was one. Never rejects.
    */
-  wait(ms: number, signal: AbortSignal): Promise<void>;
+  wait(ms: number, signal: AbortSignal): Promise<boolean>;
 }
 
 /** Creates a wake-up signal for a single loop. */
@@ -28,7 +28,9 @@ export function createWakeup(): Wakeup {
         clearTimeout(timer);
         signal.removeEventListener("abort", end);
       }
+      const wasNotified = isNotified;
       isNotified = false;
+      return wasNotified;
     },
   };
 }

@@ -1,3 +1,4 @@
+import { EVENT_BACK_OFF_MS, repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
 import { type Member, type MembershipOptions } from "../consumer/member.ts";
@@ -15,7 +16,7 @@ export interface Fetcher extends Pick<Member, "seek" | "pause" | "resume"> {
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** How often every partition is fetched, in case a notification was lost. */
+/** How often every partition is fetched, in case a notification was lost. It backs off while the listener is quiet. */
 const POLL_MS = 1_000;
 /** How much of one partition a fetch returns, unless its first batch is larger. */
 const PARTITION_BYTES = 262_144;
@@ -75,7 +76,10 @@ export function createFetcher(
       for (const each of [positions, resumed, due]) each.clear();
     },
     async run(signal) {
-      using _poll = setInterval(() => wake(), POLL_MS);
+      const ended = new AbortController();
+      using _poll = { [Symbol.dispose]: () => ended.abort() };
+      const backOff = { activity: connections.listener, maxMs: EVENT_BACK_OFF_MS };
+      void repeat({ intervalMs: POLL_MS, signal: ended.signal, waitsFirst: true, backOff }, () => wake());
       while (!signal.aborted) {
         const ready = [...due].filter((partition) => resumed.has(partition));
         if (ready.length > 0) await fetch(ready.slice(0, MAX_PARTITIONS));

@@ -1,12 +1,16 @@
 import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
+import { type Activity } from "#runtime/periodic.ts";
 
 import { inspectConnection } from "./connection.ts";
 import { UnsupportedDatabaseError } from "./errors.ts";
 
-/** The one connection on which a process listens to a database. It is open while any of its channels is. */
-export interface Listener {
+/**
+ * The one connection on which a process listens to a database. It is open while any of its channels is. Its activity is a
+ * notification on any of them, or the start of listening, and it is never quiet while it does not listen.
+ */
+export interface Listener extends Activity {
   /**
    * @param channel a constant that is a valid unquoted SQL identifier.
    * @param onNotify is called for every notification, and without a payload whenever listening begins, because some may
@@ -48,6 +52,7 @@ export function createListener(url: string, log: Logger, pingMs: number = PING_M
   /** Starts the next ping while there is a connection, and otherwise the next attempt to connect. */
   let timer: NodeJS.Timeout | undefined;
   let hasWarned = false;
+  let quietSince = Infinity;
 
   /** Runs a step after the earlier ones, unless the connection is lost by then. */
   function enqueue(step: (connection: pg.Client) => Promise<unknown>): void {
@@ -63,6 +68,7 @@ export function createListener(url: string, log: Logger, pingMs: number = PING_M
       await connection.query(`set idle_session_timeout = 0; listen ${listener.channel}`);
       if (hasWarned) log.info("Receiving PostgreSQL notifications again");
       hasWarned = false;
+      if (client === connection) quietSince = performance.now();
       if (listeners.has(listener)) listener.onNotify();
     });
   }
@@ -88,6 +94,7 @@ export function createListener(url: string, log: Logger, pingMs: number = PING_M
   function disconnect(): void {
     const connection = client;
     client = undefined;
+    quietSince = Infinity;
     clearTimeout(timer);
     // Ending a connection that is broken or was never established may fail.
     connection?.end().catch(() => undefined);
@@ -104,6 +111,7 @@ export function createListener(url: string, log: Logger, pingMs: number = PING_M
     });
     connection.on("error", (error) => onLost(connection, error)).on("end", () => onLost(connection));
     connection.on("notification", ({ channel, payload }) => {
+      if (client === connection) quietSince = performance.now();
       for (const listener of listeners) if (listener.channel === channel) listener.onNotify(payload);
     });
     [client, lastStatement] = [connection, Promise.resolve()];
@@ -134,6 +142,9 @@ export function createListener(url: string, log: Logger, pingMs: number = PING_M
   }
 
   return {
+    get quietSince() {
+      return quietSince;
+    },
     on(channel, onNotify) {
       const listener = { channel, onNotify };
       return { open: () => add(listener), close: () => remove(listener) };

@@ -1,5 +1,6 @@
 import { type Listener } from "#postgres/db/listener.ts";
 import { DELIVERIES_CHANNEL } from "#postgres/subscriptions/wakeups.ts";
+import { EVENT_BACK_OFF_MS, repeat } from "#runtime/periodic.ts";
 import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
 
 /** The pulls that wait for deliveries. Only the first of each subscription is woken, and it wakes the next as it leaves. */
@@ -20,7 +21,9 @@ export function createPullWaiters(notifications: Listener): PullWaiters {
   const wakeAll = (): void => {
     for (const key of queues.keys()) wakeFirst(key);
   };
-  const poll = setInterval(wakeAll, POLL_MS).unref();
+  const disposed = new AbortController();
+  const backOff = { activity: notifications, maxMs: EVENT_BACK_OFF_MS };
+  void repeat({ intervalMs: POLL_MS, signal: disposed.signal, backOff }, wakeAll);
   const listener = notifications.on(DELIVERIES_CHANNEL, (payload) =>
     payload ? wakeFirst(Number(payload)) : wakeAll(),
   );
@@ -45,7 +48,7 @@ export function createPullWaiters(notifications: Listener): PullWaiters {
       };
     },
     [Symbol.dispose]() {
-      clearInterval(poll);
+      disposed.abort();
       listener.close();
     },
   };

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
 import { claimErasure, keepClaim, listOpen, saveDelay } from "#postgres/erasures/erasures.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
-import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
+import { createPeriodicTask, type PeriodicTask, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { type ErasureOptions } from "./options.ts";
@@ -60,7 +60,7 @@ export function createErasureTask(context: WorkerContext): PeriodicTask {
   }
 
   return createPeriodicTask("Running erasures", POLL_MS, log, stepAll, {
-    listener: db.listener,
-    channel: JOBS_CHANNEL,
+    wakeOn: { listener: db.listener, channel: JOBS_CHANNEL },
+    backOff: { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS },
   });
 }

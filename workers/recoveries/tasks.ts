@@ -36,8 +36,7 @@ export function createRecoveryTasks(
 
   return [
     createPeriodicTask("Running recoveries", POLL_MS, log, stepAll, {
-      listener,
-      channel: JOBS_CHANNEL,
+      wakeOn: { listener, channel: JOBS_CHANNEL },
     }),
     createPeriodicTask("Discarding the plans of cancelled recoveries", DISCARD_INTERVAL_MS, log, () =>
       discardCancelledItems(db),
