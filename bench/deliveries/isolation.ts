@@ -94,5 +94,5 @@ export async function latencies(
     });
   });
   await Promise.all(sending);
-  return [...(await receiver.arrivals(count)).ages];
+  return (await receiver.arrivals(count)).ages.map(Math.round);
 }

@@ -51,7 +51,9 @@ const server = createServer({ keepAliveTimeout: 60_000 }, (request, response) =>
       break;
     case "/timed":
       void text(request).then((body) => {
-        ages.push(Date.now() - Date.parse((JSON.parse(body) as { time: string }).time));
+        const { time } = JSON.parse(body) as { time: string };
+        const belowMillisecond = Number(`0.${/\.\d{3}(\d+)/.exec(time)?.[1] ?? 0}`);
+        ages.push(performance.timeOrigin + performance.now() - Date.parse(time) - belowMillisecond);
         arrived(request, response);
       });
       break;

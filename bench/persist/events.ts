@@ -27,7 +27,7 @@ const WORDS =
 export const LOG_PARTITIONS: number = 12;
 
 /**
- * Creates shop order events with unique ids, {@link EVENT_BYTES} each, in time order.
+ * Creates shop order events with unique ids, `bytes` each, in time order.
  *
  * @param first the number of events already created, so that consecutive calls form one history.
  * @param began when that history begins, in milliseconds since 1970.
@@ -36,6 +36,7 @@ export function createEvents(
   first: number,
   count: number,
   began: number = Date.UTC(2026, 10, 1),
+  bytes: number = EVENT_BYTES,
 ): readonly StoredEvent[] {
   const random = createRandom(first + 1);
   const pick = <T>(from: readonly T[]): T => from[random(from.length)]!;
@@ -74,7 +75,7 @@ export function createEvents(
       data: { bytes: encoder.encode(JSON.stringify(payload)), protoType: undefined },
     });
     const event = make();
-    payload.signature = hex(EVENT_BYTES - encodedSize(event));
+    payload.signature = hex(bytes - encodedSize(event));
     return {
       event: { ...event, data: { bytes: encoder.encode(JSON.stringify(payload)), protoType: undefined } },
       acceptTime: time + 20,

@@ -33,8 +33,12 @@ export interface SteadyLoad extends AsyncDisposable {
   send(rate: number, count: number): Promise<AtRate>;
 }
 
-/** Subscribes the receiver to all events. */
-export async function startSteadyLoad(weir: Installation, receiver: Receiver): Promise<SteadyLoad> {
+/** Subscribes the receiver to all events. `eventBytes` overrides their usual size. */
+export async function startSteadyLoad(
+  weir: Installation,
+  receiver: Receiver,
+  eventBytes?: number,
+): Promise<SteadyLoad> {
   await weir.clients.subscriptions.createSubscription({
     subscriptionId: "bench",
     subscription: { destination: { case: "webhook", value: { url: receiver.url("timed") } } },
@@ -51,7 +55,7 @@ export async function startSteadyLoad(weir: Installation, receiver: Receiver): P
 
   return {
     async send(rate, count) {
-      const events = createEvents(sent, count);
+      const events = createEvents(sent, count, undefined, eventBytes);
       sent += count;
       const readCpu = startCpuClock(weir);
       const [machineBefore, began] = [machineCpuSeconds(), performance.now()];
@@ -59,9 +63,7 @@ export async function startSteadyLoad(weir: Installation, receiver: Receiver): P
       for (const [at, { event }] of events.entries()) {
         const early = began + (at * 1_000) / rate - performance.now();
         if (early > 0) await sleep(early);
-        responses.push(
-          post(encodeStructuredJson({ ...event, time: parseTimestamp(new Date().toISOString()) })),
-        );
+        responses.push(post(encodeStructuredJson({ ...event, time: parseTimestamp(preciseNow()) })));
       }
       await Promise.all(responses);
       const { ages } = await receiver.arrivals(count);
@@ -69,10 +71,18 @@ export async function startSteadyLoad(weir: Installation, receiver: Receiver): P
       const otherCpu =
         ((machineCpuSeconds() - machineBefore) * 1e6) / (performance.now() - began) - totalOf(cpu);
       await sleep(QUIET_MS);
-      return { p50: percentile(ages, 0.5), p99: percentile(ages, 0.99), cpu, otherCpu };
+      const ageAt = (share: number): number => Number(percentile(ages, share).toFixed(2));
+      return { p50: ageAt(0.5), p99: ageAt(0.99), cpu, otherCpu };
     },
     [Symbol.asyncDispose]: () => pool.close(),
   };
+}
+
+/** The time to the microsecond, because a whole millisecond is a large part of what is measured. */
+function preciseNow(): string {
+  const micros = Math.floor((performance.timeOrigin + performance.now()) * 1_000);
+  const fraction = String(micros % 1_000).padStart(3, "0");
+  return new Date(Math.floor(micros / 1_000)).toISOString().replace("Z", `${fraction}Z`);
 }
 
 /** Returns a function that tells the CPU use since this call. */
@@ -85,7 +95,7 @@ export function startCpuClock(weir: Installation): () => Cpu {
   };
 }
 
-/** The CPU use of all processes together. */
-export function totalOf(cpu: Cpu): number {
-  return Object.values(cpu).reduce((total, each) => total + each, 0);
+/** The sum of named parts, such as the CPU use of all processes. */
+export function totalOf(parts: Readonly<Record<string, number>>): number {
+  return Object.values(parts).reduce((total, each) => total + each, 0);
 }

@@ -27,6 +27,8 @@ export interface Installation extends AsyncDisposable {
   cpuSeconds(): Readonly<Record<string, number>>;
   /** The memory that the same processes use now, in MiB. */
   mebibytes(): Readonly<Record<string, number>>;
+  /** Runs a statement, and returns its first value if it has one. */
+  query(sql: string): Promise<unknown>;
   /** Runs a query that returns one number. */
   count(sql: string): Promise<number>;
 }
@@ -108,6 +110,8 @@ export async function install(
     postgres: Number.parseInt(readFileSync(join(folder, "postgres", "postmaster.pid"), "utf8")),
     ...(broker?.pid !== undefined && { kafka: broker.pid }),
   };
+  const query = async (text: string): Promise<unknown> =>
+    (await client.query<[unknown]>({ text, rowMode: "array" })).rows[0]?.[0];
   const owned = stack.move();
   return {
     port,
@@ -120,7 +124,8 @@ export async function install(
       Object.fromEntries(Object.entries(pids).map(([name, pid]) => [name, treeCpuSeconds(pid)])),
     mebibytes: () =>
       Object.fromEntries(Object.entries(pids).map(([name, pid]) => [name, treeMebibytes(pid)])),
-    count: async (text) => Number((await client.query<[string]>({ text, rowMode: "array" })).rows[0]![0]),
+    query,
+    count: async (text) => Number(await query(text)),
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }

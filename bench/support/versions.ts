@@ -4,7 +4,9 @@ import { pathToFileURL } from "node:url";
 
 import { checkOutReleased, LATEST_RELEASE, RELEASES } from "../../test/upgrade/released.ts";
 import { choose, positive } from "./options.ts";
+import { printRow } from "./report.ts";
 import { printRatio, type Target } from "./rounds.ts";
+import { spreadOf } from "./statistics.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 
@@ -32,6 +34,8 @@ export interface Comparison<Result> {
   readonly released: readonly Result[];
   /** Prints one value of the results, and the ratio of current to released. Prints nothing unless both were run. */
   print(what: string, unit: string, target: Target, valueOf: (result: Result) => number): void;
+  /** Prints the median of one value, and whether this checkout keeps within a limit. Prints nothing unless it was run. */
+  printLimit(what: string, unit: string, limit: number, valueOf: (result: Result) => number): void;
 }
 
 /** Measures this checkout and another commit once per round, taking turns to go first, and prints each result's lines. */
@@ -58,6 +62,19 @@ export async function compareVersions<Result>(
       const [ours, theirs] = [results.current.map(valueOf), results.released.map(valueOf)];
       printRatio({ what, unit, target, ours, theirs, whose: `at ${flags.against}` });
     },
+    printLimit(what, unit, limit, valueOf) {
+      if (!names.includes("current")) return;
+      const medianOf = (all: readonly Result[]): number => Math.round(spreadOf(all.map(valueOf)).median);
+      const ours = medianOf(results.current);
+      printRow({
+        what,
+        measured: `${ours} ${unit}`,
+        baseline: names.length < 2 ? undefined : `${medianOf(results.released)} ${unit} at ${flags.against}`,
+        ratio: String(ours),
+        target: `≤ ${limit}`,
+        isMet: ours <= limit,
+      });
+    },
   };
 }
 
@@ -78,9 +95,7 @@ async function versionAt(root: string): Promise<Version> {
   >;
   const { LAUNCHER_SETTINGS = {} } = (
     existsSync(settingsFile) ? await import(pathToFileURL(settingsFile).href) : {}
-  ) as {
-    LAUNCHER_SETTINGS?: Record<string, string>;
-  };
+  ) as { LAUNCHER_SETTINGS?: Record<string, string> };
   return {
     root,
     nodeFlags: (name) => [...(flags["all"] ?? []), ...(flags[name] ?? [])],
