@@ -261,7 +261,7 @@ export interface Admin {
    * Returns how long a record may stay in a topic, in milliseconds: the longer of its actual and its configured retention.
    * Infinity if it is unlimited.
    */
-  longestRetention(topic: Pick<TopicLayout, "name" | "retentionMs">): Promise<number>;
+  longestRetention(topic: Pick<Topic, "name" | "retentionMs" | "skippedRetentionMs">): Promise<number>;
   /**
    * Returns the record at an offset, or undefined if there is none. Fetches the record's whole batch. Rejects if an
    * open transaction blocks the record.

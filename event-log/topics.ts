@@ -22,13 +22,27 @@ export interface Topic extends TopicLayout {
   readonly holds: "events" | "dead letters";
   /** Whether the operator set the retention. If not, a longer one is kept. */
   readonly isRetentionExplicit: boolean;
+  /** How long the log in PostgreSQL keeps a record that the group has skipped, if that is longer than the retention. */
+  readonly skippedRetentionMs?: number;
 }
 
 /** Returns the events and dead-letter topics of the log that a configuration means. */
 export function topicsOf(
   config: Pick<Config, "kafka" | "topics">,
 ): readonly [events: Topic, deadLetters: Topic] {
-  return topicTable({ ...config.topics, ...(eventLogKind(config) === "postgres" && POSTGRES_TOPICS) });
+  return eventLogKind(config) === "postgres"
+    ? postgresTopicTable({ ...config.topics, ...POSTGRES_TOPICS })
+    : topicTable(config.topics);
+}
+
+/**
+ * Like {@link topicTable}, for the log in PostgreSQL. That log is restored with the store and never deletes a record that is
+ * waiting, so by default only a skipped record, which has no other copy, stays as long as in Kafka.
+ */
+export function postgresTopicTable(settings: TopicsConfig): readonly [events: Topic, deadLetters: Topic] {
+  const [events, deadLetters] = topicTable(settings);
+  if (events.isRetentionExplicit) return [events, deadLetters];
+  return [{ ...events, retentionMs: DAY_MS, skippedRetentionMs: events.retentionMs }, deadLetters];
 }
 
 /** Returns the definitions of the events and dead-letter topics, under the names in the settings. */

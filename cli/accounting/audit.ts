@@ -19,6 +19,8 @@ interface PartitionAudit {
   readonly partition: number;
   readonly logStart: number;
   readonly logEnd: number;
+  /** The time of the first record that was audited, if there is one. */
+  readonly startTime: string | null;
   /** null if the partition was not audited: it has no checkpoint, nothing was stored yet, or its log was recreated. */
   readonly highWater: number | null;
   readonly stored: number;
@@ -49,7 +51,7 @@ export function define(command: WeirCommand): void {
     .description(
       "Compare the log with the store. Every offset that the workers have processed must be a stored event, an expired " +
         "event, a duplicate, a dead letter or a recorded skip.\n\n" +
-        "Prints one line per partition, then any unaccounted or contradictory offset ranges, and any partitions that " +
+        "Prints one line per partition and the period that the log still covers, then any unaccounted or contradictory offset ranges, and any partitions that " +
         "could not be audited. If the topic was recreated, it gives the period whose events may be lost.",
     )
     .option("--json", "print the report as JSON")
@@ -82,6 +84,7 @@ async function audit(options: Options): Promise<number> {
         partition: each.partition,
         logStart: Number(each.logStart),
         logEnd: Number(each.logEnd),
+        startTime: formatTime(each.startTime),
         highWater: each.highWater === undefined ? null : Number(each.highWater),
         stored: Number(each.stored),
         expired: Number(each.expired),
@@ -116,9 +119,32 @@ function toRange({ from, to }: { readonly from: bigint; readonly to: bigint }): 
   return { from: Number(from), to: Number(to) };
 }
 
+function formatTime(time: LossPeriod["endTime"]): string | null {
+  return time ? toDate(time).toISOString() : null;
+}
+
 function toLoss({ startTime, endTime, acknowledgeTime }: LossPeriod): Loss {
-  const format = (time: LossPeriod["endTime"]): string | null => (time ? toDate(time).toISOString() : null);
-  return { startTime: format(startTime), endTime: format(endTime), acknowledgeTime: format(acknowledgeTime) };
+  return {
+    startTime: formatTime(startTime),
+    endTime: formatTime(endTime),
+    acknowledgeTime: formatTime(acknowledgeTime),
+  };
+}
+
+/** Partitions can begin at different times, and the table has each. */
+function describePeriod(partitions: readonly PartitionAudit[]): string[] {
+  const [oldest] = partitions.flatMap(({ startTime }) => startTime ?? []).toSorted();
+  const gone = partitions.reduce((sum, { logStart }) => sum + logStart, 0);
+  return [
+    ...(oldest === undefined
+      ? []
+      : [`The audit covers the records in the log, of which the oldest is from ${oldest}.`]),
+    ...(gone === 0
+      ? []
+      : [
+          `The audit does not cover the ${plural(gone, "offset that has", "offsets that have")} left the log.`,
+        ]),
+  ];
 }
 
 function describeLoss({ startTime, endTime, acknowledgeTime }: Loss): string {
@@ -169,6 +195,7 @@ const COLUMNS: readonly (readonly [title: string, of: (each: PartitionAudit) => 
   ["dead letters", ({ deadLetters }) => formatCount(deadLetters)],
   ["skipped", ({ skipped }) => formatCount(skipped)],
   ["unaccounted", ({ unaccounted }) => formatCount(unaccounted)],
+  ["oldest record", ({ startTime }) => startTime?.replace(/\.\d+Z$/, "Z") ?? "-"],
 ];
 
 function formatReport(
@@ -201,6 +228,7 @@ function formatReport(
       : doubts.length > 0
         ? "The audit is inconclusive: some offsets could not be verified."
         : `Every offset ${acknowledged.length > 0 ? "of the current log " : ""}is accounted for.`;
-  const lines = [...table, "", ...gaps, ...doubts, ...unchecked, ...acknowledged.map(describeLoss), verdict];
+  const findings = [...gaps, ...doubts, ...unchecked, ...acknowledged.map(describeLoss)];
+  const lines = [...table, "", ...describePeriod(partitions), ...findings, verdict];
   return `${topic}, stored by ${group}\n\n${lines.join("\n")}\n`;
 }

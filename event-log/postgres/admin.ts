@@ -4,6 +4,7 @@ import { within } from "../waiting.ts";
 import { type Connections, describeError, describeMissing, request } from "./connections.ts";
 import { listMembers, moveOffsets, readCommitted } from "./groups.ts";
 import { fetchRecords, findOffsetAt, readRanges } from "./read.ts";
+import { readLongestRetention } from "./retention.ts";
 import { readRetention } from "./topics.ts";
 
 const PROBE_MS = 2_000;
@@ -85,10 +86,7 @@ export function createPostgresAdmin(connections: Connections): Admin & ConsumerA
       run(`Looking up an offset of ${nameOf(at)} by timestamp`, () => findOffsetAt(db, at, timestamp)),
     hasTopic: (name) =>
       run(`Looking for topic ${name}`, async () => (await readRetention(db, name)) !== undefined),
-    longestRetention: ({ name, retentionMs }) =>
-      run(`Describing topic ${name}`, async () =>
-        Math.max(retentionMs, (await readRetention(db, name)) ?? 0),
-      ),
+    longestRetention: (topic) => run(`Describing topic ${topic.name}`, () => readLongestRetention(db, topic)),
     readAt: (at, offset) =>
       run(`Reading ${nameOf(at)} at offset ${offset}`, async () => (await read(at, offset, 1))?.records[0]),
     findByKey: (at, key, range) =>

@@ -9,6 +9,7 @@ import { OperatorError } from "#runtime/service.ts";
 import { errorText } from "../errors.ts";
 import { deliveryTopicLayouts, type Topic, topicsOf } from "../topics.ts";
 import { readRanges } from "./read.ts";
+import { readLongestRetention } from "./retention.ts";
 import { findMismatch } from "./topics.ts";
 
 type Settings = Pick<Config, "kafka" | "topics" | "database" | "deliveryTopics" | "delivery">;
@@ -16,10 +17,10 @@ type Settings = Pick<Config, "kafka" | "topics" | "database" | "deliveryTopics" 
 // Retention runs every minute, so an hour leaves room for a restart.
 const OVERDUE = `
 select exists (
-  select from event_log.topic as t join event_log.partition as p on p.topic = t.name, lateral (
+  select from event_log.partition as p, lateral (
     select appended_at from event_log.batch where partition_id = p.id and end_offset > p.start_offset order by end_offset limit 1
   ) as oldest
-  where t.name = $1 and appended_at < now() - t.retention_ms * interval '1 ms' - interval '1 hour'
+  where p.topic = $1 and appended_at < now() - $2::int8 * interval '1 ms' - interval '1 hour'
 ) as "isOverdue"`;
 
 /** Checks the log in PostgreSQL for `weir doctor`. Other checks cover the database itself, and its durability. */
@@ -63,7 +64,8 @@ async function checkTopic(db: Database, topic: Topic): Promise<Finding> {
   if (mismatch !== undefined) return { check, status: "problem", ...mismatch };
   const records = [...ranges.values()].reduce((sum, { start, end }) => sum + end - start, 0n);
   const message = `It has ${ranges.size} partitions and ${records} records.`;
-  const { rows } = await db.pool.query<{ isOverdue: boolean }>(OVERDUE, [topic.name]);
+  const retentionMs = await readLongestRetention(db, topic);
+  const { rows } = await db.pool.query<{ isOverdue: boolean }>(OVERDUE, [topic.name, retentionMs]);
   if (!rows[0]!.isOverdue) return { check, status: "ok", message };
   return {
     check,

@@ -59,12 +59,13 @@ export function openPostgresLog(
       return counts;
     },
     async applyRetention(group, signal) {
-      for (const { name: topic, holds } of topics) {
+      for (const { name: topic, holds, skippedRetentionMs = 0 } of topics) {
         const stored = holds === "events" ? await admin.committedOffsets(group, topic) : undefined;
         for (const [partition, { end }] of await admin.logRanges(topic)) {
           const keepFrom = stored === undefined ? end : (stored.get(partition) ?? 0n);
+          const kept = { keepFrom, group, skippedRetentionMs };
           await request(connections, `Deleting the expired records of topic ${topic}`, () =>
-            deleteExpired(connections.requests, { topic, partition }, keepFrom, signal),
+            deleteExpired(connections.requests, { topic, partition }, kept, signal),
           );
         }
       }

@@ -1,20 +1,37 @@
 import { type Database } from "#postgres/db/pool.ts";
 
-import { type TopicPartition } from "../log.ts";
+import { type Admin, type TopicPartition } from "../log.ts";
+import { readRetention } from "./topics.ts";
 
 /** How many rows one statement deletes. A row can have megabytes. */
 const CHUNK = 200;
+
+/** SQL: the rows of consumer.skip whose offsets had a record, in the partition `p`. */
+const SKIPS = `
+select from consumer.skip as skip where skip.topic = p.topic and skip.partition = p.partition and skip.kind <> 'NO_RECORD'`;
+
+// A restart can commit an offset to the log before the checkpoint follows it and the skip is recorded.
+const IS_STORED = `
+exists (
+  select from consumer.checkpoint as c
+  where c.group_id = $4 and c.topic = p.topic and c.partition = p.partition and c.next_offset >= end_offset
+) and not exists (${SKIPS} and skip.group_id = $4 and from_offset < end_offset and to_offset > end_offset - record_count)`;
+
+const HAS_SKIPPED = `
+select from event_log.partition as p where p.topic = $1 and exists (${SKIPS} and to_offset > p.start_offset) limit 1`;
 
 // A log loses records only at its start, so the chunk ends before the first batch that must stay. The partition's row, which
 // appends need, is locked last, and so only for the commit. A crash that undoes that commit does no harm.
 const DELETE_EXPIRED = `
 with target as (
-  select p.id, p.start_offset, now() - t.retention_ms * interval '1 ms' as cutoff
+  select p.*, now() - t.retention_ms * interval '1 ms' as cutoff, now() - $5::int8 * interval '1 ms' as skipped_cutoff
   from event_log.partition as p join event_log.topic as t on t.name = p.topic where p.topic = $1 and p.partition = $2
 ), oldest as (
-  select id, end_offset, bool_and(appended_at < cutoff and end_offset <= $3) over (order by end_offset) as is_expired
-  from target, lateral (
-    select end_offset, appended_at from event_log.batch
+  select id, end_offset, bool_and(
+    appended_at < cutoff and end_offset <= $3 and (appended_at < skipped_cutoff or ${IS_STORED})
+  ) over (order by end_offset) as is_expired
+  from target as p, lateral (
+    select end_offset, record_count, appended_at from event_log.batch
     where partition_id = id and end_offset > start_offset order by end_offset limit ${CHUNK}
   ) as b
 ), deleted as (
@@ -26,15 +43,35 @@ from (select partition_id, max(end_offset) as end_offset, count(*)::int4 as coun
   set_config('synchronous_commit', 'off', true)
 where id = gone.partition_id returning gone.count`;
 
-/** Deletes a partition's batches that are older than the topic's retention and lie wholly below the offset `keepFrom`. */
+/** What stays in a partition although it is older than the topic's retention. */
+export interface Kept {
+  /** Every batch that reaches this offset. */
+  readonly keepFrom: bigint;
+  /** Every batch with a record that this group has not stored, until it is `skippedRetentionMs` old. */
+  readonly group: string;
+  readonly skippedRetentionMs: number;
+}
+
+/** Deletes a partition's batches that are older than the topic's retention, up to the first that must be kept. */
 export async function deleteExpired(
   db: Database,
   { topic, partition }: TopicPartition,
-  keepFrom: bigint,
+  { keepFrom, group, skippedRetentionMs }: Kept,
   signal: AbortSignal,
 ): Promise<void> {
+  const values = [topic, partition, keepFrom, group, skippedRetentionMs];
   for (let count = CHUNK; count === CHUNK && !signal.aborted;) {
-    const { rows } = await db.pool.query<{ count: number }>(DELETE_EXPIRED, [topic, partition, keepFrom]);
+    const { rows } = await db.pool.query<{ count: number }>(DELETE_EXPIRED, values);
     count = rows[0]?.count ?? 0;
   }
+}
+
+/** See `Admin.longestRetention`. A skipped record also keeps those behind it, so its retention counts while the topic has one. */
+export async function readLongestRetention(
+  db: Database,
+  { name, retentionMs, skippedRetentionMs = 0 }: Parameters<Admin["longestRetention"]>[0],
+): Promise<number> {
+  const usualMs = Math.max(retentionMs, (await readRetention(db, name)) ?? 0);
+  if (skippedRetentionMs <= usualMs) return usualMs;
+  return (await db.pool.query(HAS_SKIPPED, [name])).rowCount === 0 ? usualMs : skippedRetentionMs;
 }

@@ -67,6 +67,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.admin.v1.AuditLogResponse.unchecked": "The number of offsets recorded as having no record that were not checked against the event log. The audit checks a sample\nof 200 ranges per partition.",
   "weir.admin.v1.AuditLogResponse.expired": "The number of offsets whose event was stored, and has since been removed by retention.",
   "weir.admin.v1.AuditLogResponse.loss_periods": "The periods of the whole topic, oldest first. Every response of a stream has the same.",
+  "weir.admin.v1.AuditLogResponse.start_time": "Where the period that the audit covers begins: the timestamp of the first record from log_start on, which is usually when\nits event was accepted. Records that have left the log are not audited. Unset if the partition has no record, or was not\naudited.",
   "weir.admin.v1.LossPeriod": "The events topic was deleted, recreated or truncated, so events that were accepted in this period may be lost.",
   "weir.admin.v1.LossPeriod.start_time": "Every event that was accepted earlier had been stored. Unset if no such time is known.",
   "weir.admin.v1.LossPeriod.end_time": "When the consumer group began to read the new log. Unset if it has not yet.",

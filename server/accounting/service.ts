@@ -3,6 +3,7 @@ import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 
 import { type EventReader } from "#core/store/store.ts";
 import { EventLogError } from "#event-log/errors.ts";
+import { firstTimestamp } from "#event-log/first-timestamp.ts";
 import { type Admin } from "#event-log/log.ts";
 import {
   type AccountingService,
@@ -22,7 +23,7 @@ import { weirCommand } from "#runtime/installation.ts";
 
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { fromMicros } from "../rpc/mappers.ts";
+import { fromMicros, fromMillis } from "../rpc/mappers.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { checkEmpty } from "./empty-ranges.ts";
@@ -109,7 +110,9 @@ async function* auditLog(
       accounts = await accountFor(database, store, range, signal);
     }
     const checked = await checkEmpty({ database, admin }, range, accounts, signal);
-    yield { ...bounds, logStart: range.from, highWater, ...accounts, ...checked };
+    const first = await firstTimestamp(admin, range, { from: range.from, end });
+    const period = first !== undefined && first !== Infinity && { startTime: fromMillis(first) };
+    yield { ...bounds, logStart: range.from, highWater, ...period, ...accounts, ...checked };
   }
 }
 

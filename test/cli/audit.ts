@@ -85,6 +85,7 @@ export function describeAudit(writeForeign: (weir: Weir, partition: number) => P
       time: yesterday,
       data: "other",
     });
+    const began = new Date().toISOString();
     await client.ingest.batchCreateEvents({ events: [...events, ...repeats, conflict] });
     const changed = cloudEvent({
       id: "0",
@@ -104,6 +105,13 @@ export function describeAudit(writeForeign: (weir: Weir, partition: number) => P
     expect(report).toMatchObject({ code: 0, unaccounted: 0 });
     const counts = ["stored", "duplicates", "deadLetters", "skipped"].map((name) => sum(report, name));
     expect(counts).toEqual([61, 11, 2, skipped]);
+    const [oldest] = report.partitions
+      .flatMap(({ startTime }) => (startTime as string | null) ?? [])
+      .toSorted();
+    expect([began, oldest, new Date().toISOString()].toSorted()[1]).toBe(oldest);
+    expect((await audit()).stdout).toContain(
+      `the records in the log, of which the oldest is from ${oldest}.`,
+    );
 
     // Delete the rows for three kinds of offsets.
     const { rows } = await db.query<{ partition: number; offset: number }>(

@@ -2,7 +2,7 @@ import { hostname } from "node:os";
 
 import { type EventLog } from "#event-log/log.ts";
 import { openPostgresLog } from "#event-log/postgres/index.ts";
-import { topicTable } from "#event-log/topics.ts";
+import { postgresTopicTable } from "#event-log/topics.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Logger, silentLogger } from "#runtime/log.ts";
@@ -24,7 +24,7 @@ export function openLogAt(
   log: Logger = silentLogger,
 ): EventLog {
   const config = loadConfig(["database", "topics"], { WEIR_DATABASE_URL: url });
-  return openPostgresLog(config, topicTable({ ...config.topics, ...topics }), log);
+  return openPostgresLog(config, postgresTopicTable({ ...config.topics, ...topics }), log);
 }
 
 /** Opens a harness. Its topics go with the database. */

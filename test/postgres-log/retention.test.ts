@@ -78,6 +78,59 @@ test("dead letters stay for their own retention, and offsets go on after the las
   expect(String((await admin.readAt({ topic, partition: 0 }, 2n))?.value)).toBe("next");
 });
 
+/** Moves the group's checkpoint and its committed offset in the log. */
+async function advance(topic: string, checkpoint: number, committed: number = checkpoint): Promise<void> {
+  await harness.db.pool.query(
+    `insert into consumer.checkpoint (group_id, topic, partition, next_offset, high_water, epoch, owner)
+    values ('group', $1, 0, $2, $2, 1, 'test')`,
+    [topic, checkpoint],
+  );
+  await admin.moveOffsets("group", topic, new Map([[0, BigInt(committed)]]));
+}
+
+async function skip(topic: string, offset: number): Promise<void> {
+  await harness.db.pool.query(
+    `insert into consumer.skip (group_id, topic, partition, from_offset, to_offset, kind)
+    values ('group', $1, 0, $2, $2::int8 + 1, 'RESTART')`,
+    [topic, offset],
+  );
+}
+
+test("by default a stored record stays for a day and a skipped one for a week, and the log says which applies", async () => {
+  await using eventLog = await openLog();
+  const [events] = eventLog.topics;
+  await appendAged(events.name, [8, 6, 6, 2, 0]);
+  await advance(events.name, 5);
+  await skip(events.name, 0);
+  await skip(events.name, 2);
+  expect(await rangeAfterRetention(eventLog, events.name)).toEqual([2n, 5n]);
+  expect(await admin.longestRetention(events)).toBe(7 * DAY_MS);
+
+  // As a rewind does when it stores the record.
+  await harness.db.pool.query("delete from consumer.skip where topic = $1 and from_offset = 2", [
+    events.name,
+  ]);
+  expect(await rangeAfterRetention(eventLog, events.name)).toEqual([4n, 5n]);
+  expect(await admin.longestRetention(events)).toBe(DAY_MS);
+});
+
+test("records that a restart has passed stay although their skip is not recorded yet", async () => {
+  await using eventLog = await openLog();
+  const [{ name: topic }] = eventLog.topics;
+  await appendAged(topic, [2, 2, 2]);
+  await advance(topic, 1, 3);
+  expect(await rangeAfterRetention(eventLog, topic)).toEqual([1n, 3n]);
+});
+
+test("a retention that the operator sets applies to skipped records too", async () => {
+  await using eventLog = await openLog({ eventsRetentionMs: 3 * DAY_MS });
+  const [{ name: topic }] = eventLog.topics;
+  await appendAged(topic, [4, 2]);
+  await advance(topic, 2);
+  await skip(topic, 0);
+  expect(await rangeAfterRetention(eventLog, topic)).toEqual([1n, 2n]);
+});
+
 test("a topic's retention is raised to the default, and shortened only if the operator sets it", async () => {
   const events = uniqueName("events");
   async function daysAfterStartWith(days: number | undefined): Promise<number> {
@@ -85,8 +138,8 @@ test("a topic's retention is raised to the default, and shortened only if the op
     return (await admin.longestRetention({ name: events, retentionMs: 1 })) / DAY_MS;
   }
   const found: number[] = [];
-  for (const days of [10, undefined, 2, undefined]) found.push(await daysAfterStartWith(days));
-  expect(found).toEqual([10, 10, 2, 7]);
+  for (const days of [7, undefined, 0.5, undefined]) found.push(await daysAfterStartWith(days));
+  expect(found).toEqual([7, 7, 0.5, 1]);
 });
 
 test("a time is found among batches whose timestamps are out of order, before and after the earliest are deleted", async () => {

@@ -62,7 +62,7 @@ export const TOPICS: Group<TopicsConfig> = {
       schema: duration("1m", "3650d"),
       unit: "duration",
       description:
-        "How long the event log keeps an event. If unset, it is 7d, and a topic with a longer retention keeps that. If set, it also shortens the retention of an existing topic, which deletes older records.",
+        "How long the event log keeps an event. If unset, it is 7d in Kafka, and in PostgreSQL 1d, or 7d for a record that was skipped. A topic with a longer retention then keeps that. If set, it also shortens the retention of an existing topic, which deletes older records.",
     },
     eventsMaxBytes: {
       name: "WEIR_TOPIC_EVENTS_MAX_SIZE",
