@@ -9,6 +9,8 @@ import { type Cpu, startCpuClock, startSteadyLoad, totalOf } from "./steady.ts";
 
 const EVENT_BYTES = 570;
 const RATE = 500;
+/** The events come ten times as fast as in a small installation, so autovacuum looks for work ten times as often. */
+const AUTOVACUUM = { autovacuum_naptime: "6s" };
 /** Sent first, to make the room that is used again and again, such as that for pending search terms. */
 const WARM_UP_EVENTS = 3_000;
 
@@ -74,7 +76,8 @@ export async function measureDisk(
   receiver: Receiver,
   events: number,
 ): Promise<Disk> {
-  await using weir = await install(version, broker);
+  const postgresSettings = { ...version.postgresSettings, ...AUTOVACUUM };
+  await using weir = await install({ ...version, postgresSettings }, broker);
   await using load = await startSteadyLoad(weir, receiver, EVENT_BYTES);
   await load.send(RATE, WARM_UP_EVENTS);
   const growth = await startCounting(weir, SIZES);
