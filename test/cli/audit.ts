@@ -85,7 +85,7 @@ export function describeAudit(writeForeign: (weir: Weir, partition: number) => P
       time: yesterday,
       data: "other",
     });
-    const began = new Date().toISOString();
+    const began = Date.now();
     await client.ingest.batchCreateEvents({ events: [...events, ...repeats, conflict] });
     const changed = cloudEvent({
       id: "0",
@@ -108,7 +108,8 @@ export function describeAudit(writeForeign: (weir: Weir, partition: number) => P
     const [oldest] = report.partitions
       .flatMap(({ startTime }) => (startTime as string | null) ?? [])
       .toSorted();
-    expect([began, oldest, new Date().toISOString()].toSorted()[1]).toBe(oldest);
+    expect(Date.parse(oldest!)).toBeGreaterThanOrEqual(began);
+    expect(Date.parse(oldest!)).toBeLessThanOrEqual(Date.now());
     expect((await audit()).stdout).toContain(
       `the records in the log, of which the oldest is from ${oldest}.`,
     );

@@ -1,6 +1,9 @@
 import { afterAll, expect, test } from "vitest";
 
+import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type EventLog } from "#event-log/log.ts";
+import { diagnosePostgresLog } from "#event-log/postgres/diagnose.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
 import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 
@@ -112,6 +115,19 @@ test("by default a stored record stays for a day and a skipped one for a week, a
   ]);
   expect(await rangeAfterRetention(eventLog, events.name)).toEqual([4n, 5n]);
   expect(await admin.longestRetention(events)).toBe(DAY_MS);
+});
+
+test("the doctor calls old records overdue, unless a skipped one keeps them", async () => {
+  const { events: topic } = POSTGRES_TOPICS;
+  await using _ = await openLog({ events: topic });
+  const env = { WEIR_DATABASE_URL: database.url, WEIR_TOPIC_EVENTS_PARTITIONS: "1" };
+  const config = loadConfig(["kafka", "topics", "database", "deliveryTopics", "delivery"], env);
+  const status = async (): Promise<string | undefined> =>
+    (await diagnosePostgresLog(config)).find(({ check }) => check === `Topic ${topic}`)?.status;
+  await appendAged(topic, [2, 2]);
+  expect(await status()).toBe("note");
+  await skip(topic, 0);
+  expect(await status()).toBe("ok");
 });
 
 test("records that a restart has passed stay although their skip is not recorded yet", async () => {
