@@ -21,6 +21,7 @@ const FEATURES = [
   "Amazon SQS", // level 8
   "sources", // level 9
   "template modifiers and OAuth audiences", // level 10
+  "idempotency keys, conflicts as dead letters and sources without ids", // level 11
 ] as const;
 
 /** A feature that needs every process to know it. */
