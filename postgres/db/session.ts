@@ -46,7 +46,7 @@ const backendPids = new WeakMap<pg.ClientBase, number>();
 
 /**
  * Checks a new connection to Weir's database, shows the process's feature level in it, and applies its settings. They are
- * set with SET, because PgBouncer rejects them as startup parameters.
+ * set in a statement, because PgBouncer rejects them as startup parameters.
  *
  * @throws UnsupportedDatabaseError before anything is set, if {@link unmetRequirements} finds any.
  */
@@ -61,10 +61,10 @@ export async function setUpSession(client: pg.ClientBase, options: SessionOption
     synchronous_commit: facts.synchronousCommit === "off" ? "on" : facts.synchronousCommit,
     ...options.settings,
   };
-  const statements = Object.entries(settings).map(
-    ([name, value]) => `set ${name} = ${pg.escapeLiteral(value)}`,
+  const calls = Object.entries(settings).map(
+    ([name, value]) => `pg_catalog.set_config('${name}', ${pg.escapeLiteral(value)}, false)`,
   );
-  await queryRow(client, [SHOW_FEATURE_LEVEL, ...statements].join("; "), options.timeoutMs);
+  await queryRow(client, `${SHOW_FEATURE_LEVEL}; select ${calls.join(", ")}`, options.timeoutMs);
   backendPids.set(client, facts.pid);
 }
 
