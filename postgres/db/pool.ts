@@ -170,9 +170,17 @@ function spansOf(tracer: Tracer, url: string): () => Span<"transaction"> | undef
   return () => tracer.start("transaction", start);
 }
 
-/** Returns a one-line reason if the database is unavailable, otherwise undefined. Takes at most one second. */
-export async function probe(db: Database, name = "PostgreSQL"): Promise<string | undefined> {
-  const result = Promise.all([db.probes.query("select 1"), connectIfNoneIdle(db.pool)]).then(
+/**
+ * Returns a one-line reason if the database is unavailable, otherwise undefined. Takes at most one second.
+ *
+ * @param asked a statement that is running on the probe connection anyway, and so saves one.
+ */
+export async function probe(
+  db: Database,
+  name = "PostgreSQL",
+  asked?: Promise<unknown>,
+): Promise<string | undefined> {
+  const result = Promise.all([asked ?? db.probes.query("select 1"), connectIfNoneIdle(db.pool)]).then(
     () => undefined,
     (error: unknown) => `${name} is unavailable: ${error instanceof Error ? error.message : String(error)}`,
   );

@@ -1,8 +1,10 @@
+import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
 import { type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { MAX_COUNTED_DELIVERIES, RECENT_FAILURES_SINCE } from "../subscriptions/read.ts";
+import { WORKERS } from "./workers.ts";
 
 /** Totals over the operator's own subscriptions in one state. */
 export interface StateStatistics {
@@ -55,14 +57,22 @@ select wanted as state, coalesce(subscriptions, 0)::int4 as subscriptions, coale
   ) as failed
 from unnest(array['ACTIVE', 'PAUSED', 'DISABLED']) as wanted left join totals on totals.state = wanted`;
 
-/** Returns one row for each subscription state. */
-export function readStatistics(db: Database, signal: AbortSignal): Promise<readonly StateStatistics[]> {
-  return read<StateStatistics>(db, { text: STATISTICS }, signal);
+const OVERVIEW = `
+select (select json_agg(state_row) from (${STATISTICS}) as state_row) as states,
+  (select coalesce(json_agg(worker_row), '[]') from (${WORKERS}) as worker_row) as workers,
+  (select max(tenant) is not null from delivery.subscription where deleted_at is null) as "hasTenants"`;
+
+/** The state of delivery as a whole. */
+export interface DeliveryOverview {
+  /** One for each subscription state. */
+  readonly states: readonly StateStatistics[];
+  /** The live workers that have the deliver role. */
+  readonly workers: readonly DeliveryWorker[];
+  /** Whether any tenant has a subscription. */
+  readonly hasTenants: boolean;
 }
 
-/** Whether any tenant has a subscription. */
-export async function hasTenantSubscriptions(db: Database, signal: AbortSignal): Promise<boolean> {
-  const text = "select max(tenant) is not null as found from delivery.subscription where deleted_at is null";
-  const [row] = await read<{ found: boolean }>(db, { text }, signal);
-  return row!.found;
+/** Reads the overview in one statement. */
+export async function readOverview(db: Database, signal: AbortSignal): Promise<DeliveryOverview> {
+  return (await read<DeliveryOverview>(db, { text: OVERVIEW }, signal))[0]!;
 }

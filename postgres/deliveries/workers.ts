@@ -4,7 +4,8 @@ import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { MISSING_KEYS } from "../subscriptions/missing-keys.ts";
 
-const WORKERS = `
+/** SQL: the rows of {@link listDeliveryWorkers}. */
+export const WORKERS: string = `
 select name as worker, name in (select name from (${MISSING_KEYS}) as missing) as "lacksKey",
   clock_offset_ms as "clockOffsetMs"
 from delivery.worker where alive_until > now() order by name`;

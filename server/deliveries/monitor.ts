@@ -1,11 +1,6 @@
 import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
 import { describeReadOnly } from "#postgres/db/read-only.ts";
-import {
-  hasTenantSubscriptions,
-  readStatistics,
-  type StateStatistics,
-} from "#postgres/deliveries/statistics.ts";
-import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
+import { readOverview, type StateStatistics } from "#postgres/deliveries/statistics.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
@@ -56,11 +51,7 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
 
   async function refresh(signal: AbortSignal): Promise<void> {
     try {
-      hasTenants = await hasTenantSubscriptions(database, signal);
-      [workers, states] = [
-        await listDeliveryWorkers(database, signal),
-        await readStatistics(database, signal),
-      ];
+      ({ workers, states, hasTenants } = await readOverview(database, signal));
       isWorkerMissing =
         workers.length === 0 &&
         (hasTenants || states.some(({ subscriptions }) => subscriptions > 0)) &&

@@ -1,6 +1,6 @@
 import { type ConnectRouter } from "@connectrpc/connect";
 import { Health } from "#gen/health/v1/health_pb.ts";
-import { describeReadOnly } from "#postgres/db/read-only.ts";
+import { describeReadOnly, findReadOnlyCause } from "#postgres/db/read-only.ts";
 import { type Dependency, dependencyName } from "#runtime/dependency.ts";
 import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type TokenKeys } from "../auth/token-keys.ts";
@@ -62,9 +62,10 @@ export function createHealth(
         (await eventLog.admin.probe([eventsTopic.name])) ??
         topics.unhealthyReason,
       postgresql() {
+        const asked = findReadOnlyCause(context.adminDatabase);
         // Not awaited, because reads from a replica must stay ready while the primary does not respond.
-        void describeReadOnly(context.adminDatabase).then((cause) => (readOnly = cause));
-        return schema.probe();
+        void describeReadOnly(context.adminDatabase, asked).then((cause) => (readOnly = cause));
+        return schema.probe(asked);
       },
       ...(opensearch && { opensearch: opensearch.probe }),
       ...tokens,

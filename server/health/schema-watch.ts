@@ -5,8 +5,8 @@ import { type Database, probe } from "#postgres/db/pool.ts";
 
 /** Tracks whether the database has all the migrations that this code needs. */
 export interface SchemaWatch {
-  /** The readiness probe: reports an unavailable database or pending migrations. */
-  probe(): Promise<string | undefined>;
+  /** The readiness probe: reports an unavailable database or pending migrations. `asked` is a statement on the primary's probe connection. */
+  probe(asked: Promise<unknown>): Promise<string | undefined>;
   /** Describes the migrations that were pending at the last successful probe. undefined if there were none. */
   readonly behind: string | undefined;
   /** What messages call the database. Default "PostgreSQL". */
@@ -26,8 +26,8 @@ export function createSchemaWatch(database: Database, isReplica: boolean): Schem
   let currentAt = -Infinity;
   return {
     name,
-    async probe() {
-      const unavailable = await probe(database, name);
+    async probe(asked) {
+      const unavailable = await probe(database, name, isReplica ? undefined : asked);
       if (unavailable !== undefined) {
         currentAt = -Infinity;
         return unavailable;
