@@ -1,4 +1,5 @@
-import { repeat } from "#runtime/periodic.ts";
+import { HEARTBEAT_MS, untilNextBeat } from "#runtime/heartbeat.ts";
+import { type NextStep, repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
 import { type Member, type MembershipOptions } from "../consumer/member.ts";
@@ -7,7 +8,8 @@ import { type Connections, LOG_CHANNEL, request } from "./connections.ts";
 import { createFetcher } from "./fetcher.ts";
 import { createMembership, type MemberIdentity } from "./membership.ts";
 
-const HEARTBEAT_MS = 2_000;
+/** How soon it tries again to claim a partition of its share that another member still leases. */
+const CLAIM_RETRY_MS = 1_000;
 /** How long leaving may take. After that, the others wait for the session to expire. */
 const LEAVE_MS = 5_000;
 
@@ -38,7 +40,7 @@ export function openMember(
     if (payload === undefined || payload === group) changed.notify();
   });
 
-  function inTurn(what: string, step: () => Promise<void>): Promise<void> {
+  function inTurn<T>(what: string, step: () => Promise<T>): Promise<T> {
     const done = lastStep.then(() => request(connections, what, step));
     lastStep = done.catch(() => {});
     return done;
@@ -51,8 +53,10 @@ export function openMember(
     onAssigned(partitions, identity.id);
   }
 
-  async function rebalance(stopped: AbortSignal): Promise<void> {
-    const share = await membership.heartbeat();
+  async function rebalance(stopped: AbortSignal): Promise<NextStep> {
+    const { share, expiryMs } = await membership.heartbeat();
+    // The partitions of a member that has died are taken over as its session ends.
+    const dueAt = performance.now() + Math.min(untilNextBeat(HEARTBEAT_MS), expiryMs);
     // A member that is stopping keeps what it has until its handlers have finished.
     if (stopped.aborted) return;
     const surplus = membership.partitions.filter((partition) => !share.includes(partition));
@@ -62,6 +66,8 @@ export function openMember(
     if (surplus.length > 0) await membership.release(surplus);
     if (lacking.length > 0) await membership.claim(lacking);
     if (!stopped.aborted) announce(membership.partitions);
+    const retryMs = membership.partitions.length < share.length ? CLAIM_RETRY_MS : Infinity;
+    return { waitMs: Math.max(0, Math.min(dueAt - performance.now(), retryMs)) };
   }
 
   async function keepAlive(stopped: AbortSignal): Promise<void> {

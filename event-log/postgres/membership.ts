@@ -12,14 +12,22 @@ import { IS_ALIVE, SESSION_MS } from "./groups.ts";
 /** Who a member is. A consumer that rejoins under the same id gets its leases back without waiting for them to expire. */
 export type MemberIdentity = Pick<GroupMember, "id" | "clientId">;
 
+/** What a heartbeat found. */
+export interface Standing {
+  /** The partitions that the member should have. */
+  readonly share: readonly number[];
+  /** The time until the first session of another member ends, unless that is renewed. */
+  readonly expiryMs: number;
+}
+
 /** One member's rows in the database: its heartbeat, and its leases on partitions. Its calls must not overlap. */
 export interface Membership {
   /** The partitions that it leases, in order. */
   readonly partitions: readonly number[];
   /** @throws Error if the topic does not exist. */
   join(): Promise<void>;
-  /** Shows that the member is alive, renews its leases, and returns the partitions that are its share. */
-  heartbeat(): Promise<readonly number[]>;
+  /** Shows that the member is alive, and renews its leases. */
+  heartbeat(): Promise<Standing>;
   /** Leases those of the partitions that are free. */
   claim(partitions: readonly number[]): Promise<void>;
   release(partitions: readonly number[]): Promise<void>;
@@ -39,13 +47,19 @@ with forgotten as (
 )
 select count(*)::int4 as count from event_log.partition where topic = $2`;
 
+// A crash that loses it only ends the session and the leases sooner, and their epochs still fence.
 const HEARTBEAT = `
 with own as (
   insert into event_log.member (id, group_id, topic, client_id, host, alive_until)
   values ($1, $2, $3, $4, $5, clock_timestamp() + interval '${SESSION_MS} ms')
   on conflict (id) do update set alive_until = excluded.alive_until
+), renewed as (
+  update event_log.assignment as known set lease_until = clock_timestamp() + interval '${SESSION_MS} ms'
+  from unnest($6::int4[], $7::int8[]) as held (id, epoch)
+  where known.id = held.id and known.epoch = held.epoch and known.owner is not null returning partition
 )
-select count(*)::int4 + 1 as members, (count(*) filter (where id < $1))::int4 as rank
+select count(*)::int4 + 1 as members, (count(*) filter (where id < $1))::int4 as rank, array(select * from renewed) as renewed,
+  date_part('epoch', min(alive_until) - clock_timestamp()) * 1000 as "expiryMs", set_config('synchronous_commit', 'off', true)
 from event_log.member where group_id = $2 and topic = $3 and id <> $1 and ${IS_ALIVE}`;
 
 // Consumers resume from their checkpoints, so losing the latest commit in a crash is harmless and need not cost a disk write.
@@ -54,6 +68,13 @@ update event_log.assignment as known set committed_offset = given.committed
 from unnest($1::int4[], $2::int8[], $3::int8[]) as given (id, epoch, committed),
   set_config('synchronous_commit', 'off', true)
 where known.id = given.id and known.epoch = given.epoch and known.owner is not null`;
+
+interface HeartbeatRow {
+  readonly members: number;
+  readonly rank: number;
+  readonly renewed: readonly number[];
+  readonly expiryMs: number | null;
+}
 
 const leases = createLeases(logAssignments);
 
@@ -68,13 +89,6 @@ export function createMembership(
   const lease = { id: logAssignments.id, epoch: logAssignments.epoch, partition: logAssignments.partition };
   let partitionCount = 0;
 
-  async function renew(): Promise<void> {
-    if (held.size === 0) return;
-    const renewed = await leases.renew(pool, [...held.values()], SESSION_MS).returning(lease);
-    held.clear();
-    for (const row of renewed) held.set(row.partition, row);
-  }
-
   async function release(partitions: readonly number[]): Promise<void> {
     const given = partitions.flatMap((partition) => held.get(partition) ?? []);
     // Forgotten first: if the statement fails, the leases expire.
@@ -82,17 +96,27 @@ export function createMembership(
     if (given.length > 0) await leases.release(pool, given);
   }
 
-  async function heartbeat(): Promise<readonly number[]> {
-    const { rows } = await pool.query<{ members: number; rank: number }>({
+  async function heartbeat(): Promise<Standing> {
+    const own = [...held.values()];
+    const { rows } = await pool.query<HeartbeatRow>({
       name: "event-log.heartbeat",
       text: HEARTBEAT,
-      values: [id, group, topic, clientId, hostname()],
+      values: [
+        id,
+        group,
+        topic,
+        clientId,
+        hostname(),
+        own.map((each) => each.id),
+        own.map((each) => each.epoch),
+      ],
     });
-    await renew();
-    const { members, rank } = rows[0]!;
-    return Array.from({ length: partitionCount }, (_, index) => index).filter(
+    const { members, rank, renewed, expiryMs } = rows[0]!;
+    for (const partition of held.keys()) if (!renewed.includes(partition)) held.delete(partition);
+    const share = Array.from({ length: partitionCount }, (_, index) => index).filter(
       (index) => index % members === rank,
     );
+    return { share, expiryMs: expiryMs ?? Infinity };
   }
 
   return {

@@ -141,7 +141,9 @@ export async function reportMember(db: Pick<Database, "probes">, report: MemberR
     .onConflictDoUpdate({
       target: [members.group, members.worker],
       set: { ...status, heartbeatAt: sql`now()` },
-    });
+    })
+    // The next heartbeat replaces one that a crash has lost, so this need not wait for the disk.
+    .returning({ setting: sql`set_config('synchronous_commit', 'off', true)` });
 }
 
 /** Lists the members of a group that have reported within the last hour, live ones first. */

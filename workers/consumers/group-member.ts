@@ -12,6 +12,7 @@ import {
   reportMember,
 } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { currentBeat, HEARTBEAT_MS, untilNextBeat } from "#runtime/heartbeat.ts";
 import { type Logger } from "#runtime/log.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
@@ -53,8 +54,6 @@ export interface GroupMember extends Pick<Consumer, "reopen"> {
 
 /** How often the member checks whether it has a change to report: while it is changing, and otherwise. */
 const REPORT_POLL_MS = { changing: 200, stable: 1_000 };
-/** How often it reports even if nothing has changed. */
-const HEARTBEAT_MS = 3_000;
 
 const CUT_OFF = `this worker has been unable to write to PostgreSQL for over ${OUTAGE_LIMIT_MS / 1_000} s`;
 
@@ -164,7 +163,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
 
   async function report(signal: AbortSignal): Promise<void> {
     let reported = "";
-    let reportedAt = -Infinity;
+    let reportedBeat: number | undefined;
     let changedAt = 0;
     await repeat({ intervalMs: REPORT_POLL_MS.stable, signal, wakeup: moved }, async () => {
       const now = describe();
@@ -173,19 +172,21 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
         typeof value === "bigint" ? String(value) : value,
       );
       if (text !== reported) changedAt = performance.now();
-      if (text !== reported || performance.now() - reportedAt >= HEARTBEAT_MS) {
+      const beat = currentBeat(HEARTBEAT_MS);
+      if (text !== reported || beat !== reportedBeat) {
         try {
           await reportMember(db, now);
           // The group may have been paused meanwhile, and must not be joined then.
           if (outage.isCutOff && !(await watch.poll())) throw new Error("The desired state is not known.");
-          [reported, reportedAt] = [text, performance.now()];
+          [reported, reportedBeat] = [text, beat];
           outage.succeeded();
         } catch (error) {
           outage.failed(now.records);
           log.debug("Could not report the member's state", { error });
         }
       }
-      return performance.now() - changedAt < HEARTBEAT_MS ? { waitMs: REPORT_POLL_MS.changing } : undefined;
+      const isChanging = performance.now() - changedAt < HEARTBEAT_MS;
+      return { waitMs: isChanging ? REPORT_POLL_MS.changing : untilNextBeat(REPORT_POLL_MS.stable) };
     });
   }
 
