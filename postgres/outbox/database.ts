@@ -16,6 +16,8 @@ export interface OutboxDatabase extends AsyncDisposable {
    * @throws OutboxError if anything fails.
    */
   transaction<T>(work: (tx: Tx) => Promise<T>): Promise<T>;
+  /** Runs one statement without parameters as such a transaction, in one round trip, and returns its rows. */
+  query<Row>(text: string): Promise<Row[]>;
 }
 
 /** Options for {@link openOutboxDatabase}. */
@@ -61,19 +63,21 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
   // A checked-out client without a listener would crash the process. Its user gets the error from the next statement.
   pool.on("connect", (client) => client.on("error", () => {}));
   pool.on("error", (error) => log.warn("An idle connection to an outbox was lost", { outbox: id, error }));
-  const setUp = {
-    text: `set transaction isolation level read committed; set local statement_timeout = ${timeoutMs};
-      set local idle_in_transaction_session_timeout = ${timeoutMs}`,
+  const setUp = `set transaction isolation level read committed; set local statement_timeout = ${timeoutMs}`;
+  const fail = (error: unknown): never => {
+    throw new OutboxError(error);
   };
   return {
     id,
     transaction: (work) =>
       transaction({ pool }, async (tx) => {
-        await tx.query(setUp);
+        await tx.query({ text: `${setUp}; set local idle_in_transaction_session_timeout = ${timeoutMs}` });
         return work(tx);
-      }).catch((error: unknown) => {
-        throw new OutboxError(error);
-      }),
+      }).catch(fail),
+    async query<Row>(text: string) {
+      const results: unknown = await pool.query(`${setUp}; ${text}`).catch(fail);
+      return (results as { rows: Row[] }[]).at(-1)!.rows;
+    },
     [Symbol.asyncDispose]: () =>
       Promise.race([pool.end(), delay(CLOSE_TIMEOUT_MS, undefined, { ref: false })]),
   };

@@ -71,7 +71,8 @@ export const OUTBOX: Group<
       schema: duration("10ms", "1h"),
       default: "1s",
       unit: "duration",
-      description: "How long an idle relay waits before it looks for entries without a notification.",
+      description:
+        "How long an idle relay waits before it looks for entries without a notification. While notifications work and none arrives, it waits up to five times as long, within 5 s.",
     },
     retryDelayMs: {
       name: "WEIR_OUTBOX_RETRY_DELAY",

@@ -37,6 +37,8 @@ export interface Outboxes extends Service {
 }
 
 const CHECK_INTERVAL_MS = 5_000;
+/** For an outbox that is empty and relayed. Only gauges and notes wait for it, because requests check for themselves. */
+const IDLE_INTERVAL_MS = 15_000;
 const POOL_SIZE = 4;
 const SEARCH_TIMEOUT_MS = 2_000;
 /** Searches leave half of a pool to the checks and the admin service. */
@@ -79,7 +81,8 @@ export function openOutboxes(process: ProcessContext<"outbox" | "database" | "ad
     const result = await check(db);
     // Counting a large backlog is slow, and must not become a load on the application's database.
     const countMs = result instanceof OutboxError ? 0 : performance.now() - start;
-    return { waitMs: Math.max(CHECK_INTERVAL_MS, countMs * 20) };
+    const isIdle = !(result instanceof OutboxError) && result.pending === 0n && result.relays.length > 0;
+    return { waitMs: Math.max(isIdle ? IDLE_INTERVAL_MS : CHECK_INTERVAL_MS, countMs * 20) };
   }
 
   return {

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 
 import { claimEntries } from "#postgres/outbox/claims.ts";
 import { type OutboxDatabase } from "#postgres/outbox/database.ts";
+import { peekOutbox } from "#postgres/outbox/status.ts";
 
 import { type ClaimPositions, createClaimPositions } from "../../workers/outbox/positions.ts";
 import { type Application, begin, createApplication, record } from "./application.ts";
@@ -88,4 +89,18 @@ it("moves on even if each entry is committed only after the highest numbers were
   const { seq } = await relayLate("a");
   const { from } = await relayLate("b");
   expect(new Set(from)).toEqual(new Set([seq + 1n]));
+});
+
+it("lets a peek tell whether the outbox is empty, and whether an entry would be announced", async () => {
+  expect(await peekOutbox(db)).toEqual({ isEmpty: true, notifies: true });
+  await record(shop.app, { id: "a" });
+  for (const off of [
+    "select weir.set_notify(false)",
+    "alter table weir.outbox disable trigger notify_relays",
+  ]) {
+    await shop.owner.query(off);
+    expect(await peekOutbox(db)).toEqual({ isEmpty: false, notifies: false });
+    await shop.owner.query("select weir.set_notify(true)");
+  }
+  expect(await peekOutbox(db)).toEqual({ isEmpty: false, notifies: true });
 });

@@ -13,6 +13,8 @@ export interface ClaimPositions {
   next(tx: Tx): Promise<readonly bigint[] | undefined>;
   /** The time until a full pass is due, or Infinity if the last call of `next` was one. */
   readonly fullPassInMs: number;
+  /** Whether the last call of `next` was a full pass that found nothing pending. */
+  readonly wasEmpty: boolean;
   /** Forgets everything. After a failure, the database may be another one. */
   reset(): void;
 }
@@ -36,7 +38,7 @@ export function createClaimPositions(now: () => number = () => performance.now()
   let floors = new Map<string, bigint>();
   /** No entry with this number or a lower one is still to be committed. */
   let horizon = 0n;
-  let [advanceAt, fullPassAt, wasFullPass] = [0, 0, false];
+  let [advanceAt, fullPassAt, wasFullPass, hasPending] = [0, 0, false, false];
 
   function reset(): void {
     [positions, seen, taken, floors, horizon, advanceAt, fullPassAt] = [START, 0n, 0n, new Map(), 0n, 0, 0];
@@ -72,7 +74,11 @@ export function createClaimPositions(now: () => number = () => performance.now()
       // Among many dead rows each read takes seconds, so an entry often arrives after the first, and is claimed before the next.
       else see(lowest);
       positions = lowest.map((seq) => min(seq ?? horizon + 1n, horizon + 1n));
-      return lowest.some((seq) => seq !== undefined) ? positions : undefined;
+      hasPending = lowest.some((seq) => seq !== undefined);
+      return hasPending ? positions : undefined;
+    },
+    get wasEmpty() {
+      return wasFullPass && !hasPending;
     },
     get fullPassInMs() {
       return wasFullPass ? Infinity : Math.max(0, fullPassAt - now());

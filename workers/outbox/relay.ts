@@ -5,8 +5,9 @@ import { formatOutboxName } from "#core/outbox/name.ts";
 import { BUCKETS, OUTBOX_CHANNEL } from "#core/outbox/tables-sql.ts";
 import { type Listener } from "#postgres/db/listener.ts";
 import { deleteExpiredEntries, RETENTION_BATCH } from "#postgres/outbox/retention.ts";
-import { removeRelay, REPORT_INTERVAL_MS, reportRelay } from "#postgres/outbox/status.ts";
-import { createPeriodicTask, repeat } from "#runtime/periodic.ts";
+import { peekOutbox, removeRelay, REPORT_INTERVAL_MS, reportRelay } from "#postgres/outbox/status.ts";
+import { untilNextBeat } from "#runtime/heartbeat.ts";
+import { createPeriodicTask, EVENT_BACK_OFF_MS, type NextStep, repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
 import { type PassOptions, retryDelay, runPass } from "./pass.ts";
@@ -37,17 +38,24 @@ const STOP_GRACE_MS = 2_000;
 /** How long it waits for a database that does not respond. */
 const STOP_TIMEOUT_MS = 4_000;
 const RETENTION_INTERVAL_MS = 60_000;
+/** A peek that takes longer has met many dead rows, which a pass avoids. So there are only passes for a while. */
+const MAX_PEEK_MS = 250;
+const PEEK_PAUSE_MS = 60_000;
 
 /** Creates a relay, which connects when it runs. */
 export function createRelay(options: RelayOptions): Relay {
-  const { db, workerId, retentionMs, telemetry, log } = options;
+  const { db, workerId, pollMs, retentionMs, telemetry, log } = options;
   const name = formatOutboxName(db.id);
   const wakeup = createWakeup();
   let lastError: string | undefined;
+  /** Whether the outbox is probably empty, so that a peek can replace the next pass. */
+  let shouldPeek = false;
+  let slowPeekAt = -Infinity;
 
-  const report = createPeriodicTask(`Reporting to ${name}`, REPORT_INTERVAL_MS, log, () =>
-    reportRelay(db, workerId, lastError),
-  );
+  const report = createPeriodicTask(`Reporting to ${name}`, REPORT_INTERVAL_MS, log, async () => {
+    await reportRelay(db, workerId, lastError);
+    return { waitMs: untilNextBeat(REPORT_INTERVAL_MS) };
+  });
   const retention = createPeriodicTask(
     `Deleting published entries of ${name}`,
     Math.min(retentionMs, RETENTION_INTERVAL_MS),
@@ -64,13 +72,26 @@ export function createRelay(options: RelayOptions): Relay {
     if (error === undefined) retention.wake();
   }
 
+  /** Returns when to look again, or true if a pass is needed. */
+  async function peek(): Promise<NextStep> {
+    const startedAt = performance.now();
+    // The pass reports a failure.
+    const found = await peekOutbox(db).catch(() => undefined);
+    if (performance.now() - startedAt > MAX_PEEK_MS) slowPeekAt = startedAt;
+    shouldPeek &&= found?.isEmpty === true && slowPeekAt !== startedAt;
+    return !shouldPeek || (found?.notifies === true ? undefined : { waitMs: pollMs });
+  }
+
   async function relay(signal: AbortSignal): Promise<void> {
     const giveUp = abortAfter(signal, STOP_GRACE_MS);
     // Each pass starts at the next bucket, so that a busy one cannot starve the others.
     let firstBucket = Math.floor(Math.random() * BUCKETS);
     let failures = 0;
     const positions = createClaimPositions();
-    await repeat({ intervalMs: options.pollMs, signal, wakeup }, async () => {
+    const maxMs = Math.min(EVENT_BACK_OFF_MS, 5 * pollMs);
+    const backOff = options.listener && { activity: options.listener, maxMs };
+    await repeat({ intervalMs: pollMs, signal, wakeup, backOff }, async () => {
+      if (shouldPeek) return peek();
       firstBucket = (firstBucket + 1) % BUCKETS;
       const limit = failures === 0 ? options.batchSize : 1;
       const { claimed, published, outage } = await runPass(
@@ -95,7 +116,8 @@ export function createRelay(options: RelayOptions): Relay {
       }
       setError(undefined);
       failures = 0;
-      return claimed > 0 || { waitMs: Math.min(options.pollMs, positions.fullPassInMs) };
+      shouldPeek = positions.wasEmpty && performance.now() > slowPeekAt + PEEK_PAUSE_MS;
+      return claimed > 0 || { waitMs: Math.min(pollMs, positions.fullPassInMs) };
     });
   }
 
@@ -105,7 +127,10 @@ export function createRelay(options: RelayOptions): Relay {
       return report.error ?? retention.error;
     },
     async run(signal) {
-      const listener = options.listener?.on(OUTBOX_CHANNEL, wakeup.notify);
+      const listener = options.listener?.on(OUTBOX_CHANNEL, () => {
+        shouldPeek = false;
+        wakeup.notify();
+      });
       listener?.open();
       const finished = Promise.all([relay(signal), report.run(signal), retention.run(signal)]).then(() =>
         // If this fails, the report expires by itself.
