@@ -1,7 +1,7 @@
 import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Config } from "#runtime/config.ts";
-import { repeat } from "#runtime/periodic.ts";
+import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { OperatorError, type Service } from "#runtime/service.ts";
 import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
@@ -49,6 +49,8 @@ export function createChoiceWatch(
     return mismatch !== undefined && hasStarted && log === "kafka" ? `${mismatch} ${STRANDED}` : mismatch;
   }
   async function findStoreMismatch(): Promise<string | undefined> {
+    // OpenSearch needs Kafka, so the store cannot change unless the log does.
+    if (hasMatched && log === "postgres") return undefined;
     const mismatch = describeMismatch(await readStoreChoice(db.probes), configured);
     hasMatched ||= mismatch === undefined;
     if (mismatch === undefined || onMoved === undefined || !hasMatched) return mismatch;
@@ -62,7 +64,9 @@ export function createChoiceWatch(
     ready: ready.promise,
     async run(signal) {
       let unchecked = configured;
-      await repeat({ intervalMs: CHECK_INTERVAL_MS, signal }, async () => {
+      // Once the log has left PostgreSQL, the process can neither append nor read, so nothing is lost by noticing that late.
+      const backOff = log === "postgres" ? { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS } : undefined;
+      await repeat({ intervalMs: CHECK_INTERVAL_MS, signal, backOff }, async () => {
         let isUnavailable = false;
         const noteFailure = (error: unknown): undefined =>
           void (isUnavailable = classify(error) === "unavailable");

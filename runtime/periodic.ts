@@ -29,7 +29,7 @@ export interface BackOff {
 /** The longest back-off of a poll for events, because their notification can be lost. */
 export const EVENT_BACK_OFF_MS = 5_000;
 /** The longest back-off of any other loop. */
-export const UPKEEP_BACK_OFF_MS = 30_000;
+export const UPKEEP_BACK_OFF_MS = 60_000;
 /** A loop backs off only after a step that began this long after the last activity, and so saw what followed from it. */
 export const SETTLE_MS = 5_000;
 

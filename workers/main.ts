@@ -1,6 +1,7 @@
 import { createChoiceWatch } from "#event-store/watch.ts";
 import { probe } from "#postgres/db/pool.ts";
 import { describeReadOnly } from "#postgres/db/read-only.ts";
+import { listenForActivity } from "#postgres/log/progress-hints.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { runProcess } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";
@@ -43,6 +44,7 @@ async function start(worker: WorkerProcess): Promise<readonly (Service | readonl
   const roles = [...new Set(config.workers.roles)].map((name) =>
     name === "deliver" ? deliver!.role : FEATURES[name](context, deliver?.scheduler),
   );
+  context.resources.use(listenForActivity(db.listener));
   const schema = createSchemaGate(db, log.scope("schema"));
   // The roles stop concurrently, so one that is finishing a long statement does not delay the release of partitions.
   const services = [schema, createChoiceWatch(db, config), [...roles, createFaultReporter(context, roles)]];

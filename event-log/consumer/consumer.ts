@@ -126,11 +126,12 @@ export function createGroupConsumer(
     const ended = new AbortController();
     // At once, because a reader could start another batch before the member has stopped.
     signal.addEventListener("abort", stopReaders, { signal: ended.signal });
-    void waitForAddedPartitions(admin, topic.name, known, ended.signal).then((partitions) => {
-      if (partitions === undefined) return;
-      log.info("Rejoining the group so that all partitions are assigned", { partitions });
-      rejoin.abort();
-    });
+    if (backend.hasFixedPartitions !== true)
+      void waitForAddedPartitions(admin, topic.name, known, ended.signal).then((partitions) => {
+        if (partitions === undefined) return;
+        log.info("Rejoining the group so that all partitions are assigned", { partitions });
+        rejoin.abort();
+      });
     try {
       // The watchdog can only win this race by rejecting.
       await Promise.race([member.consume(signal), watchdog.watch(() => owned, ended.signal)]);

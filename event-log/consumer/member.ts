@@ -8,6 +8,8 @@ import { type Fetched } from "./partition-reader.ts";
 export interface ConsumerBackend {
   openMember(options: MembershipOptions): Member;
   openAdmin(): ConsumerAdmin;
+  /** Topics never gain partitions, so a consumer need not watch for that. */
+  readonly hasFixedPartitions?: boolean;
 }
 
 /** The requests that a consumer makes outside its membership. */

@@ -43,6 +43,7 @@ export function openPostgresLog(
       const backend: ConsumerBackend = {
         openMember: (membership) => openMember(connections, identity, membership),
         openAdmin: () => admin,
+        hasFixedPartitions: true,
       };
       return createGroupConsumer(backend, options, log);
     },

@@ -143,6 +143,12 @@ export async function claimRedrive(
   return row && toRedrive(row);
 }
 
+/** Whether the group has a running redrive, whoever leases it. */
+export async function hasRunningRedrive(db: Database, group: string): Promise<boolean> {
+  const where = and(openIn(group), eq(redrives.state, "RUNNING"));
+  return (await orm(db.pool).select({ id: redrives.id }).from(redrives).where(where)).length > 0;
+}
+
 /**
  * Extends a lease and returns the redrive's current state, or "fenced" if the lease is lost. It uses the probe connection,
  * so a transaction can wait for it even if the pool is exhausted.

@@ -10,6 +10,7 @@ import { type Database } from "../db/pool.ts";
 import { IS_HELD } from "../restores/hold.ts";
 import { deliveryWorkers } from "../schema/tables/deliveries.ts";
 import { IS_PUSH, toDestination } from "../schema/destination.ts";
+import { UNANNOUNCED } from "../subscriptions/failures.ts";
 import { KEY_ID } from "../subscriptions/missing-keys.ts";
 import { unattempted } from "./probe.ts";
 import { type QueuePosition } from "./position.ts";
@@ -83,6 +84,8 @@ select
       key, revision, ${microsSql("due_at")}::text, position::text, array(select name from live where ${KEY_ID} <> all(key_ids)))
     from delivery.subscription where key = front.subscription
   )), '[]') as due,
+  exists (select from front) or exists (select from delivery.notice) or exists (select from delivery.removal)
+    or exists (${UNANNOUNCED}) as "hasWork",
   date_part('epoch', statement_timestamp()) * 1000 as time,
   date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000 as "elapsedMs"
 from front
@@ -111,6 +114,8 @@ export interface Sweep {
   readonly workers: readonly string[];
   /** The due queues that the worker holds or could claim. */
   readonly due: readonly DueQueue[];
+  /** Whether any delivery is unfinished, due or not, or a notice or a deleted tenant's subscription waits for a worker. */
+  readonly hasWork: boolean;
   /** PostgreSQL's time, in milliseconds since 1970. */
   readonly time: number;
   /** How long PostgreSQL worked on it. */
@@ -233,10 +238,12 @@ export async function renewQueues(
   return new Map(rows.map((row) => [row.key, row]));
 }
 
+// The next one replaces one that a crash has lost, so it need not wait for the disk.
 const ANNOUNCE = `
 insert into delivery.worker (name, alive_until, leases_on_demand, key_ids, clock_offset_ms)
 values ($1, ${leaseEnd("$2")}, true, $3, $4)
-on conflict (name) do update set alive_until = excluded.alive_until, clock_offset_ms = excluded.clock_offset_ms`;
+on conflict (name) do update set alive_until = excluded.alive_until, clock_offset_ms = excluded.clock_offset_ms
+returning set_config('synchronous_commit', 'off', true)`;
 
 /** What a worker tells the others, and the servers, about itself. */
 export interface Announcement extends Claimant {

@@ -1,4 +1,7 @@
 import { type Logger } from "#runtime/log.ts";
+import { SETTLE_MS } from "#runtime/periodic.ts";
+import { JOBS_CHANNEL } from "../db/jobs.ts";
+import { type Listener } from "../db/listener.ts";
 import { createNotifier } from "../db/notifier.ts";
 import { type Database } from "../db/pool.ts";
 
@@ -18,5 +21,28 @@ export function createProgressHints(db: Pick<Database, "probes">, log: Pick<Logg
   );
   return {
     passed: (partition, nextOffset) => notifier.send(`${partition}:${nextOffset}`, String(partition)),
+  };
+}
+
+/**
+ * Makes a new job, and the storing of events by any worker, count as activity of the listener. After a hint it does not listen
+ * for more until a loop could next back off, so a busy installation is spared nearly all of them.
+ */
+export function listenForActivity(listener: Listener): Disposable {
+  let pause: NodeJS.Timeout | undefined;
+  const jobs = listener.on(JOBS_CHANNEL, () => {});
+  const hints = listener.on(PROGRESS_CHANNEL, (payload) => {
+    if (payload === undefined) return;
+    hints.close();
+    pause = setTimeout(() => hints.open(), SETTLE_MS - 1_000);
+  });
+  jobs.open();
+  hints.open();
+  return {
+    [Symbol.dispose]() {
+      clearTimeout(pause);
+      hints.close();
+      jobs.close();
+    },
   };
 }

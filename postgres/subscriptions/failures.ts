@@ -12,10 +12,10 @@ const HAS_RECOVERED = `announced_at is not null and (
   select failing_since is null and last_success_at > announced_at and state <> 'DISABLED'
   from delivery.queue join delivery.subscription on key = queue.subscription where key = failure_summary.subscription)`;
 
-const DUE = `
+/** SQL: the keys that {@link findUnannounced} returns. */
+export const UNANNOUNCED: string = `
 select subscription as key from delivery.failure_summary
-where (unreported > 0 or announced_at is not null) and (${IS_REPORT_DUE} or ${HAS_RECOVERED})
-limit $1`;
+where (unreported > 0 or announced_at is not null) and (${IS_REPORT_DUE} or ${HAS_RECOVERED})`;
 
 const TAKE_REPORT = `
 update delivery.failure_summary set unreported = 0, report_at = now() + $2 * interval '1 ms', announced_at = now()
@@ -57,7 +57,7 @@ export async function forgetOpenedCircuit({ tx, subscription }: LockedQueue): Pr
 export async function findUnannounced(db: Database, limit: number): Promise<readonly number[]> {
   const { rows } = await db.pool.query<{ key: number }>({
     name: "deliveries.due-reports",
-    text: DUE,
+    text: `${UNANNOUNCED} limit $1`,
     values: [limit],
   });
   return rows.map(({ key }) => key);

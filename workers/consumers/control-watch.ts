@@ -1,7 +1,7 @@
 import { CONTROL_CHANNEL, type GroupControl, readControl } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
-import { repeat } from "#runtime/periodic.ts";
+import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 
 /** Tracks the desired state of a consumer group. */
 export interface ControlWatch {
@@ -29,6 +29,7 @@ const RETRY_MS = 1_000;
 /** Listens for changes, and polls in case a notification is lost. */
 export function createControlWatch({ db, group, log }: ControlWatchOptions): ControlWatch {
   const wakeOn = { listener: db.listener, channel: CONTROL_CHANNEL };
+  const backOff = { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS };
   let control: GroupControl | undefined;
   let changed = Promise.withResolvers<void>();
   let isUnavailable = false;
@@ -60,7 +61,7 @@ export function createControlWatch({ db, group, log }: ControlWatchOptions): Con
     },
     poll,
     run: (signal) =>
-      repeat({ intervalMs: POLL_MS, signal, wakeOn }, async () =>
+      repeat({ intervalMs: POLL_MS, signal, wakeOn, backOff }, async () =>
         (await poll()) ? undefined : { waitMs: RETRY_MS },
       ),
   };

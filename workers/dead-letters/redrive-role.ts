@@ -6,6 +6,7 @@ import { type Producer, type PublishResult } from "#event-log/log.ts";
 import { type ReplayedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import {
   claimRedrive,
+  hasRunningRedrive,
   keepRedrive,
   recordFailure,
   type Redrive,
@@ -22,7 +23,7 @@ import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
-import { repeat } from "#runtime/periodic.ts";
+import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { type Chunk, type ChunkOptions, chunksOf, type ChunkStep } from "./redrive-chunks.ts";
@@ -165,15 +166,19 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
     // Every failure is retried.
     failed: false,
     async run(signal) {
-      await repeat({ intervalMs: pollMs, signal, wakeOn }, async () => {
+      const backOff = { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS };
+      await repeat({ intervalMs: pollMs, signal, wakeOn, backOff }, async () => {
         try {
           const redrive = await claimRedrive(db, { group: owner.group, owner: name, leaseMs });
           lastError = undefined;
           if (redrive !== undefined) await work(redrive, signal);
+          // Nothing announces the death of the worker that runs one.
+          else if (!(await hasRunningRedrive(db, owner.group))) return undefined;
         } catch (error) {
           lastError = error instanceof Error ? error.message : String(error);
           log.warn("Cannot run redrives; retrying", { error, inMs: pollMs });
         }
+        return { waitMs: pollMs };
       });
     },
   };

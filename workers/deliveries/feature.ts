@@ -4,6 +4,7 @@ import { createDatabase } from "#postgres/db/pool.ts";
 import { workerPools } from "#postgres/db/pools.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
+import { UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { createNoticeTasks } from "../notices/tasks.ts";
@@ -59,15 +60,17 @@ export function deliverFeature(context: WorkerContext): {
     leaseMs,
     drainMs,
     tenantLimits: config.tenants.limits,
+    notifications: context.db.listener,
     telemetry,
     log,
   });
+  const backOff = { activity: scheduler, maxMs: UPKEEP_BACK_OFF_MS };
   const role = createDeliverRole({
     scheduler,
     tasks: [
-      ...createHousekeeping(db, context.store, settings, destinations.keyring, log),
-      ...createRecoveryTasks(context, db, log),
-      ...createNoticeTasks(context, db, log),
+      ...createHousekeeping(db, context.store, settings, destinations.keyring, log, backOff),
+      ...createRecoveryTasks(context, db, log, backOff),
+      ...createNoticeTasks(context, db, log, backOff),
     ],
     notifications: context.db.listener,
   });

@@ -1,6 +1,7 @@
 import { type Database } from "#postgres/db/pool.ts";
 import { type Announcement, announceWorker, renewQueues } from "#postgres/deliveries/leases.ts";
 import { announceSubscriptionChange } from "#postgres/subscriptions/wakeups.ts";
+import { currentBeat } from "#runtime/heartbeat.ts";
 
 import { type Dispatcher } from "./dispatcher.ts";
 import { type Recorder } from "./recorder.ts";
@@ -28,14 +29,16 @@ export function createHeartbeat(options: HeartbeatOptions): () => Promise<void> 
   const { db, leaseMs, dispatchers, recorder, isStopping } = options;
   const renewAfterMs = leaseMs / 5;
   let announcedAt = -Infinity;
+  let announcedBeat: number | undefined;
 
   async function announce(): Promise<void> {
     const startedAt = performance.now();
-    if (isStopping() || startedAt < announcedAt + renewAfterMs) return;
+    const beat = currentBeat(renewAfterMs);
+    if (isStopping() || beat === announcedBeat) return;
     await announceWorker(db, options);
     // The other workers divide the webhooks again.
     if (startedAt > announcedAt + leaseMs) announceSubscriptionChange(db);
-    announcedAt = startedAt;
+    [announcedAt, announcedBeat] = [startedAt, beat];
   }
 
   async function renew(busy: readonly Dispatcher[]): Promise<void> {

@@ -11,7 +11,7 @@ import {
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import { reencryptSecrets, type SecretsKind } from "#postgres/subscriptions/reencrypt.ts";
 import { type Logger } from "#runtime/log.ts";
-import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
+import { type BackOff, createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
 const MINUTE_MS = 60_000;
 /** Nothing waits for these tasks: a pull expires its own leases, and what is to be cancelled is not sent. */
@@ -24,6 +24,7 @@ export function createHousekeeping(
   retention: DeliveryRetention,
   keyring: Keyring,
   log: Logger,
+  backOff: BackOff,
 ): readonly PeriodicTask[] {
   const retentionIntervalMs = Math.min(
     MINUTE_MS,
@@ -43,17 +44,14 @@ export function createHousekeeping(
     }
   }
 
+  const poll = (name: string, step: (signal: AbortSignal) => Promise<void>): PeriodicTask =>
+    createPeriodicTask(name, POLL_MS, log, step, { backOff });
+
   return [
-    createPeriodicTask("Expiring pull leases", POLL_MS, log, (signal) => expirePullLeases(db, store, signal)),
-    createPeriodicTask("Cancelling the deliveries of deleted subscriptions", POLL_MS, log, (signal) =>
-      cancelDeleted(db, signal),
-    ),
-    createPeriodicTask("Removing what deleted tenants left", POLL_MS, log, (signal) =>
-      removeDeletedTenants(db, signal),
-    ),
-    createPeriodicTask("Cancelling tenants' deliveries of private types", POLL_MS, log, (signal) =>
-      cancelPrivate(db, signal),
-    ),
+    poll("Expiring pull leases", (signal) => expirePullLeases(db, store, signal)),
+    poll("Cancelling the deliveries of deleted subscriptions", (signal) => cancelDeleted(db, signal)),
+    poll("Removing what deleted tenants left", (signal) => removeDeletedTenants(db, signal)),
+    poll("Cancelling tenants' deliveries of private types", (signal) => cancelPrivate(db, signal)),
     createPeriodicTask("Delivery retention", retentionIntervalMs, log, async (signal) => {
       retainedUpTo = await applyRetention(db, store, retention, signal, retainedUpTo);
     }),

@@ -8,8 +8,9 @@ import { type EventSource } from "#postgres/deliveries/due.ts";
 import { type Handover, type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { type Claimant, signOff, sweepQueues } from "#postgres/deliveries/leases.ts";
 import { announceSubscriptionChange, wakeQueues } from "#postgres/subscriptions/wakeups.ts";
+import { untilNextBeat } from "#runtime/heartbeat.ts";
 import { type Logger } from "#runtime/log.ts";
-import { createPeriodicTask } from "#runtime/periodic.ts";
+import { type Activity, createPeriodicTask, EVENT_BACK_OFF_MS } from "#runtime/periodic.ts";
 
 import { createAssignment } from "./assignment.ts";
 import { createMemoryBudget } from "./memory-budget.ts";
@@ -26,14 +27,16 @@ export interface SchedulerOptions extends SenderOptions, Claimant {
   readonly drainMs: number;
   /** The limits of a tenant that has none of its own. */
   readonly tenantLimits: TenantLimits;
+  /** Of the listener on which the worker is told of deliveries. */
+  readonly notifications: Activity;
   readonly log: Logger;
 }
 
 /**
  * Runs a dispatcher for each of this worker's webhooks that has due deliveries, and nothing for the others. See
- * docs/decisions/delivery.md.
+ * docs/decisions/delivery.md. It is quiet while the notifications are and its sweeps find no work, not even a later retry.
  */
-export interface Scheduler extends LocalScheduler {
+export interface Scheduler extends LocalScheduler, Activity {
   /** Runs until the signal is aborted. Then it lets requests in flight finish, and gives up every lease. */
   run(signal: AbortSignal): Promise<void>;
   /** The subscription with this key may have due deliveries. */
@@ -57,6 +60,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   const dispatchers = new Map<number, Dispatcher>();
   const assignment = createAssignment(workerId);
   let isStopping = false;
+  let workSeenAt = -Infinity;
   const allClosed = Promise.withResolvers<void>();
 
   const isOwn = (key: number): boolean => !isStopping && assignment.isOwn(key);
@@ -100,6 +104,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   async function sweep(signal: AbortSignal): Promise<void> {
     const askedAt = performance.now();
     const found = await sweepQueues(db, options);
+    if (found.hasWork) workSeenAt = performance.now();
     // No webhook is this worker's before the first sweep, so none is sent before the clock is checked.
     clock.observe(found.time, askedAt);
     assignment.update(found, (key) => dispatchers.has(key));
@@ -144,10 +149,19 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   }
 
   const intervalMs = Math.min(1_000, leaseMs / 10);
-  const sweeping = createPeriodicTask("Looking for due deliveries", intervalMs, log, sweep);
+  const activity: Activity = {
+    get quietSince() {
+      return sweeping.error === undefined ? Math.max(workSeenAt, options.notifications.quietSince) : Infinity;
+    },
+  };
+  const backOff = { activity, maxMs: EVENT_BACK_OFF_MS };
+  const sweeping = createPeriodicTask("Looking for due deliveries", intervalMs, log, sweep, { backOff });
   const { keyIds } = options.destinations.keyring;
   const beat = createHeartbeat({ ...options, keyIds, dispatchers, recorder, isStopping: () => isStopping });
-  const heartbeat = createPeriodicTask("Renewing the leases of webhooks", intervalMs, log, beat);
+  const heartbeat = createPeriodicTask("Renewing the leases of webhooks", intervalMs, log, async () => {
+    await beat();
+    return { waitMs: untilNextBeat(intervalMs) };
+  });
 
   return {
     wake,
@@ -160,6 +174,9 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
       await stop();
       drained.abort();
       await Promise.all(draining);
+    },
+    get quietSince() {
+      return activity.quietSince;
     },
     get error() {
       return sweeping.error ?? reader.task.error;

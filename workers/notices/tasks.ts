@@ -6,7 +6,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { dropOldNotices } from "#postgres/deliveries/publishing.ts";
 import { deleteOldAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";
 import { type Logger } from "#runtime/log.ts";
-import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
+import { type BackOff, createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { createDeliveryTopics } from "./delivery-topics.ts";
@@ -22,6 +22,7 @@ export function createNoticeTasks(
   context: WorkerContext,
   db: Database,
   log: Logger,
+  backOff: BackOff,
 ): readonly PeriodicTask[] {
   const { config, workerId, telemetry } = context;
   const { maxDelayMs } = config.deliveryTopics;
@@ -43,12 +44,15 @@ export function createNoticeTasks(
 
   const publishChanges = createPublisher(db, "changes", workerId, createDeliveryTopics(context));
   const publishEvents = createPublisher(db, "event", workerId, eventsTopic(context));
+
+  async function announceAndPublish(signal: AbortSignal): Promise<boolean> {
+    const hasMoreDue = await announceDue(db);
+    return (await publishEvents(signal)) || hasMoreDue;
+  }
+
   return [
-    createPeriodicTask("Publishing delivery changes", POLL_MS, log, publishChanges),
-    createPeriodicTask("Publishing subscription events", POLL_MS, log, async (signal) => {
-      const hasMoreDue = await announceDue(db);
-      return (await publishEvents(signal)) || hasMoreDue;
-    }),
+    createPeriodicTask("Publishing delivery changes", POLL_MS, log, publishChanges, { backOff }),
+    createPeriodicTask("Publishing subscription events", POLL_MS, log, announceAndPublish, { backOff }),
     createPeriodicTask("Deleting old attempt counts", DROP_INTERVAL_MS, log, () =>
       deleteOldAttemptCounts(db),
     ),

@@ -2,6 +2,7 @@ import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { type Consumer } from "#event-log/log.ts";
 import { traceHandler, traceProducer } from "#event-log/tracing.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { type Role } from "../role.ts";
@@ -48,6 +49,7 @@ export function persistFeature(context: WorkerContext, scheduler: LocalScheduler
     group,
     topic: events.name,
     admin: eventLog.admin,
+    appends: eventLogKind(config) === "postgres" ? db.listener : undefined,
     telemetry,
     log,
   });

@@ -1,5 +1,5 @@
 import { DEAD_LETTER_REASONS } from "#core/dead-letters/dead-letter.ts";
-import { repeat } from "#runtime/periodic.ts";
+import { type Activity, repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Observation } from "#runtime/telemetry.ts";
 
@@ -20,6 +20,8 @@ export interface PersistRoleOptions
   readonly usesOpenSearch?: boolean;
   /** How often log end offsets are fetched for the lag metrics. */
   readonly lagIntervalMs?: number | undefined;
+  /** Of a log that announces its appends to the group's members. */
+  readonly appends?: Activity | undefined;
 }
 
 const LAG_INTERVAL_MS = 5_000;
@@ -44,9 +46,16 @@ export function createPersistRole(options: PersistRoleOptions): Role {
 
   async function watchBacklog(signal: AbortSignal): Promise<void> {
     using backlog = createBacklog({ ...options, owner: worker });
-    await repeat({ intervalMs: lagIntervalMs, signal, wakeup: leftGroup }, async () =>
-      stalls.update(await backlog.refresh()),
-    );
+    const backOff = options.appends && { activity: options.appends, maxMs: UPKEEP_BACK_OFF_MS };
+    await repeat({ intervalMs: lagIntervalMs, signal, wakeup: leftGroup, backOff }, async () => {
+      const ranges = await backlog.refresh();
+      stalls.update(ranges);
+      const { progress } = persist;
+      const isCaughtUp = progress.every(
+        (each) => each.nextOffset === (ranges.get(each.partition)?.end ?? -1n),
+      );
+      return isCaughtUp && progress.length > 0 ? undefined : { waitMs: lagIntervalMs };
+    });
   }
 
   function partitions(): Observation<"weir.consumer.partitions">[] {

@@ -2,7 +2,7 @@ import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { discardCancelledItems, listRunning, recordFailure, takeStep } from "#postgres/recoveries/steps.ts";
 import { type Logger } from "#runtime/log.ts";
-import { createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
+import { type BackOff, createPeriodicTask, type NextStep, type PeriodicTask } from "#runtime/periodic.ts";
 
 import { type WorkerContext } from "../context.ts";
 
@@ -15,11 +15,14 @@ export function createRecoveryTasks(
   { config, store, db: { listener } }: Pick<WorkerContext, "config" | "store" | "db">,
   db: Database,
   log: Logger,
+  backOff: BackOff,
 ): readonly PeriodicTask[] {
-  async function stepAll(signal: AbortSignal): Promise<boolean> {
+  async function stepAll(signal: AbortSignal): Promise<NextStep> {
     let hasMore = false;
     const failures: Error[] = [];
-    for (const id of await listRunning(db)) {
+    const running = await listRunning(db);
+    if (running.length === 0) return false;
+    for (const id of running) {
       if (signal.aborted) break;
       try {
         hasMore = (await takeStep(db, store, id, config.tenants.limits)) || hasMore;
@@ -31,15 +34,20 @@ export function createRecoveryTasks(
     }
     // A recovery that keeps failing must not slow down the others.
     if (!hasMore && failures[0] !== undefined) throw failures[0];
-    return hasMore;
+    return hasMore || { waitMs: POLL_MS };
   }
 
   return [
     createPeriodicTask("Running recoveries", POLL_MS, log, stepAll, {
       wakeOn: { listener, channel: JOBS_CHANNEL },
+      backOff,
     }),
-    createPeriodicTask("Discarding the plans of cancelled recoveries", DISCARD_INTERVAL_MS, log, () =>
-      discardCancelledItems(db),
+    createPeriodicTask(
+      "Discarding the plans of cancelled recoveries",
+      DISCARD_INTERVAL_MS,
+      log,
+      () => discardCancelledItems(db),
+      { backOff },
     ),
   ];
 }

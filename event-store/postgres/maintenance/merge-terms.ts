@@ -1,7 +1,7 @@
 import { type Job } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
-import { repeat } from "#runtime/periodic.ts";
+import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { analyzeNewPartitions } from "../partitions/partitions.ts";
@@ -26,7 +26,8 @@ const BUSY_PAUSE_FACTOR = 1 / 20;
 const BUSY_BYTES = 256 * 1024;
 
 /**
- * The index role merges the term index's pending lists every second, and up to 20 times a second under load. Searches also
+ * The index role merges the term index's pending lists every second while events are stored, and up to 20 times a second under load.
+ * Searches also
  * find pending entries but read all of them each time, so they slow down if no process has this role. Several processes
  * may have it: one that finds the advisory lock taken skips the round. The role also analyzes new table partitions,
  * so that PostgreSQL uses their index.
@@ -43,7 +44,8 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: Ind
         pending === undefined ? [] : [[{}, pending]],
       );
       let pauseMs = intervalMs;
-      await repeat({ intervalMs, signal }, async () => {
+      const backOff = { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS };
+      await repeat({ intervalMs, signal, backOff }, async () => {
         // Slow down gradually: one quiet round does not mean that the load is over.
         pauseMs = Math.min(2 * pauseMs, intervalMs);
         try {
@@ -57,7 +59,7 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: Ind
           lastError = error instanceof Error ? error.message : String(error);
           log.warn("Could not merge the term index's pending lists; will retry", { error, inMs: pauseMs });
         }
-        return { waitMs: pauseMs };
+        return pending === 0 && pauseMs === intervalMs ? undefined : { waitMs: pauseMs };
       });
     },
   };

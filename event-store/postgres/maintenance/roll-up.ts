@@ -1,7 +1,7 @@
 import { type Job } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
-import { repeat } from "#runtime/periodic.ts";
+import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { rollUp } from "../rollups/roll-up.ts";
@@ -64,7 +64,8 @@ export function createRollUp(options: RollUpOptions): Job {
       let groupedAt = -Infinity;
       let rowsSinceRollup = 0;
       let isIdle = false;
-      await repeat({ intervalMs, signal }, async () => {
+      const backOff = { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS };
+      await repeat({ intervalMs, signal, backOff }, async () => {
         const startedAt = performance.now();
         const isDue = startedAt - rolledUpAt >= intervalMs * (isIdle ? IDLE_FACTOR : 1);
         if ((lag ?? 0) > 0 || rowsSinceRollup >= EARLY_ROLLUP_EVENTS || isDue) {
@@ -84,7 +85,7 @@ export function createRollUp(options: RollUpOptions): Job {
         let pauseMs = intervalMs / (startedAt - groupedAt < intervalMs ? 32 : 1);
         if ((lag ?? 0) + (grouped?.lag ?? 0) > 0) pauseMs = Math.min(intervalMs, tookMs);
         if (errors.size > 0) pauseMs = intervalMs * FAILED_PAUSE_FACTOR;
-        return { waitMs: pauseMs };
+        return isIdle && pauseMs === intervalMs ? undefined : { waitMs: pauseMs };
       });
     },
   };

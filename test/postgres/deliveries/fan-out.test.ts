@@ -7,7 +7,7 @@ import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { readDue } from "#postgres/deliveries/due.ts";
-import { claimQueues } from "#postgres/deliveries/leases.ts";
+import { claimQueues, sweepQueues } from "#postgres/deliveries/leases.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
 import { listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
 import { CLOSED_CIRCUIT } from "#core/deliveries/circuit.ts";
@@ -87,6 +87,22 @@ const blockedSessions = async () =>
       "select from pg_stat_activity where datname = current_database() and wait_event = 'advisory'",
     )
   ).rowCount;
+
+// It comes first, because it needs a database without deliveries.
+it("a sweep finds work in a retry that is not due yet, and in a notice, so that neither waits for a back-off", async () => {
+  const { event, store, subscribe } = await setUp();
+  async function hasWorkAfter(statement: string): Promise<boolean> {
+    await suite.db.pool.query(statement);
+    return (await sweepQueues(suite.db, { workerId: "a", leaseMs: 1_000 })).hasWork;
+  }
+  await subscribe();
+  await store(event("a", 0));
+  await suite.db.pool.query("delete from delivery.notice");
+  expect(await hasWorkAfter("update delivery.delivery set due_at = now() + '1 h'")).toBe(true);
+  expect(await hasWorkAfter("delete from delivery.delivery")).toBe(false);
+  expect(await hasWorkAfter("insert into delivery.notice (kind, body) values ('event', '{}')")).toBe(true);
+  expect(await hasWorkAfter("delete from delivery.notice")).toBe(false);
+});
 
 describe("fan-out", () => {
   it("creates one delivery for each matching event stored after the subscription was created", async () => {

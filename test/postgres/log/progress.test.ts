@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { createListener } from "#postgres/db/listener.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
-import { createProgressHints, PROGRESS_CHANNEL } from "#postgres/log/progress-hints.ts";
+import { createProgressHints, listenForActivity, PROGRESS_CHANNEL } from "#postgres/log/progress-hints.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { silentLogger } from "../../support/logger.ts";
@@ -147,4 +147,24 @@ describe("progress", () => {
     progress.follow(({ passed }) => updates.push(passed));
     await expect.poll(() => updates.length).toBeGreaterThan(count);
   });
+});
+
+test("a hint ends a listener's quiet, and it is never quiet without a connection", async () => {
+  await using proxy = await createProxy(suite.url);
+  const listener = createListener(proxy.url, silentLogger);
+  using _activity = listenForActivity(listener);
+  expect(listener.quietSince).toBe(Infinity);
+  // Channels are opened in order, so the others are listened to once this one is.
+  const opened = Promise.withResolvers<unknown>();
+  const last = listener.on("last", opened.resolve);
+  last.open();
+  using _closing = { [Symbol.dispose]: () => last.close() };
+  await opened.promise;
+  const before = listener.quietSince;
+
+  createProgressHints(suite.db, silentLogger).passed(0, 1n);
+  await expect.poll(() => listener.quietSince).toBeGreaterThan(before);
+  expect(listener.quietSince).toBeLessThan(Infinity);
+  await proxy.cut();
+  await expect.poll(() => listener.quietSince).toBe(Infinity);
 });
