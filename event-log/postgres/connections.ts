@@ -1,6 +1,6 @@
 import { isUndefinedObject } from "#postgres/db/errors.ts";
 import { type Listener } from "#postgres/db/listener.ts";
-import { createNotifier, type Notifier } from "#postgres/db/notifier.ts";
+import { type Notifier } from "#postgres/db/notifier.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { eventLogPools, type PoolPlan } from "#postgres/db/pools.ts";
 import { type Config } from "#runtime/config.ts";
@@ -25,9 +25,6 @@ export interface Connections extends AsyncDisposable {
 /** Its payloads are "TOPIC PARTITION" after an append, and "GROUP" when a group's members must share the partitions anew. */
 export const LOG_CHANNEL = "weir_event_log";
 
-/** Every event waits for a notification, so they are batched only briefly. */
-const NOTIFY_INTERVAL_MS = 4;
-
 /**
  * Every statement of the log looks rows up by key. A plan that was made while the log was short must stay right when it is
  * long, and planning anew would cost more than running it.
@@ -47,15 +44,16 @@ export function openConnections(
   logger: Logger,
   listener?: Listener,
 ): Connections {
-  const open = (plan: PoolPlan): Database => createDatabase({ ...plan, settings: PLANNER_SETTINGS, logger });
+  const open = (plan: PoolPlan, pipeline = false): Database =>
+    createDatabase({ ...plan, pipeline, settings: PLANNER_SETTINGS, logger });
   const plans = eventLogPools(config);
-  const [appends, requests] = [open(plans.append), open(plans.log)];
+  const [appends, requests] = [open(plans.append, true), open(plans.log)];
   const { host, searchParams } = new URL(config.database.url);
   return {
     destination: `PostgreSQL at ${searchParams.get("host") ?? (host || "localhost")}`,
     appends,
     requests,
-    notifier: createNotifier(appends.pool, LOG_CHANNEL, undefined, NOTIFY_INTERVAL_MS),
+    notifier: requests.notifierOf(LOG_CHANNEL),
     listener: listener ?? requests.listener,
     async [Symbol.asyncDispose]() {
       await Promise.all([appends[Symbol.asyncDispose](), requests[Symbol.asyncDispose]()]);

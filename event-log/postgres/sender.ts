@@ -2,12 +2,13 @@ import { randomBytes } from "node:crypto";
 
 import { encodeArray } from "#postgres/db/binary-format.ts";
 import { isRolledBack } from "#postgres/db/errors.ts";
+import { notifying } from "#postgres/db/notifier.ts";
 
 import { type Batch } from "../producer/pending-record.ts";
 import { rejectIfMissingTooLong, type Sender, type SendResult } from "../producer/sender.ts";
 import { within } from "../waiting.ts";
 import { encodeBatch } from "./batch-format.ts";
-import { type Connections, describeError, describeMissing } from "./connections.ts";
+import { type Connections, describeError, describeMissing, LOG_CHANNEL } from "./connections.ts";
 
 const APPEND = `
 select written_partition as partition, first_offset as first
@@ -17,14 +18,14 @@ from event_log.append($1, $2, $3, $4::int4[], $5::int4[], $6::int8[], $7::bytea[
 const GIVE_UP_MS = 600_000;
 
 /**
- * Appends each batch in one statement, which commits by itself.
+ * Appends each batch in one statement, which commits by itself, and notifies the readers in the same round trip.
  *
  * A batch whose response was lost is resent under the same producer id and sequence number until the database answers, even
  * if nobody waits for its records any more. Until then the lost attempt could still commit, after records that were
  * published later. So no record is written twice or out of order.
  */
 export function createPostgresSender(connections: Connections, topic: string): Sender {
-  const { destination, appends, notifier } = connections;
+  const { destination, appends } = connections;
   const producer = randomBytes(8).readBigInt64BE();
   let sequence = 0;
   let isConnected = false;
@@ -37,11 +38,17 @@ export function createPostgresSender(connections: Connections, topic: string): S
     const client = await appends.pool.connect();
     onSending();
     try {
-      const { rows } = await client.query<{ partition: number; first: string }>({
+      const payloads = Array.from(batch.keys(), (partition) => `${topic} ${partition}`);
+      client.connection.stream.cork();
+      const appended = client.query<{ partition: number; first: string }>({
         name: "event-log.append",
         text: APPEND,
         values,
       });
+      // It runs as soon as the append has committed. If it fails, the readers' polls find the records.
+      client.query(notifying(LOG_CHANNEL, payloads)).catch(() => {});
+      client.connection.stream.uncork();
+      const { rows } = await appended;
       client.release();
       return new Map(rows.map(({ partition, first }) => [partition, BigInt(first)]));
     } catch (error) {
@@ -54,10 +61,7 @@ export function createPostgresSender(connections: Connections, topic: string): S
   function conclude(batch: Batch, written: ReadonlyMap<number, bigint>): SendResult {
     let detail: string | undefined;
     for (const [partition, records] of batch) {
-      if (written.has(partition)) {
-        notifier.send(`${topic} ${partition}`);
-        continue;
-      }
+      if (written.has(partition)) continue;
       detail = describeMissing(topic, partition);
       for (const each of records) {
         each.sent = false;

@@ -12,23 +12,23 @@ const INTERVAL_MS = 25;
 // NOTIFY holds a server-wide lock until its transaction commits, so it runs on its own and does not wait for the disk.
 const NOTIFY = `select set_config('synchronous_commit', 'off', true), pg_notify($1, payload) from unnest($2::text[]) as payload`;
 
-/** Sends the first notification at once, and later ones in batches, by default every 25 ms. */
-export function createNotifier(
-  pool: pg.Pool,
-  channel: string,
-  onError?: (error: unknown) => void,
-  intervalMs: number = INTERVAL_MS,
-): Notifier {
+/** The statement that sends notifications. Run it outside a transaction. */
+export function notifying(channel: string, payloads: readonly string[]): pg.QueryConfig {
+  return { name: "notify", text: NOTIFY, values: [channel, payloads] };
+}
+
+/** Sends the first notification at once, and later ones in batches every 25 ms. */
+export function createNotifier(pool: pg.Pool, channel: string, onError?: (error: unknown) => void): Notifier {
   const waiting = new Map<string, string>();
   let isSending = false;
 
   async function sendWaiting(): Promise<void> {
     isSending = true;
     while (waiting.size > 0) {
-      const values = [channel, [...waiting.values()]];
+      const statement = notifying(channel, [...waiting.values()]);
       waiting.clear();
-      const interval = sleep(intervalMs, undefined, { ref: false });
-      await pool.query({ name: "notify", text: NOTIFY, values }).catch((error: unknown) => onError?.(error));
+      const interval = sleep(INTERVAL_MS, undefined, { ref: false });
+      await pool.query(statement).catch((error: unknown) => onError?.(error));
       await interval;
     }
     isSending = false;

@@ -58,6 +58,8 @@ export interface DatabaseOptions {
   readonly connectTimeoutMs: number;
   /** Makes the server reject every write. Default false. */
   readonly readOnly?: boolean;
+  /** Sends each statement without waiting for the response to the one before it. Default false. */
+  readonly pipeline?: boolean;
   /** PostgreSQL settings for every connection. */
   readonly settings?: Readonly<Record<string, string>>;
   /** The probe connection of another database with the same URL, which must outlive this one. Default: its own. */
@@ -100,6 +102,7 @@ export function createDatabase(options: DatabaseOptions): Database {
       // Under its real name, a session that does not show its feature level yet would look like an older process.
       application_name: "weir connecting",
       max: size,
+      pipeline: options.pipeline,
       connectionTimeoutMillis: connectTimeoutMs,
       query_timeout: statementTimeoutMs + CLIENT_GRACE_MS,
       idleTimeoutMillis: 30_000,

@@ -3,7 +3,6 @@ import pg from "pg";
 import { afterAll, beforeAll, expect, vi } from "vitest";
 
 import { type OutgoingRecord } from "#event-log/log.ts";
-import { LOG_CHANNEL } from "#event-log/postgres/connections.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { type OwnBroker, startOwnBroker } from "../../kafka/own-broker.ts";
@@ -34,13 +33,6 @@ export async function publish(
     ...record,
   }));
   const results = await Promise.all(whole.map((record) => producer.publish(record)));
-  // The producer is closed before it has notified the workers, which would notice the records only at their next poll.
-  if (weir.brokers === "")
-    await sql(
-      { databaseUrl: weir.databaseUrl! },
-      "select pg_notify($1, payload) from unnest($2::text[]) as payload",
-      [LOG_CHANNEL, whole.map((record) => `${record.topic} ${record.partition}`)],
-    );
   return results.map((result) => {
     if (result.outcome !== "acknowledged") throw new Error(`not published: ${result.detail}`);
     return result.position.offset;
