@@ -148,7 +148,7 @@ type StoreBatch = (db: Database, batch: readonly StoredEvent[]) => Promise<unkno
 /** The baseline: only the rows, in one transaction per batch. */
 function copyBatch(db: Database, batch: readonly StoredEvent[]): Promise<void> {
   const rows = encodeRows(batch);
-  return transaction(db, (tx) => tx.copy(COPY_EVENTS, rows));
+  return transaction(db, async (tx) => void (await tx.pipeline([{ text: COPY_EVENTS, input: rows }])));
 }
 
 /** Stores a decoded batch the way a worker does. */

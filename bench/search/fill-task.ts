@@ -44,7 +44,7 @@ for (let chunk = index; chunk < chunks; chunk += of) {
   const encoded = encodeRows(createChunk(chunk, rows));
   // The next chunk is encoded while PostgreSQL stores this one.
   await copied;
-  copied = transaction(db, (tx) => tx.copy(COPY_EVENTS, encoded));
+  copied = transaction(db, async (tx) => void (await tx.pipeline([{ text: COPY_EVENTS, input: encoded }])));
   done += 1;
 }
 await copied;

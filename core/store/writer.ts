@@ -14,6 +14,11 @@ export interface EventWriter<Tx> {
    * once for the outcome of each batch. If that transaction does not commit, the same events are new again next time.
    */
   write(batches: readonly EventBatch[]): Promise<(tx: Tx) => Promise<readonly Written[]>>;
+  /**
+   * Returns statements that store events without a round trip of their own. They fail with a unique violation unless `write`
+   * would find every event new. Only a store in the transaction's database has this.
+   */
+  readonly insertNew?: (events: readonly StoredEvent[]) => readonly StatementOf<Tx>[];
   /** If a write failed because of an event's content, a sentence that says why. Any other failure is retried. */
   rejectionOf(error: unknown): string | undefined;
   /** Finds the events that cannot be stored, each with its {@link rejectionOf}. Stores nothing. */
@@ -60,6 +65,11 @@ export interface EventJoin {
 
 /** A transaction, or anything else that runs statements in the same way. */
 type Queryable<Tx> = Pick<Tx, Extract<keyof Tx, "query">>;
+
+/** What a transaction can send together with other statements. */
+type StatementOf<Tx> = Tx extends { pipeline(statements: readonly (infer Statement)[]): unknown }
+  ? Statement
+  : never;
 
 /** Events from one partition, in offset order. */
 export interface EventBatch {

@@ -24,7 +24,7 @@ import { payloadStarts } from "./search/payload-starts.ts";
 import { exportEvents, searchPage } from "./search/search.ts";
 import { countEvents, histogramEvents } from "./search/summaries.ts";
 import { eraseEvents } from "./write/erase.ts";
-import { writeEvents } from "./write/events.ts";
+import { insertNew, writeEvents } from "./write/events.ts";
 import { findRejected, rejectionOf } from "./write/rejected-rows.ts";
 
 export { createStoreMaintenance, setUpStore } from "./maintenance/maintenance.ts";
@@ -95,6 +95,7 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     usage: reading(readUsage),
 
     write: writeEvents,
+    insertNew,
     rejectionOf,
     findRejected: (events, signal) => findRejected(db, events, signal),
     fetch: fetchEvents,

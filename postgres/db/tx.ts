@@ -2,8 +2,8 @@ import pg from "pg";
 
 import { type Span } from "#runtime/tracing.ts";
 
-import { copyInto } from "./copy.ts";
 import { classify, isReadOnly } from "./errors.ts";
+import { runPipeline, type Statement } from "./pipeline.ts";
 import { type Database } from "./pool.ts";
 
 declare const open: unique symbol;
@@ -15,8 +15,8 @@ export interface Tx {
   readonly [open]: true;
   /** Runs one statement within the transaction. */
   query<R extends pg.QueryResultRow>(statement: pg.QueryConfig): Promise<pg.QueryResult<R>>;
-  /** Runs a `COPY … FROM STDIN` with its whole input. Other statements may precede the COPY in `text`. */
-  copy(text: string, data: Uint8Array): Promise<void>;
+  /** Runs statements, which may include `COPY … FROM STDIN`, in one round trip. It stops at the first that fails. */
+  pipeline(statements: readonly Statement[]): Promise<readonly pg.QueryResult[]>;
 }
 
 /**
@@ -52,17 +52,53 @@ export interface TransactionOptions {
  *
  * @throws CommitUnknownError if the response to COMMIT never arrived.
  */
-export async function transaction<T>(
+export function transaction<T>(
   db: TransactionSource,
   work: (tx: Tx) => Promise<T>,
   options: TransactionOptions = {},
 ): Promise<T> {
+  return withClient(db, async (client) => {
+    await client.query(beginning(options).join("; "));
+    const value = await within(client, work);
+    await committing(async () => [await client.query("commit")]);
+    return value;
+  });
+}
+
+/**
+ * Like {@link transaction}, in two round trips: `first` is sent with BEGIN, and the statements that `work` returns are sent
+ * with COMMIT. `work` gets the results of the former, and the caller those of the latter.
+ */
+export function pipelinedTransaction(
+  db: TransactionSource,
+  first: readonly Statement[],
+  work: (tx: Tx, results: readonly pg.QueryResult[]) => Promise<readonly Statement[]>,
+  options: TransactionOptions = {},
+): Promise<readonly pg.QueryResult[]> {
+  return withClient(db, async (client) => {
+    const begin = beginning(options).map((text) => ({ text }));
+    const results = await runPipeline(client, [...begin, ...first]);
+    const last = await within(client, (tx) => work(tx, results.slice(begin.length)));
+    return committing(() => runPipeline(client, [...last, { text: "commit" }]));
+  });
+}
+
+function beginning({ lockTimeoutMs }: TransactionOptions): readonly string[] {
+  return lockTimeoutMs === undefined ? ["begin"] : ["begin", `set local lock_timeout = ${lockTimeoutMs}`];
+}
+
+/** Lends a connection to one transaction, traces it, and rolls it back if it fails. */
+async function withClient<T>(db: TransactionSource, run: (client: pg.PoolClient) => Promise<T>): Promise<T> {
   const span = db.startSpan?.();
+  let client: pg.PoolClient | undefined;
   try {
-    const value = await run(db, work, options);
+    client = await db.pool.connect();
+    const value = await run(client);
+    client.release();
     span?.end();
     return value;
   } catch (error) {
+    client?.release(await rollBack(client, error));
     if (error instanceof pg.DatabaseError && error.code !== undefined)
       span?.set({ "db.response.status_code": error.code });
     span?.end(error instanceof pg.DatabaseError ? (error.code ?? error.name) : nameOf(error));
@@ -74,52 +110,34 @@ function nameOf(error: unknown): string {
   return error instanceof Error ? error.name : "Error";
 }
 
-async function run<T>(
-  { pool }: TransactionSource,
-  work: (tx: Tx) => Promise<T>,
-  { lockTimeoutMs }: TransactionOptions,
-): Promise<T> {
-  const client = await pool.connect();
+/** Calls `work` with a {@link Tx} that cannot be used once it has settled. */
+async function within<T>(client: pg.PoolClient, work: (tx: Tx) => Promise<T>): Promise<T> {
   let ended = false;
-  const assertOpen = (): void => {
+  const openClient = (): pg.PoolClient => {
     if (ended) throw new Error("The transaction has ended and cannot run further statements.");
+    return client;
   };
-  const tx = {
-    query: (statement: pg.QueryConfig) => {
-      assertOpen();
-      return client.query(statement);
-    },
-    copy: (text: string, data: Uint8Array) => {
-      assertOpen();
-      return copyInto(client, text, data);
-    },
-  } as Tx;
   try {
-    await client.query(
-      lockTimeoutMs === undefined ? "begin" : `begin; set local lock_timeout = ${lockTimeoutMs}`,
-    );
-    const value = await work(tx);
+    return await work({
+      query: (statement: pg.QueryConfig) => openClient().query(statement),
+      pipeline: (statements: readonly Statement[]) => runPipeline(openClient(), statements),
+    } as Tx);
+  } finally {
     ended = true;
-    await commit(client);
-    client.release();
-    return value;
-  } catch (error) {
-    ended = true;
-    client.release(await rollBack(client, error));
-    throw error;
   }
 }
 
-async function commit(client: pg.PoolClient): Promise<void> {
-  let command: string;
-  try {
-    ({ command } = await client.query("commit"));
-  } catch (error) {
+/** Sends statements that end with COMMIT, and returns the results of those before it. */
+async function committing(
+  send: () => Promise<readonly pg.QueryResult[]>,
+): Promise<readonly pg.QueryResult[]> {
+  const results = await send().catch((error: unknown) => {
     throw classify(error) === "unavailable" ? new CommitUnknownError(error) : error;
-  }
+  });
   // COMMIT of a failed transaction succeeds, but with the command tag ROLLBACK.
-  if (command !== "COMMIT")
+  if (results.at(-1)!.command !== "COMMIT")
     throw new Error("PostgreSQL rolled the transaction back because one of its statements had failed.");
+  return results.slice(0, -1);
 }
 
 /**

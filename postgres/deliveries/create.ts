@@ -1,8 +1,11 @@
+import type pg from "pg";
+
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
+import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 import { type Recipient } from "../subscriptions/recipients.ts";
 import { type DueDelivery } from "./due.ts";
@@ -54,16 +57,30 @@ export interface CreatedDelivery {
   readonly delivery: DueDelivery;
 }
 
+/** An insert of deliveries that has not run yet. */
+export interface PendingInsert {
+  /** Empty if there is nothing to insert. */
+  readonly statements: readonly Statement[];
+  /** Returns all the deliveries, given the results of the statements. None if they are too many, or not all new. */
+  created(results: readonly pg.QueryResult[]): readonly CreatedDelivery[];
+}
+
+/** Queues a delivery for each event and recipient that has none, in the order given. */
+export async function createDeliveries(tx: Tx, matches: Iterable<Match>): Promise<void> {
+  const { statements } = await beginCreating(tx, matches, 0);
+  if (statements.length > 0) await tx.pipeline(statements);
+}
+
 /**
- * Queues a delivery for each event and recipient that has none, in the order given.
+ * Like {@link createDeliveries}, but leaves its last statement, which is usually the only one, to the caller.
  *
- * @returns the deliveries, if there are at most `maxReturned` and all are new. Otherwise none.
+ * @param maxReturned the most deliveries that `created` returns.
  */
-export async function createDeliveries(
+export async function beginCreating(
   tx: Tx,
   matches: Iterable<Match>,
-  maxReturned = 0,
-): Promise<readonly CreatedDelivery[]> {
+  maxReturned: number,
+): Promise<PendingInsert> {
   let total = 0;
   let rows: Row[] = [];
   for (const { recipients, ...event } of matches) {
@@ -72,11 +89,16 @@ export async function createDeliveries(
     for (const recipient of recipients) rows.push({ ...event, hash, recipient });
     total += recipients.length;
     if (rows.length < ROWS_PER_STATEMENT) continue;
-    await insert(tx, rows, false);
+    await tx.pipeline([inserting(rows, false)]);
     rows = [];
   }
-  const inserted = rows.length === 0 ? [] : await insert(tx, rows, total <= maxReturned);
-  return inserted.length === total ? inserted.map((each, index) => toCreated(rows[index]!, each)) : [];
+  return {
+    statements: rows.length === 0 ? [] : [inserting(rows, total <= maxReturned)],
+    created(results) {
+      const inserted: readonly InsertedRow[] = results[0]?.rows ?? [];
+      return inserted.length === total ? inserted.map((each, index) => toCreated(rows[index]!, each)) : [];
+    },
+  };
 }
 
 function toCreated({ stored, recipient }: Row, inserted: InsertedRow): CreatedDelivery {
@@ -103,7 +125,7 @@ function coalesces({ destination }: Recipient): boolean {
   return destination.kind === "pull" && destination.coalesce;
 }
 
-async function insert(tx: Tx, rows: readonly Row[], isReturning: boolean): Promise<readonly InsertedRow[]> {
+function inserting(rows: readonly Row[], isReturning: boolean): Statement {
   const column = <T>(valueOf: (row: Row) => T): T[] => rows.map(valueOf);
   const keys = column(({ recipient }) => recipient.key);
   const sources = column(({ stored }) => stored.event.source);
@@ -121,7 +143,7 @@ async function insert(tx: Tx, rows: readonly Row[], isReturning: boolean): Promi
   const types = column(({ stored, recipient }) =>
     recipient.tenant === null ? undefined : stored.event.type,
   );
-  const result = await tx.query<InsertedRow>({
+  return {
     name: isReturning ? "deliveries.create-returning" : "deliveries.create",
     text: isReturning ? INSERT_RETURNING : INSERT,
     values: [
@@ -136,6 +158,5 @@ async function insert(tx: Tx, rows: readonly Row[], isReturning: boolean): Promi
       encodeArray("int4", sizes),
       encodeArray("text", types),
     ],
-  });
-  return result.rows;
+  };
 }

@@ -1,49 +1,62 @@
+import type pg from "pg";
+
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
 import { type Matcher } from "#core/subscriptions/matcher.ts";
 import { isPush } from "#core/subscriptions/subscription.ts";
 
+import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { type CreatedDelivery, createDeliveries, type Match } from "./create.ts";
-import { lockRecipients, type Recipient } from "../subscriptions/recipients.ts";
+import { beginCreating, type CreatedDelivery, type Match } from "./create.ts";
+import { readRecipients, type Recipient } from "../subscriptions/recipients.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 
 /** A scheduler in the process that stores events. It gets new deliveries without a notification or a read. */
 export interface LocalScheduler {
-  /** Called before the commit, so that none of its own reads can find these deliveries first. */
-  expect(created: readonly CreatedDelivery[]): Handover;
+  /** Called before deliveries for these webhooks are committed. */
+  expect(webhooks: ReadonlySet<number>): Handover;
 }
 
-/** Deliveries that a {@link LocalScheduler} expects. */
-export interface Handover {
-  /** They are committed, and these webhooks got deliveries, expected or not. Returns those that other workers send. */
-  complete(webhooks: ReadonlySet<number>): Iterable<number>;
-  /** They may or may not have been committed. */
-  cancel(): void;
+/**
+ * Tells a {@link LocalScheduler} of the commit, and gives it the deliveries, or none if it must read them. Returns the
+ * webhooks that other workers send.
+ */
+export type Handover = (created: readonly CreatedDelivery[]) => Iterable<number>;
+
+/** Who is told of new deliveries. */
+export interface FanOutContext {
+  readonly db: Pick<Database, "notifierOf">;
+  /** Absent if this process does not deliver. */
+  readonly scheduler: LocalScheduler | undefined;
 }
 
-/** The deliveries of one transaction. Dispose of it once the transaction has ended. */
-export interface FanOut extends Disposable {
-  /**
-   * Creates the deliveries of newly inserted events, in the transaction that inserts them (invariant 14 in
-   * docs/architecture.md). Call it last: changes to the subscriptions that they could match wait from here until the commit.
-   */
-  create(tx: Tx, events: readonly StoredEvent[]): Promise<void>;
-  /** Tells whoever delivers them. Call it after the commit. */
-  committed(): void;
+/** The deliveries of one transaction. */
+export interface FanOut {
+  /** Must run before the commit. */
+  readonly statements: readonly Statement[];
+  /** Tells whoever delivers them. Call it after the commit, with the results of the statements. */
+  committed(results: readonly pg.QueryResult[]): void;
 }
 
 /** More deliveries than this are a backlog, which the scheduler reads at its own pace. */
 const MAX_HANDOVER = 500;
 
-/** See {@link FanOut}. */
-export function beginFanOut(db: Pick<Database, "notifierOf">, scheduler: LocalScheduler | undefined): FanOut {
+/**
+ * Prepares the deliveries of new events, in the transaction that inserts them (invariant 14 in docs/architecture.md).
+ *
+ * @param locked the result of `lockRecipients`. Changes to the subscriptions wait from that statement until the commit.
+ */
+export async function beginFanOut(
+  tx: Tx,
+  events: readonly StoredEvent[],
+  locked: pg.QueryResult,
+  { db, scheduler }: FanOutContext,
+): Promise<FanOut> {
   const keys = { push: new Set<number>(), pull: new Set<number>() };
-  let handover: Handover | undefined;
 
   // A generator, so that only one parsed payload and one statement's rows are in memory at a time.
-  function* matches(match: Matcher<Recipient>, events: readonly StoredEvent[]): Generator<Match> {
+  function* matches(match: Matcher<Recipient>): Generator<Match> {
     for (const stored of events) {
       const recipients = match(examine(stored));
       for (const { key, destination } of recipients) (isPush(destination) ? keys.push : keys.pull).add(key);
@@ -51,17 +64,12 @@ export function beginFanOut(db: Pick<Database, "notifierOf">, scheduler: LocalSc
     }
   }
 
+  const matcher = await readRecipients(tx, events, locked);
+  const insert = await beginCreating(tx, matcher ? matches(matcher) : [], scheduler ? MAX_HANDOVER : 0);
+  const handOver = scheduler?.expect(keys.push);
   return {
-    async create(tx, events) {
-      const matcher = events.length === 0 ? undefined : await lockRecipients(tx, events);
-      if (matcher === undefined) return;
-      const created = await createDeliveries(tx, matches(matcher, events), scheduler ? MAX_HANDOVER : 0);
-      handover = scheduler?.expect(created);
-    },
-    committed() {
-      wakeQueues(db, [...keys.pull, ...(handover?.complete(keys.push) ?? keys.push)]);
-      handover = undefined;
-    },
-    [Symbol.dispose]: () => handover?.cancel(),
+    statements: insert.statements,
+    committed: (results) =>
+      wakeQueues(db, [...keys.pull, ...(handOver?.(insert.created(results)) ?? keys.push)]),
   };
 }

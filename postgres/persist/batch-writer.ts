@@ -7,7 +7,14 @@ import { type Database } from "../db/pool.ts";
 import { type TransactionSource, type Tx } from "../db/tx.ts";
 import { type LocalScheduler } from "../deliveries/fan-out.ts";
 import { type Claim } from "../consumers/claims.ts";
-import { type Batch, type ClaimedBatch, commitBatches, isReread, type PersistResult } from "./commit.ts";
+import {
+  type Batch,
+  type ClaimedBatch,
+  commitBatches,
+  commitNewEvents,
+  isReread,
+  type PersistResult,
+} from "./commit.ts";
 
 /** A larger batch gets its own transaction, because its rows cost more than the transaction does. */
 const MAX_SMALL_BATCH_EVENTS = 100;
@@ -54,11 +61,13 @@ export function createBatchWriter(
     queue = end === -1 ? [] : queue.slice(end);
     const traced = { ...db, startSpan: () => startSpans(batches) };
     const options = { scheduler, lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS };
-    const results = commitBatches(traced, store, batches, options).catch((error: unknown) => {
-      if (classify(error) === "unavailable") throw error;
-      // Nothing was written. Retrying each batch on its own shows which one caused the error.
-      return undefined;
-    });
+    const results = commitNewEvents(traced, store, batches, options)
+      .then((all) => all ?? commitBatches(traced, store, batches, options))
+      .catch((error: unknown) => {
+        if (classify(error) === "unavailable") throw error;
+        // Nothing was written. Retrying each batch on its own shows which one caused the error.
+        return undefined;
+      });
     for (const [index, each] of batches.entries()) each.result = results.then((all) => all?.[index]);
     await Promise.allSettled(batches.map(async ({ result }) => result));
   }

@@ -3,12 +3,21 @@ import { type EventWriter, type Written } from "#core/store/writer.ts";
 
 import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers/skips.ts";
 import { encodeArray } from "../db/binary-format.ts";
+import { isUniqueViolation } from "../db/errors.ts";
+import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
-import { transaction, type TransactionOptions, type TransactionSource, type Tx } from "../db/tx.ts";
-import { beginFanOut, type LocalScheduler } from "../deliveries/fan-out.ts";
-import { findPastOutcomes, type PastOutcomes } from "../retention/rereads.ts";
+import {
+  pipelinedTransaction,
+  transaction,
+  type TransactionOptions,
+  type TransactionSource,
+  type Tx,
+} from "../db/tx.ts";
+import { beginFanOut, type FanOut, type LocalScheduler } from "../deliveries/fan-out.ts";
+import { findPastOutcomes, hasOldEvents, type PastOutcomes } from "../retention/rereads.ts";
 import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/insert.ts";
 import { type Claim } from "../consumers/claims.ts";
+import { lockRecipients } from "../subscriptions/recipients.ts";
 import { insertDuplicates } from "./duplicates.ts";
 
 /** A processed offset range of one partition. Every offset in it is an event, a dead letter or a skip. */
@@ -100,12 +109,11 @@ export async function commitBatches(
       },
     })),
   );
-  using fanOut = beginFanOut(db, options.scheduler);
+  let announce: (() => void) | undefined;
   const work = async (tx: Tx): Promise<readonly PersistResult[]> => {
     if (!(await advanceCheckpoints(tx, batches))) {
       if (batches.length === 1) return [{ outcome: "fenced" }];
-      // Throwing rolls back the checkpoints that did advance.
-      throw new Error("The batches cannot share a transaction because a claim is fenced.");
+      throw fencedError();
     }
     // Retention cannot remove anything from here on, because the checkpoints are locked.
     if ((await findPastOutcomes(tx, offered)).size > past.size)
@@ -119,16 +127,59 @@ export async function commitBatches(
     for (const [index, each] of batches.entries())
       results.push({ outcome: "stored", ...(await accountForRest(tx, each, outcomes[index]!, past)) });
     const inserted = outcomes.flatMap(({ written, adopted = [] }) => [...adopted, ...written]);
-    await fanOut.create(
-      tx,
-      // Batches that adopt each other's events insert the same deliveries, and would deadlock in different orders.
-      inserted.filter(({ eraseTime }) => eraseTime === undefined).toSorted(inLogOrder),
-    );
+    const events = toDeliver(inserted);
+    if (events.length === 0) return results;
+    const locked = await tx.query(lockRecipients(events));
+    const fanOut = await beginFanOut(tx, events, locked, { db, scheduler: options.scheduler });
+    const created = fanOut.statements.length === 0 ? [] : await tx.pipeline(fanOut.statements);
+    announce = () => fanOut.committed(created);
     return results;
   };
   const committed = await transaction(db, work, options);
-  fanOut.committed();
+  announce?.();
   return committed;
+}
+
+/**
+ * Like {@link commitBatches} in two round trips, for batches that have only events and are read for the first time. Returns
+ * undefined, with nothing written, if an event may not be new or the store cannot do this. It throws if any claim is fenced.
+ */
+export async function commitNewEvents(
+  db: TransactionSource & Pick<Database, "notifierOf">,
+  { insertNew }: EventWriter<Tx>,
+  batches: readonly ClaimedBatch[],
+  options: CommitOptions,
+): Promise<readonly PersistResult[] | undefined> {
+  const events = batches.flatMap(({ batch }) => batch.events);
+  if (insertNew === undefined || hasOldEvents(events)) return undefined;
+  const [inserts, delivered] = [insertNew(events), toDeliver(events)];
+  let fanOut: FanOut | undefined;
+  const results = await pipelinedTransaction(
+    db,
+    [advancing(batches), lockRecipients(delivered)],
+    async (tx, [advanced, locked]) => {
+      if (advanced!.rowCount !== batches.length) throw fencedError();
+      fanOut = await beginFanOut(tx, delivered, locked!, { db, scheduler: options.scheduler });
+      return [...inserts, ...fanOut.statements];
+    },
+    options,
+  ).catch((error: unknown) => {
+    if (!isUniqueViolation(error)) throw error;
+  });
+  if (results === undefined) return undefined;
+  fanOut!.committed(results.slice(inserts.length));
+  const counts = { duplicates: 0, conflicts: 0, redelivered: 0 };
+  return batches.map(({ batch }) => ({ outcome: "stored", written: batch.events.length, ...counts }));
+}
+
+/** Throwing it rolls back the checkpoints that did advance. */
+function fencedError(): Error {
+  return new Error("The batches cannot share a transaction because a claim is fenced.");
+}
+
+/** Batches that adopt each other's events insert the same deliveries, and would deadlock in different orders. */
+function toDeliver(events: readonly StoredEvent[]): readonly StoredEvent[] {
+  return events.filter(({ eraseTime }) => eraseTime === undefined).toSorted(inLogOrder);
 }
 
 /**
@@ -197,10 +248,14 @@ async function accountForRest(
 
 /** Returns false if any claim is fenced. The other checkpoints have then advanced and must be rolled back. */
 async function advanceCheckpoints(tx: Tx, batches: readonly ClaimedBatch[]): Promise<boolean> {
+  return (await tx.query(advancing(batches))).rowCount === batches.length;
+}
+
+function advancing(batches: readonly ClaimedBatch[]): Statement {
   const { group, topic } = batches[0]!.claim;
   const list = (valueOf: (each: ClaimedBatch) => bigint | undefined): Buffer =>
     encodeArray("int8", batches.map(valueOf));
-  const { rowCount } = await tx.query({
+  return {
     name: "claims.advance",
     text: ADVANCE,
     values: [
@@ -220,6 +275,5 @@ async function advanceCheckpoints(tx: Tx, batches: readonly ClaimedBatch[]): Pro
         batches.map(({ claim }) => claim.serverStart),
       ),
     ],
-  });
-  return rowCount === batches.length;
+  };
 }

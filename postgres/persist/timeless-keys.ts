@@ -3,15 +3,18 @@ import { type StoredEvent } from "#core/event.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
+import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { eventHash } from "../schema/keys.ts";
 
-// The update changes nothing, but locks and returns a key that exists, also one that was committed during this
-// statement. Locking in a fixed order prevents deadlocks between workers.
-const LOCK_KEYS = `
+// A fixed order prevents deadlocks between workers.
+const INSERT_KEYS = `
 insert into events.timeless_key as known (event_hash, occurred_at)
-select hash::uuid, time from unnest($1::text[], $2::timestamptz[]) as offered (hash, time) order by 1
+select hash::uuid, time from unnest($1::text[], $2::timestamptz[]) as offered (hash, time) order by 1`;
+
+// The update changes nothing, but locks and returns a key that exists, also one that was committed during this statement.
+const LOCK_KEYS = `${INSERT_KEYS}
 on conflict (event_hash) do update set occurred_at = known.occurred_at
 returning replace(event_hash::text, '-', '') as hash, (extract(epoch from occurred_at) * 1000)::int8 as millis`;
 
@@ -38,6 +41,12 @@ export async function lockTimelessKeys(
     const records = byHash.get(hash)!;
     return { hash, records, original: { ...records[0]!, acceptTime: Number(millis) } };
   });
+}
+
+/** The statement that creates the keys of events without a time. It fails with a unique violation if one exists. */
+export function insertTimelessKeys(events: readonly StoredEvent[]): Statement {
+  const values = keyValues(events.map((stored) => [eventHash(stored.event), stored]));
+  return { name: "timeless.insert", text: INSERT_KEYS, values };
 }
 
 /** The hashes and times of keys, as two array parameters. */

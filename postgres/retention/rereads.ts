@@ -31,11 +31,8 @@ export async function findPastOutcomes(
   batches: readonly (Pick<EventBatch, "events" | "logSince"> & { readonly isReread: boolean })[],
 ): Promise<PastOutcomes> {
   const past = new Map<StoredEvent, Omit<Duplicate, "event">>();
-  const recent = Date.now() - MIN_EXPIRED_AGE_MS;
-  const isOld = ({ event: { time }, acceptTime }: StoredEvent): boolean =>
-    (time === undefined ? acceptTime : time.seconds * 1_000) < recent;
   for (const { events, logSince, isReread } of batches) {
-    if (events.length === 0 || !(isReread || events.some(isOld))) continue;
+    if (events.length === 0 || !(isReread || hasOldEvents(events))) continue;
     const { topic, partition } = events[0]!.position;
     const offsets = events.map(({ position }) => position.offset);
     const { rows } = await db.query<{ offset: string; differs: boolean | null }>({
@@ -51,4 +48,12 @@ export async function findPastOutcomes(
     }
   }
   return past;
+}
+
+/** Whether any of the events is old enough to have been stored before and to have expired. */
+export function hasOldEvents(events: readonly StoredEvent[]): boolean {
+  const recent = Date.now() - MIN_EXPIRED_AGE_MS;
+  return events.some(
+    ({ event: { time }, acceptTime }) => (time === undefined ? acceptTime : time.seconds * 1_000) < recent,
+  );
 }

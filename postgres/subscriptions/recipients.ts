@@ -1,3 +1,5 @@
+import type pg from "pg";
+
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator, type Evaluator } from "#core/filter/evaluate.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
@@ -12,6 +14,7 @@ import {
 import { tenantOf } from "#core/tenants/tenant.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
+import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 import { KIND } from "../schema/destination.ts";
 
@@ -39,23 +42,27 @@ let cache: { readonly version: string; readonly matcher: Matcher<Recipient> | un
 let prepared = { byText: new Map<string, Evaluator>(), length: 0 };
 const MAX_PREPARED_LENGTH = 256 * 1_024;
 
+const LOCK_LIST = `
+select delivery.lock_operator_subscriptions() as version,
+  array(select type from admin.event_type where public and type = any((select $1::text[])::text[])) as types`;
+
+/** The statement that begins to lock the subscriptions of these events. Pass its result to {@link readRecipients}. */
+export function lockRecipients(events: readonly StoredEvent[]): Statement {
+  const types = new Set(events.filter(hasTenant).map(({ event }) => event.type));
+  return { name: "deliveries.lock-list", text: LOCK_LIST, values: [encodeArray("text", [...types])] };
+}
+
 /**
  * Returns what finds the subscriptions of each of these events, or undefined if they have none. Changes to those
  * subscriptions wait until `tx` ends.
  */
-export async function lockRecipients(
+export async function readRecipients(
   tx: Tx,
   events: readonly StoredEvent[],
+  { rows }: pg.QueryResult<{ version: string; types: string[] }>,
 ): Promise<Matcher<Recipient> | undefined> {
-  const owned = events.filter(({ event }) => tenantOf(event) !== undefined);
-  const { rows } = await tx.query<{ version: string; types: string[] }>({
-    name: "deliveries.lock-list",
-    text: `select delivery.lock_operator_subscriptions() as version,
-      array(select type from admin.event_type where public and type = any((select $1::text[])::text[])) as types`,
-    values: [encodeArray("text", [...new Set(owned.map(({ event }) => event.type))])],
-  });
   const ofOperator = await operatorMatcher(tx, rows[0]!.version);
-  const ofTenants = await tenantMatcher(tx, owned, new Set(rows[0]!.types));
+  const ofTenants = await tenantMatcher(tx, events.filter(hasTenant), new Set(rows[0]!.types));
   if (ofOperator === undefined || ofTenants === undefined) return ofOperator ?? ofTenants;
   return (examined) => [...ofOperator(examined), ...ofTenants(examined)];
 }
@@ -73,6 +80,10 @@ export async function changeRecipients(tx: Tx, tenant: string | null): Promise<v
   }
   await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.subscriptions'))" });
   await tx.query({ text: "update delivery.subscription_list set version = gen_random_uuid()" });
+}
+
+function hasTenant({ event }: StoredEvent): boolean {
+  return tenantOf(event) !== undefined;
 }
 
 async function operatorMatcher(tx: Tx, version: string): Promise<Matcher<Recipient> | undefined> {

@@ -228,34 +228,43 @@ describe("reading", () => {
 });
 
 describe("deliveries that storing hands over", () => {
-  it("are sent after the commit, and only once even if a read finds them too", () => {
+  it("are sent at once, and only once if a read that is under way finds them too", () => {
     const { dispatcher, sent } = start();
     dispatcher.beginRead(100);
-    const end = dispatcher.expect([due(1n)])!;
-    expect(sent).toEqual([]);
-    end(true);
+    dispatcher.offer([due(1n)]);
     expect(sent).toEqual([1n]);
     dispatcher.endRead(batchOf([due(1n)]));
     expect(sent).toEqual([1n]);
   });
 
-  it.each(["may have failed", "follows a change"])("are left to a read if the commit %s", (what) => {
+  it("are not sent again if a read found them first, even once they are recorded", () => {
+    const { dispatcher, sent, read, answer, record } = start();
+    read([due(1n)]);
+    answer(1n);
+    record();
+    dispatcher.offer([due(1n)]);
+    expect(sent).toEqual([1n]);
+  });
+
+  it("are left to a read if they follow a change", () => {
     const { dispatcher, sent, budget, read } = start();
     read([]);
-    const end = dispatcher.expect([due(1n)])!;
-    if (what === "follows a change") dispatcher.notice(2);
-    end(what === "follows a change");
+    dispatcher.notice(2);
+    dispatcher.offer([due(1n)]);
     expect([sent, budget.used]).toEqual([[], 0]);
     dispatcher.configure(revisionOf(2));
     expect(read([])).toMatchObject({ from: positionOf(1n), skip: [] });
   });
 
-  it("are refused behind a backlog, without room, if the subscription is ordered, or while the circuit is open", () => {
+  it("are left to a read behind a backlog, without room, if the subscription is ordered, or while the circuit is open", () => {
     const all = [start(), start(), start({ ordered: true }), start()] as const;
     all[0].read([], { nextDueMs: 0 });
     all[1].budget.hasRoom = false;
     all[3].endpoint.probe = { retryWaitMs: 0 };
-    for (const { dispatcher } of all) expect(dispatcher.expect([due(1n)])).toBeUndefined();
+    for (const { dispatcher, sent, read } of all) {
+      dispatcher.offer([due(1n)]);
+      expect([sent, read([]).skip]).toEqual([[], []]);
+    }
   });
 });
 

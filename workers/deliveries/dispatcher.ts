@@ -67,8 +67,8 @@ export interface Dispatcher {
   /** Returns what to read, if anything. `endRead` must then follow, without a batch if the read failed. */
   beginRead(limit: number): DueRequest | undefined;
   endRead(batch: DueBatch | undefined): void;
-  /** Offers deliveries that are about to be committed. If it takes them, it returns the function to tell whether they were. */
-  expect(deliveries: readonly DueDelivery[]): ((isCommitted: boolean) => void) | undefined;
+  /** Sends deliveries that were just committed, without reading them if it can. There is at least one. */
+  offer(deliveries: readonly DueDelivery[]): void;
   /** Returns what to record, unless a record is under way. `endRecord` must then follow. */
   beginRecord(limit: number): DispatchReport | undefined;
   endRecord(report: DispatchReport, isCommitted: boolean): void;
@@ -221,15 +221,12 @@ export function createDispatcher(
       }
       advance();
     },
-    expect(deliveries) {
+    offer(deliveries) {
       // Only a read can tell whether it is an ordered delivery's turn, or which delivery is the probe.
-      if (state.name !== "sending" || state.isOrdered || state.sender.probe !== undefined) return undefined;
-      const end = prefetch.expect(deliveries);
-      if (end === undefined) return undefined;
-      return (isCommitted) => {
-        end(isCommitted && state.name === "sending");
-        advance();
-      };
+      const canSkipRead = state.name === "sending" && !state.isOrdered && state.sender.probe === undefined;
+      const { queuedAt: time, position } = deliveries[0]!;
+      if (!canSkipRead || !prefetch.offer(deliveries)) prefetch.wake({ time, position });
+      advance();
     },
     beginRecord(limit) {
       const write = state.name === "closed" ? undefined : writes.begin(limit);

@@ -6,12 +6,11 @@ import { createReadyQueue } from "./ready-queue.ts";
 
 /**
  * Decides when and where to read one subscription's queue, and hands out each due delivery once until it is released. It
- * does not use the database. A delivery is outstanding in all three states, and reads leave it out:
+ * does not use the database. A delivery is outstanding in both states, and reads leave it out:
  *
  * ```
- *              endRead ───┐
- * expect ──▶ expected ──▶ ready ──▶ taken ──▶ release
- *                └──────────┴──▶ put back for a later read
+ * endRead, offer ──▶ ready ──▶ taken ──▶ release
+ *                      └──▶ put back for a later read
  * ```
  */
 export interface Prefetch {
@@ -28,11 +27,8 @@ export interface Prefetch {
   beginRead(limit: number, isProbe: boolean): Omit<DueRequest, "key">;
   /** Ends the read. Without a batch, it counts as not made. */
   endRead(batch: DueBatch | undefined): void;
-  /**
-   * Offers deliveries that are about to be committed. Unless others are ahead of them, it returns the function that makes
-   * them ready or puts them back.
-   */
-  expect(deliveries: readonly DueDelivery[]): ((isReady: boolean) => void) | undefined;
+  /** Makes deliveries ready that were just committed. It refuses them if others are ahead, or a read may have found them. */
+  offer(deliveries: readonly DueDelivery[]): boolean;
   /** The next delivery, if one is ready. */
   take(): DueDelivery | undefined;
   /** The outcome of this delivery is committed. If it is unfinished, it is due again in `delayMs`. */
@@ -51,11 +47,13 @@ export function createPrefetch(budget: MemoryBudget): Prefetch {
   const ready = createReadyQueue(budget, putBack);
   /** When the next read is due, and where it starts. During a read, these cover only what has turned up since it began. */
   let next: { at: number; from?: QueuePosition } = { at: 0, from: FRONT };
-  /** The read under way, and the deliveries that have been expected since it began, which it may still return. */
-  let reading: { readonly from: QueuePosition; readonly expected: Set<bigint> } | undefined;
+  /** The read under way, and the deliveries that have been offered since it began, which it may still return. */
+  let reading: { readonly from: QueuePosition; readonly offered: Set<bigint> } | undefined;
   /** Due deliveries are known to wait in the database, and new ones must not overtake them. */
   let hasBacklog = false;
   let hasProbe = false;
+  /** A read can return a delivery before the response to its commit arrives, but then its id is not above this. */
+  let highestRead = 0n;
 
   function schedule(at: number, from?: QueuePosition): void {
     next.at = Math.min(next.at, at);
@@ -93,13 +91,13 @@ export function createPrefetch(budget: MemoryBudget): Prefetch {
     },
     wake: (from) => schedule(0, from),
     beginRead(limit, isProbe) {
-      reading = { from: next.from!, expected: new Set() };
+      reading = { from: next.from!, offered: new Set() };
       next = { at: Infinity };
       hasProbe = isProbe;
       return { limit: Math.min(limit, ready.batchSize), from: reading.from, skip: [...outstanding.keys()] };
     },
     endRead(batch) {
-      const { from, expected } = reading!;
+      const { from, offered } = reading!;
       reading = undefined;
       if (batch === undefined) return schedule(0, from);
       schedule(performance.now() + (batch.nextDueMs ?? Infinity), batch.next);
@@ -107,19 +105,19 @@ export function createPrefetch(budget: MemoryBudget): Prefetch {
       // The database lets a key go on when its delivery is cancelled, but that delivery's request may still be in flight.
       const busyKeys = new Set(Array.from(outstanding.values(), ({ orderKey }) => orderKey));
       busyKeys.delete(null);
-      const found = batch.ready.filter(({ id, orderKey }) => !expected.has(id) && !busyKeys.has(orderKey));
+      const found = batch.ready.filter(({ id, orderKey }) => !offered.has(id) && !busyKeys.has(orderKey));
+      for (const { id } of found) if (id > highestRead) highestRead = id;
       track(found);
       ready.push(found);
     },
-    expect(deliveries) {
-      if (hasBacklog || !budget.hasRoom || outstanding.size >= MAX_OUTSTANDING) return undefined;
+    offer(deliveries) {
+      if (hasBacklog || !budget.hasRoom || outstanding.size >= MAX_OUTSTANDING) return false;
+      if (deliveries.some(({ id }) => id <= highestRead || outstanding.has(id))) return false;
+      for (const { id } of deliveries) reading?.offered.add(id);
       track(deliveries);
-      for (const { id } of deliveries) reading?.expected.add(id);
-      return (isReady) => {
-        hasProbe = false;
-        if (isReady) ready.push(deliveries);
-        else putBack(deliveries);
-      };
+      ready.push(deliveries);
+      hasProbe = false;
+      return true;
     },
     take() {
       const delivery = ready.take();

@@ -3,7 +3,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 import { describeClock } from "#core/deliveries/misconfiguration.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type CreatedDelivery } from "#postgres/deliveries/create.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
 import { type Handover, type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { type Claimant, signOff, sweepQueues } from "#postgres/deliveries/leases.ts";
@@ -118,20 +117,19 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     await sleep(Math.min(SWEEP_REST_FACTOR * found.elapsedMs, MAX_SWEEP_REST_MS), undefined, { signal });
   }
 
-  function expect(created: readonly CreatedDelivery[]): Handover {
-    const taken = new Map<number, (isCommitted: boolean) => void>();
-    for (const [key, ofQueue] of Map.groupBy(created, (each) => each.key)) {
-      const dispatcher = dispatchers.get(key);
-      dispatcher?.notice(ofQueue[0]!.revision);
-      const end = dispatcher?.expect(ofQueue.map(({ delivery }) => delivery));
-      if (end !== undefined) taken.set(key, end);
-    }
-    return {
-      complete(webhooks) {
-        for (const end of taken.values()) end(true);
-        return [...webhooks].filter((key) => !taken.has(key) && !wake(key));
-      },
-      cancel: () => taken.forEach((end) => end(false)),
+  function expect(webhooks: ReadonlySet<number>): Handover {
+    // A dispatcher that starts after the commit cannot know what an earlier one has read and sent.
+    const before = new Map(Array.from(webhooks, (key) => [key, dispatchers.get(key)]));
+    return (created) => {
+      const unserved = new Set(webhooks);
+      for (const [key, ofQueue] of Map.groupBy(created, (each) => each.key)) {
+        const dispatcher = dispatchers.get(key);
+        if (dispatcher === undefined || dispatcher !== before.get(key)) continue;
+        dispatcher.notice(ofQueue[0]!.revision);
+        dispatcher.offer(ofQueue.map(({ delivery }) => delivery));
+        unserved.delete(key);
+      }
+      return [...unserved].filter((key) => !wake(key));
     };
   }
 

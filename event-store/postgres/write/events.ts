@@ -1,7 +1,9 @@
 import { type StoredEvent } from "#core/event.ts";
 import { type EventBatch, type Written } from "#core/store/writer.ts";
 import { isUniqueViolation } from "#postgres/db/errors.ts";
+import { type Statement } from "#postgres/db/pipeline.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { insertTimelessKeys } from "#postgres/persist/timeless-keys.ts";
 
 import { COPY_EVENTS, encodeColumns, encodeRows, INSERT_EVENTS } from "./event-columns.ts";
 import { chunkBySize } from "./event-values.ts";
@@ -31,6 +33,19 @@ export async function writeEvents(
     }
     return results;
   };
+}
+
+/** Implements `EventWriter.insertNew`. */
+export function insertNew(events: readonly StoredEvent[]): readonly Statement[] {
+  const timeless = events.filter(({ event }) => event.time === undefined);
+  return [
+    ...(timeless.length === 0 ? [] : [insertTimelessKeys(timeless)]),
+    ...Array.from(chunkBySize(events), (chunk) => copying(encodeRows(chunk))),
+  ];
+}
+
+function copying(input: Buffer): Statement {
+  return { name: "events.copy", text: COPY_EVENTS, input };
 }
 
 /** Events encoded before their transaction starts, so that encoding does not hold a connection or locks. */
@@ -95,8 +110,9 @@ async function copyEvents(
   let isFirst = true;
   try {
     for (const chunk of chunkBySize(events)) {
-      if (isFirst) await tx.copy(`savepoint copied; ${COPY_EVENTS}`, first);
-      else await tx.copy(COPY_EVENTS, encodeRows(chunk));
+      await tx.pipeline(
+        isFirst ? [{ text: "savepoint copied" }, copying(first)] : [copying(encodeRows(chunk))],
+      );
       isFirst = false;
     }
     return true;

@@ -1,7 +1,7 @@
 import { beforeAll, expect, test } from "vitest";
 
 import { classify } from "#postgres/db/errors.ts";
-import { CommitUnknownError, transaction, type Tx } from "#postgres/db/tx.ts";
+import { CommitUnknownError, pipelinedTransaction, transaction, type Tx } from "#postgres/db/tx.ts";
 
 import { createProxy, openDatabase, useDatabase } from "../fixture.ts";
 
@@ -22,14 +22,34 @@ beforeAll(async () => {
 
 test("a COPY that fails before it reads its data leaves the connection usable", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1 });
-  const data = Buffer.from("1\n2\n");
+  const input = Buffer.from("1\n2\n");
   const count = await transaction(db, async (tx) => {
     await tx.query({ text: "create temporary table copied (n int)" });
-    await expect(tx.copy("savepoint before; copy missing from stdin", data)).rejects.toThrow("missing");
-    await tx.copy("rollback to before; copy copied from stdin", data);
+    const failing = tx.pipeline([{ text: "savepoint before" }, { text: "copy missing from stdin", input }]);
+    await expect(failing).rejects.toThrow("missing");
+    await tx.pipeline([{ text: "rollback to before" }, { text: "copy copied from stdin", input }]);
     return (await tx.query({ text: "select from copied" })).rowCount;
   });
   expect(count).toBe(2);
+});
+
+test("a pipelined transaction commits all its statements or none, and can be repeated on its connection", async () => {
+  await using db = openDatabase(suite.url, { poolSize: 1 });
+  const insert = (name: string, n: string) => ({
+    name,
+    text: "insert into public.note values ($1) returning n",
+    values: [n],
+  });
+  const run = (second: string) =>
+    pipelinedTransaction(db, [insert("first", "70")], async (_, [first]) => [
+      insert("second", String(first!.rows[0].n + 1)),
+      insert("third", second),
+      insert("fourth", "73"),
+    ]);
+  await expect(run("no number")).rejects.toMatchObject({ code: "22P02" });
+  expect((await written()).filter((n) => n >= 70 && n <= 73)).toEqual([]);
+  expect((await run("72")).map(({ rows }) => rows)).toEqual([[{ n: 71 }], [{ n: 72 }], [{ n: 73 }]]);
+  expect(await written()).toEqual(expect.arrayContaining([70, 71, 72, 73]));
 });
 
 test("a transaction commits its writes and returns its work's result", async () => {

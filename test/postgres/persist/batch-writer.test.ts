@@ -8,10 +8,11 @@ import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
-import { sketchEvent, useDatabase } from "../fixture.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
-const TIME = "2026-11-30T10:00:00Z";
+/** Recent, because an event that may have expired takes a slower path. */
+const TIME = new Date().toISOString();
 
 /** Claims on partitions of a new topic. */
 async function takePartitions(count: number): Promise<readonly Claim[]> {
@@ -71,6 +72,24 @@ test("small batches from several partitions share one transaction", async () => 
   expect(results).toEqual(claims.map(() => stored(2)));
   expect(await rowsOf(claims[0]!)).toEqual({ transactions: 1, partitions: [0, 1, 2, 3], rows: 8 });
   expect(await checkpointsOf(claims[0]!)).toEqual([2, 2, 2, 2]);
+});
+
+test("a small batch of new events, with or without a time, is stored in two round trips", async () => {
+  const [warmUp, claim] = await takePartitions(2);
+  await using db = openDatabase(suite.url, { poolSize: 1 });
+  let roundTrips = 0;
+  db.pool.on("connect", (client) => client.connection.on("readyForQuery", () => (roundTrips += 1)));
+  const writer = createBatchWriter(db, createEventStore(db));
+  await writer.persist(warmUp!, batchOf(warmUp!));
+  const batch = batchOf(claim!);
+  const [timed, other] = batch.events;
+  const timeless = { ...other!, acceptTime: Date.now(), event: { ...other!.event, time: undefined } };
+  roundTrips = 0;
+  expect(await writer.persist(claim!, { ...batch, events: [timed!, timeless] })).toEqual(stored(2));
+  expect(roundTrips).toBe(2);
+
+  const retry = { ...timeless, acceptTime: Date.now() + 1, position: { ...timeless.position, offset: 2n } };
+  expect(await writer.persist(claim!, { ...batch, events: [retry], nextOffset: 3n })).toEqual(stored(0, 1));
 });
 
 test("a batch that follows one transaction at once joins the batches that waited for it", async () => {

@@ -28,9 +28,10 @@ function measured(tx: Tx, statements: { name: string; size: number }[]): Tx {
       statements.push({ name: statement.name ?? statement.text, size });
       return tx.query(statement);
     },
-    copy: (text, data) => {
-      statements.push({ name: text.includes("savepoint") ? "first copy" : "copy", size: data.byteLength });
-      return tx.copy(text, data);
+    pipeline: (pipelined) => {
+      const size = pipelined.at(-1)!.input!.byteLength;
+      statements.push({ name: pipelined[0]!.text.includes("savepoint") ? "first copy" : "copy", size });
+      return tx.pipeline(pipelined);
     },
   } as Tx;
 }

@@ -1,0 +1,86 @@
+import pg from "pg";
+
+/** One statement of a pipeline. */
+export interface Statement {
+  /** With a name, it is prepared once for each connection. */
+  readonly name?: string;
+  readonly text: string;
+  readonly values?: (Buffer | string)[];
+  /** The whole input of a `COPY … FROM STDIN`, in the format that the statement names. */
+  readonly input?: Uint8Array;
+}
+
+/** pg's connection, with the messages that its type declarations omit or get wrong. */
+interface Protocol {
+  readonly stream: pg.Connection["stream"];
+  close(target: { type: "S"; name: string }): void;
+  parse(statement: { name: string; text: string }): void;
+  bind(portal: { statement: string; values: Statement["values"] }): void;
+  describe(target: { type: "P" }): void;
+  execute(): void;
+  sendCopyFromChunk(chunk: Uint8Array): void;
+  endCopyFrom(): void;
+  sync(): void;
+}
+
+/** The names of the statements that pipelines are known to have prepared. */
+const preparedIn = new WeakMap<pg.ClientBase, Set<string>>();
+
+/**
+ * Runs statements in one round trip, and returns their results in order. After one fails, PostgreSQL skips the rest, so a
+ * COMMIT can be among them. pg's own pipeline mode would run them regardless.
+ */
+export async function runPipeline(
+  client: pg.ClientBase,
+  statements: readonly Statement[],
+): Promise<readonly pg.QueryResult[]> {
+  const prepared = preparedIn.get(client) ?? new Set();
+  preparedIn.set(client, prepared);
+  const results = await new Promise<pg.QueryResult | pg.QueryResult[]>((resolve, reject) => {
+    client.query(
+      new PipelineQuery(statements, prepared, (error, result) => (error ? reject(error) : resolve(result))),
+    );
+  });
+  for (const { name } of statements) if (name !== undefined) prepared.add(name);
+  return Array.isArray(results) ? results : [results];
+}
+
+class PipelineQuery extends pg.Query {
+  constructor(
+    statements: readonly Statement[],
+    prepared: ReadonlySet<string>,
+    callback: (error: Error | undefined, result: pg.QueryResult) => void,
+  ) {
+    super("", callback);
+    this.submit = (connection) => {
+      const protocol = connection as unknown as Protocol;
+      protocol.stream.cork();
+      for (const statement of statements) send(protocol, statement, prepared);
+      protocol.sync();
+      protocol.stream.uncork();
+    };
+  }
+
+  /** The input is already on its way. pg's own Query fails every COPY … FROM STDIN here. */
+  handleCopyInResponse(): void {}
+}
+
+function send(
+  protocol: Protocol,
+  { name, text, values, input }: Statement,
+  prepared: ReadonlySet<string>,
+): void {
+  // The prefix keeps them apart from the statements that pg prepares.
+  const statement = name === undefined ? "" : `pipeline.${name}`;
+  if (name === undefined || !prepared.has(name)) {
+    // A pipeline that failed may have prepared it.
+    if (name !== undefined) protocol.close({ type: "S", name: statement });
+    protocol.parse({ name: statement, text });
+  }
+  protocol.bind({ statement, values });
+  protocol.describe({ type: "P" });
+  protocol.execute();
+  if (input === undefined) return;
+  protocol.sendCopyFromChunk(input);
+  protocol.endCopyFrom();
+}
