@@ -1,5 +1,4 @@
 // The one place that chooses an implementation of the event log.
-import { type Listener } from "#postgres/db/listener.ts";
 import { type Config, type Environment, loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -8,6 +7,7 @@ import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { diagnoseKafka, loadKafkaLibraries } from "./kafka/diagnose.ts";
 import { openKafkaLog } from "./kafka/index.ts";
 import { type EventLog, type UsedLog } from "./log.ts";
+import { type LogHost } from "./postgres/connections.ts";
 import { diagnosePostgresLog } from "./postgres/diagnose.ts";
 import { openPostgresLog } from "./postgres/index.ts";
 import { topicsOf } from "./topics.ts";
@@ -20,12 +20,12 @@ type LogConfig = Pick<Config, (typeof LOG_SETTINGS)[number]>;
 /**
  * Opens the installation's event log. Succeeds while the log is unavailable.
  *
- * @param listener the process's connection for notifications from Weir's database, if it has one and consumes.
+ * @param host the server or worker whose connections a log in PostgreSQL shares.
  */
-export async function openEventLog(config: LogConfig, log: Logger, listener?: Listener): Promise<EventLog> {
+export async function openEventLog(config: LogConfig, log: Logger, host?: LogHost): Promise<EventLog> {
   return eventLogKind(config) === "kafka"
     ? openKafkaLog(config, log)
-    : openPostgresLog(config, topicsOf(config), log, listener);
+    : openPostgresLog(config, topicsOf(config), log, host);
 }
 
 /** Loads the libraries that {@link diagnoseEventLog} needs. That blocks the event loop, for seconds on a busy machine. */

@@ -1,21 +1,17 @@
 import pg from "pg";
 
-import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { silentLogger } from "#runtime/log.ts";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
-import { certificateRemedy, isPermissionDenied } from "./db/errors.ts";
+import { certificateRemedy, isOutOfSlots, isPermissionDenied } from "./db/errors.ts";
 import { createDatabase, type Database } from "./db/pool.ts";
-import { eventLogPools, maxConnections, serverPools, workerPools } from "./db/pools.ts";
+import { maxConnections, type PoolSettings } from "./db/pools.ts";
 import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
+import { describeShortage, readSlots, SLOTS_REMEDY, SMALL_BELOW } from "./db/slots.ts";
 import { findOlderProcesses, listProcesses } from "./db/version-gate.ts";
 import { compareHistory, listMigrations } from "./schema/migrate.ts";
-
-/** The groups of settings that {@link diagnosePostgres} reads. */
-export type PostgresSettings = Pick<Config, "database" | "kafka" | "search" | "tail" | "admin" | "delivery">;
 
 /** A finding without the name of its check. */
 type Result =
@@ -57,7 +53,7 @@ const problem = (message: string, remedy: string): Result => ({ status: "problem
  *
  * @param storeChecks what the event store checks in the primary.
  */
-export async function diagnosePostgres(settings: PostgresSettings, storeChecks: Checks): Promise<Finding[]> {
+export async function diagnosePostgres(settings: PoolSettings, storeChecks: Checks): Promise<Finding[]> {
   const { database, search } = settings;
   const [primary, replica] = await Promise.all([
     diagnose("PostgreSQL", "WEIR_DATABASE_URL", database.url, {
@@ -181,7 +177,7 @@ function connectionRemedy(error: unknown, variable: string): string {
   const code = error instanceof pg.DatabaseError ? error.code : undefined;
   if (code?.startsWith("28")) return `Check the user, password and sslmode in ${variable}, and pg_hba.conf.`;
   if (code === "3D000") return `Create the database, or correct its name in ${variable}.`;
-  if (code === "53300") return "Close other connections, or raise the connection limit.";
+  if (isOutOfSlots(error)) return SLOTS_REMEDY;
   if (messageOf(error).includes("unsupported startup parameter"))
     return `The pooler rejects this parameter. Remove it from ${variable}, and unset PGOPTIONS.`;
   return (
@@ -336,25 +332,15 @@ async function checkClock(client: pg.Client): Promise<Result> {
   );
 }
 
-async function checkConnectionLimit(client: pg.Client, settings: PostgresSettings): Promise<Result> {
-  const log = eventLogKind(settings) === "postgres" && eventLogPools(settings);
-  const server = maxConnections({ ...serverPools(settings), ...log });
-  const worker = maxConnections({ ...workerPools(settings), ...log });
-  const { allowed } = await inspect<{ allowed: number }>(
-    client,
-    `select least(
-      current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
-        - coalesce(current_setting('reserved_connections', true)::int, 0),
-      (select nullif(rolconnlimit, -1) from pg_roles where rolname = session_user),
-      (select nullif(datconnlimit, -1) from pg_database where datname = current_database())) as allowed`,
-  );
-  const message = `PostgreSQL allows ${allowed} connections. Each server process uses up to ${server}, and each worker up to ${worker}.`;
-  return server + worker <= allowed
-    ? ok(message)
-    : note(
-        message,
-        "Raise max_connections and any limit on the role or database, or reduce the pools (docs/postgresql.md).",
-      );
+async function checkConnectionLimit(client: pg.Client, settings: PoolSettings): Promise<Result> {
+  const slots = await readSlots(client, STEP_TIMEOUT_MS);
+  const isSmall = slots.allowed < SMALL_BELOW;
+  const server = maxConnections(settings, "server", isSmall);
+  const worker = maxConnections(settings, "worker", isSmall);
+  const profile = isSmall ? ", so Weir keeps its pools small" : "";
+  const message = `PostgreSQL allows ${slots.allowed} connections${profile}. Each server process uses up to ${server}, and each worker up to ${worker}.`;
+  if (slots.free <= 0) return problem(`${message} ${describeShortage(slots)}`, SLOTS_REMEDY);
+  return server + worker <= slots.allowed ? ok(message) : problem(message, SLOTS_REMEDY);
 }
 
 async function checkDurability(client: pg.Client, facts: ConnectionFacts): Promise<Result> {

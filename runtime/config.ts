@@ -98,7 +98,9 @@ export function settingText(setting: Setting, env: Environment = process.env): s
 function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {
   const values: Record<string, unknown> = {};
   const unreadable = new Set<string>();
+  const given = new Set<string>();
   for (const [key, setting] of Object.entries(group.settings)) {
+    if (settingText(setting, env) !== undefined) given.add(key);
     const text = settingText(setting, env) ?? setting.default;
     if (text === undefined) {
       values[key] = undefined;
@@ -121,7 +123,7 @@ function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {
   for (const rule of group.rules ?? []) {
     if (!rule.keys.some((key) => unreadable.has(key))) rule.check(values as never, report);
   }
-  return unreadable.size === 0 ? group.build(values as never, report) : undefined;
+  return unreadable.size === 0 ? group.build(values as never, report, given) : undefined;
 }
 
 /** Returns a warning for each WEIR_ variable that is not a setting, with a suggestion if one is close. */

@@ -7,8 +7,15 @@ import { type Topic } from "#event-log/topics.ts";
 import { openStoreProvider, SEARCH_SETTINGS, type StoreProvider } from "#event-store/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
-import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
-import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
+import {
+  createDatabase,
+  createProfile,
+  type Database,
+  type DatabaseOptions,
+  sharePool,
+} from "#postgres/db/pool.ts";
+import { observePool, type ServerPool, serverPools, sharedPool } from "#postgres/db/pools.ts";
+import { type Profile } from "#postgres/db/profile.ts";
 import { createPublicTypes, type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { loadKeys, saveUses } from "#postgres/keys/keys.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
@@ -73,6 +80,7 @@ export interface ServerContext extends ServerProcess {
   readonly persist: { readonly group: string; readonly topic: string };
   /** Follows the checkpoints of the `persist` group. */
   readonly progress: Progress;
+  readonly profile: Profile;
   /** The read-only pool for searches and other reads. */
   readonly readDatabase: Database;
   /** The read-only pool for `progress`, receipts and live tails, separate so that searches cannot delay them. */
@@ -112,16 +120,20 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   const { admin } = config;
   const webhookDefaults = loadWebhookDefaults(config);
 
-  const eventLog = resources.use(await openEventLog(config, log));
+  const profile = resources.use(
+    createProfile({ ...sharedPool(config, "server"), logger: log.scope("postgres") }),
+  );
+  const pooled = { ...process, profile };
+  const eventLog = resources.use(await openEventLog(config, log, { kind: "server", profile }));
   const [eventsTopic, deadLettersTopic] = eventLog.topics;
   const producer = resources.use(
     eventLog.createProducer({ ...config.producer, topics: [eventsTopic], telemetry }),
   );
 
-  const adminDatabase = openPool(process, "admin");
+  const adminDatabase = openPool(pooled, "admin");
   const reading = { readOnly: true, settings: SEARCH_SETTINGS };
-  const readDatabase = openPool(process, "read", { ...reading, probes: adminDatabase.probes });
-  const progressDatabase = openPool(process, "progress", { ...reading, probes: readDatabase.probes });
+  const readDatabase = openPool(pooled, "read", { ...reading, probes: adminDatabase.probes });
+  const progressDatabase = openPool(pooled, "progress", { ...reading, probes: readDatabase.probes });
 
   const { storeOn, clusterHealth, findIndexProblem } = resources.use(
     await openStoreProvider(config.opensearch.cluster),
@@ -134,7 +146,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   stopping.addEventListener("abort", () => streamsEnd.abort(shuttingDown()), { once: true });
 
   return {
-    ...process,
+    ...pooled,
     eventLog,
     producer,
     eventsTopic,
@@ -154,7 +166,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     findIndexProblem,
     storeOn,
     schema,
-    outboxes: openOutboxes(process),
+    outboxes: openOutboxes(process, { url: config.database.url, pool: adminDatabase.pool, profile }),
     adminLimiter: createAdminLimiter(
       createSharedSemaphore(
         { concurrency: admin.concurrency, queue: admin.queue, waitMs: admin.queueWaitMs },
@@ -194,16 +206,16 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
 
 /** Opens one of the planned pools until the process stops. It uses `probes` unless it needs its own. */
 export function openPool(
-  process: ServerProcess,
+  process: ServerProcess & Pick<ServerContext, "profile">,
   name: ServerPool,
   options: Pick<DatabaseOptions, "readOnly" | "settings" | "probes"> = {},
 ): Database {
-  const { config, log, resources, telemetry } = process;
+  const { config, log, resources, telemetry, profile } = process;
   const plan = serverPools(config)[name];
   const probes = plan.hasOwnProbes ? undefined : options.probes;
   const settings = { ...options.settings, ...sessionSettingsOf(config.opensearch.cluster) };
   const database = resources.use(
-    createDatabase({ ...plan, ...options, settings, probes, logger: log.scope("postgres") }),
+    createDatabase({ ...plan, ...options, settings, probes, profile, logger: log.scope("postgres") }),
   );
   resources.use(observePool(telemetry, name, database));
   return database;

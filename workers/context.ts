@@ -7,9 +7,11 @@ import { type EventLog, type Producer } from "#event-log/log.ts";
 import { openEventLog } from "#event-log/open.ts";
 import { openStoreProvider, type StoreProvider } from "#event-store/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
-import { createDatabase, type Database } from "#postgres/db/pool.ts";
-import { observePool, workerPools } from "#postgres/db/pools.ts";
+import { createDatabase, createProfile, type Database } from "#postgres/db/pool.ts";
+import { observePool, sharedPool, workerPools } from "#postgres/db/pools.ts";
+import { type Profile } from "#postgres/db/profile.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import { type OutboxHost } from "#postgres/outbox/database.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
 /** The groups of settings that a worker reads. */
@@ -38,7 +40,9 @@ export type WorkerProcess = ProcessContext<(typeof SETTINGS)[number]>;
 export interface WorkerContext extends WorkerProcess {
   /** Identifies this process as the owner of partitions and leases. */
   readonly workerId: string;
+  readonly profile: Profile;
   readonly db: Database;
+  readonly outboxHost: OutboxHost;
   readonly store: EventStore<Tx>;
   readonly maintenance: StoreMaintenance<Tx>;
   /** Absent if PostgreSQL keeps the events. */
@@ -51,15 +55,20 @@ export interface WorkerContext extends WorkerProcess {
 /** Creates the shared clients, which are closed when the process stops. The log and PostgreSQL need not be available yet. */
 export async function createWorkerContext(context: WorkerProcess): Promise<WorkerContext> {
   const { config, log, telemetry, tracer, resources } = context;
+  const logger = log.scope("postgres");
+  const profile = resources.use(createProfile({ ...sharedPool(config, "worker"), logger }));
   const db = resources.use(
     createDatabase({
       ...workerPools(config).write,
       settings: sessionSettingsOf(config.opensearch.cluster),
-      logger: log.scope("postgres"),
+      profile,
+      logger,
       tracer,
     }),
   );
-  const eventLog = resources.use(await openEventLog(config, log, db.listener));
+  const eventLog = resources.use(
+    await openEventLog(config, log, { kind: "worker", profile, listener: db.listener }),
+  );
   resources.use(observePool(telemetry, "write", db));
 
   let sharedProducer: Producer | undefined;
@@ -68,7 +77,17 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
       eventLog.createProducer({ ...config.producer, topics: eventLog.topics, telemetry }),
     ));
   const workerId = `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`;
-  return { ...context, workerId, db, ...(await openStore(context, db)), eventLog, producer };
+  const outboxHost = { url: config.database.url, pool: db.pool, profile };
+  return {
+    ...context,
+    workerId,
+    profile,
+    db,
+    outboxHost,
+    ...(await openStore(context, db)),
+    eventLog,
+    producer,
+  };
 }
 
 async function openStore(

@@ -72,7 +72,7 @@ async function status(options: Options): Promise<number> {
     readSources(admin).catch(failedCheck("sources")),
   ]);
   const others = parts.flat();
-  // Both can report a read-only database.
+  // Both can report on PostgreSQL, and the later one knows more.
   const own = checkServer(readiness).filter(({ name }) => !others.some((other) => other.name === name));
   const checks = [...own, ...others];
   const ok = checks.every((check) => check.status !== "problem");

@@ -1,3 +1,5 @@
+import { conditionOf } from "#postgres/db/errors.ts";
+
 import { type ConsumerAdmin } from "../consumer/member.ts";
 import { type Admin, type FetchedRecords, type ReceivedRecord, type TopicPartition } from "../log.ts";
 import { within } from "../waiting.ts";
@@ -95,7 +97,7 @@ export function createPostgresAdmin(connections: Connections): Admin & ConsumerA
       run(`Reading ${nameOf(at)} from offset ${offset}`, () => read(at, offset, maxBytes)),
     probe: (topics) =>
       within(PROBE_MS, "Probing", probe(topics)).catch(
-        (error: unknown) => `${destination} is unavailable: ${describeError(error)}`,
+        (error: unknown) => `${destination} ${conditionOf(error)}: ${describeError(error)}`,
       ),
     [Symbol.asyncDispose]: () => Promise.resolve(),
   };

@@ -2,7 +2,8 @@ import { isUndefinedObject } from "#postgres/db/errors.ts";
 import { type Listener } from "#postgres/db/listener.ts";
 import { type Notifier } from "#postgres/db/notifier.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
-import { eventLogPools, type PoolPlan } from "#postgres/db/pools.ts";
+import { eventLogPools, type PoolPlan, type ProcessKind } from "#postgres/db/pools.ts";
+import { type Profile } from "#postgres/db/profile.ts";
 import { type Config } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -13,7 +14,7 @@ import { errorText, EventLogError } from "../errors.ts";
 export interface Connections extends AsyncDisposable {
   /** "PostgreSQL at HOST:PORT". */
   readonly destination: string;
-  /** Only for appends and their notifications, so that nothing else can delay them. */
+  /** For appends and their notifications. In a server, nothing else can delay them. */
   readonly appends: Database;
   /** For everything else. */
   readonly requests: Database;
@@ -38,23 +39,31 @@ const PLANNER_SETTINGS = {
   jit: "off",
 };
 
-/** Opens the pools, which connect on first use. Without a `listener`, it uses one of its own. */
+/** What a server or worker shares with its log. */
+export interface LogHost {
+  readonly kind: ProcessKind;
+  readonly profile: Profile;
+  /** Its connection for notifications from Weir's database, if it consumes. */
+  readonly listener?: Listener;
+}
+
+/** Opens the pools, which connect on first use. Without the host's listener, it uses one of its own. */
 export function openConnections(
   config: Pick<Config, "database">,
   logger: Logger,
-  listener?: Listener,
+  host?: LogHost,
 ): Connections {
   const open = (plan: PoolPlan, pipeline = false): Database =>
-    createDatabase({ ...plan, pipeline, settings: PLANNER_SETTINGS, logger });
-  const plans = eventLogPools(config);
+    createDatabase({ ...plan, pipeline, settings: PLANNER_SETTINGS, profile: host?.profile, logger });
+  const plans = eventLogPools(config, host?.kind);
   const [appends, requests] = [open(plans.append, true), open(plans.log)];
-  const { host, searchParams } = new URL(config.database.url);
+  const url = new URL(config.database.url);
   return {
-    destination: `PostgreSQL at ${searchParams.get("host") ?? (host || "localhost")}`,
+    destination: `PostgreSQL at ${url.searchParams.get("host") ?? (url.host || "localhost")}`,
     appends,
     requests,
     notifier: requests.notifierOf(LOG_CHANNEL),
-    listener: listener ?? requests.listener,
+    listener: host?.listener ?? requests.listener,
     async [Symbol.asyncDispose]() {
       await Promise.all([appends[Symbol.asyncDispose](), requests[Symbol.asyncDispose]()]);
     },

@@ -1,6 +1,5 @@
 import { randomUUID } from "node:crypto";
 
-import { type Listener } from "#postgres/db/listener.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 
@@ -10,7 +9,7 @@ import { type EventLog } from "../log.ts";
 import { createQueuedProducer } from "../producer/producer.ts";
 import { type ProducerBackend } from "../producer/sender.ts";
 import { createPostgresAdmin } from "./admin.ts";
-import { openConnections, request } from "./connections.ts";
+import { type LogHost, openConnections, request } from "./connections.ts";
 import { openMember } from "./member.ts";
 import { deleteExpired } from "./retention.ts";
 import { createPostgresSender } from "./sender.ts";
@@ -18,15 +17,15 @@ import { createTopic, ensureTopic } from "./topics.ts";
 
 const CLIENT_ID = "weir";
 
-/** Opens the event log in Weir's database. Consumers wait for records on `listener`, or else on a connection of the log. */
+/** Opens the event log in Weir's database. */
 export function openPostgresLog(
   config: Pick<Config, "database">,
   topics: EventLog["topics"],
   parentLog: Logger,
-  listener?: Listener,
+  host?: LogHost,
 ): EventLog {
   const log = parentLog.scope("event-log");
-  const connections = openConnections(config, log, listener);
+  const connections = openConnections(config, log, host);
   const admin = createPostgresAdmin(connections);
   const producers: ProducerBackend = {
     name: "PostgreSQL",

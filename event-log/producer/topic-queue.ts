@@ -1,5 +1,6 @@
 import { setImmediate as turn } from "node:timers/promises";
 
+import { isOutOfSlots, NO_SLOTS } from "#postgres/db/errors.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
@@ -88,7 +89,8 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       if (failure?.failures === 0) failure = undefined;
     } catch (error) {
       isUnreachable = true;
-      fail("BROKER_AWAY", `${sender.destination} cannot be reached: ${errorText(error)}`);
+      const condition = isOutOfSlots(error) ? NO_SLOTS : "cannot be reached";
+      fail("BROKER_AWAY", `${sender.destination} ${condition}: ${errorText(error)}`);
     }
   }
 

@@ -46,9 +46,12 @@ const NETWORK_CODES: ReadonlySet<string> = new Set([
   "ENOENT", // the Unix socket of a server that is down
 ]);
 
+/** The message of a pool's error if no connection became free in time. */
+export const POOL_TIMEOUT = "timeout exceeded when trying to connect";
+
 /** pg and pg-pool give these errors no code. Tests provoke them for real, to catch rewording in an upgrade. */
 const CLIENT_MESSAGES: ReadonlySet<string> = new Set([
-  "timeout exceeded when trying to connect",
+  POOL_TIMEOUT,
   "timeout expired",
   "Connection terminated",
   "Connection terminated unexpectedly",
@@ -165,6 +168,19 @@ export function isReadOnly(error: unknown): boolean {
 export function dependentObjectsOf(error: unknown): string | undefined {
   if (codeOf(error) !== "2BP01") return undefined;
   return (error as { readonly detail?: string }).detail?.replaceAll("\n", ", ") ?? "";
+}
+
+/** Whether PostgreSQL refused a connection for lack of slots (53300, too_many_connections), in an error or its causes. */
+export function isOutOfSlots(error: unknown): boolean {
+  return codeOf(error) === "53300" || (error instanceof Error && isOutOfSlots(error.cause));
+}
+
+/** Follows the name of a database that refuses connections for lack of slots. */
+export const NO_SLOTS = "has no free connection slots";
+
+/** What an error that made a database unusable says about it. It follows the database's name in a sentence. */
+export function conditionOf(error: unknown): string {
+  return isOutOfSlots(error) ? NO_SLOTS : "is unavailable";
 }
 
 /** Whether a row with the same key already exists (23505, unique_violation). */

@@ -3,11 +3,15 @@ import { callbackify } from "node:util";
 import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
+import { createSemaphore, type Semaphore } from "#runtime/semaphore.ts";
 import { type Span, type Tracer } from "#runtime/tracing.ts";
 
+import { conditionOf } from "./errors.ts";
 import { createListener, type Listener } from "./listener.ts";
 import { createNotifier, type Notifier } from "./notifier.ts";
+import { loanOf, type Profile, ProfiledPool, SharedClient, type SmallPlan } from "./profile.ts";
 import { setUpSession } from "./session.ts";
+import { connectAndReadSlots, SMALL_BELOW } from "./slots.ts";
 
 // In local time, pg drops the seconds of the offsets that zones had before standard time, and so sends another instant.
 pg.defaults.parseInputDatesAsUTC = true;
@@ -41,6 +45,8 @@ export interface Share {
   readonly own: SessionLimits;
   /** Restored before a connection goes back to the pool. */
   readonly pool: SessionLimits;
+  /** Lets one of them run at a time if the pool itself borrows, and so has few connections. */
+  readonly turns: Semaphore;
   readonly connections: { used: number; waiting: number };
 }
 
@@ -64,6 +70,11 @@ export interface DatabaseOptions {
   readonly settings?: Readonly<Record<string, string>>;
   /** The probe connection of another database with the same URL, which must outlive this one. Default: its own. */
   readonly probes?: pg.Pool | undefined;
+  /** The process's profile. Without it, or without `small`, the pool always has its own `poolSize` connections. */
+  readonly profile?: Profile | undefined;
+  readonly small?: SmallPlan | undefined;
+  /** The class of its connections. */
+  readonly Client?: typeof pg.Client;
   /** Receives warnings about connections that are lost while idle. */
   readonly logger: Logger;
   /** Traces the transactions. */
@@ -87,17 +98,23 @@ const MAX_LIFETIME_S = 300;
  * `setUpSession`, so an unsupported database counts as unavailable.
  */
 export function createDatabase(options: DatabaseOptions): Database {
-  const { url, logger } = options;
-  const createPool = (size: number, connectTimeoutMs: number, statementTimeoutMs: number): pg.Pool => {
-    const settings = {
-      // Stalled workers and older processes are found by this name, so the URL must not override it.
-      application_name: options.applicationName,
+  const { url, logger, profile } = options;
+  const createPool = (
+    size: number,
+    connectTimeoutMs: number,
+    statementTimeoutMs: number,
+    small?: SmallPlan,
+  ): pg.Pool => {
+    const own = {
       statement_timeout: String(statementTimeoutMs),
       idle_in_transaction_session_timeout: String(statementTimeoutMs),
       ...(options.readOnly === true && { default_transaction_read_only: "on" }),
       ...options.settings,
     };
-    const pool = new pg.Pool({
+    // Stalled workers and older processes are found by this name, so the URL must not override it.
+    const settings = { application_name: options.applicationName, ...own };
+    const config = {
+      Client: options.Client,
       connectionString: url,
       // Under its real name, a session that does not show its feature level yet would look like an older process.
       application_name: "weir connecting",
@@ -112,14 +129,20 @@ export function createDatabase(options: DatabaseOptions): Database {
       verify: callbackify((client: pg.PoolClient) =>
         setUpSession(client, { url, timeoutMs: connectTimeoutMs, settings }),
       ),
-    });
+    };
+    const pool = profile && small ? new ProfiledPool(config, profile, small, own) : new pg.Pool(config);
     // The pool does not listen for errors on a checked-out client, so losing the connection between two statements
     // would crash the process. The client's user gets the error from its next statement.
     pool.on("connect", (client) => client.on("error", () => {}));
     pool.on("error", (error) => logger.warn("An idle connection to PostgreSQL was lost", { error }));
     return pool;
   };
-  const pool = createPool(options.poolSize, options.connectTimeoutMs, options.statementTimeoutMs);
+  const pool = createPool(
+    options.poolSize,
+    options.connectTimeoutMs,
+    options.statementTimeoutMs,
+    options.small,
+  );
   const probes = options.probes ?? createPool(1, PROBE_TIMEOUT_MS, PROBE_TIMEOUT_MS);
   const clients = new Set<pg.Client>();
   pool.on("connect", (client) => clients.add(client)).on("remove", (client) => clients.delete(client));
@@ -147,12 +170,39 @@ export function createDatabase(options: DatabaseOptions): Database {
   };
 }
 
+/** Creates the profile of a process, whose shared pool has these options. Dispose of it after the pools that use it. */
+export function createProfile(options: DatabaseOptions): Profile & AsyncDisposable {
+  const { url, connectTimeoutMs, logger } = options;
+  const db = createDatabase({ ...options, Client: SharedClient });
+  let answer: Promise<boolean> | undefined;
+  let isNormal = false;
+  async function ask(): Promise<boolean> {
+    const { allowed } = await connectAndReadSlots(url, connectTimeoutMs);
+    isNormal = allowed >= SMALL_BELOW;
+    if (!isNormal) logger.info("PostgreSQL allows few connections, so the pools are small", { allowed });
+    return !isNormal;
+  }
+  return {
+    shared: db.pool,
+    get isNormal() {
+      return isNormal;
+    },
+    isSmall: () =>
+      (answer ??= ask().catch((error: unknown) => {
+        answer = undefined;
+        throw error;
+      })),
+    [Symbol.asyncDispose]: () => db[Symbol.asyncDispose](),
+  };
+}
+
 /**
  * Lets `read` use the connections of `db` under other limits, which costs two more short statements per read. The caller
  * limits how many reads run at once. `pool` are the limits that `db` was created with. Only `db` needs to be disposed of.
  */
 export function sharePool(db: Database, pool: SessionLimits, own: SessionLimits): Database {
-  return { ...db, share: { own, pool, connections: { used: 0, waiting: 0 } } };
+  const turns = createSemaphore({ concurrency: 1, queue: 1_000, waitMs: own.statementTimeoutMs });
+  return { ...db, share: { own, pool, turns, connections: { used: 0, waiting: 0 } } };
 }
 
 /** How long one read of a pool, or of a share of it, may take. */
@@ -183,9 +233,11 @@ export async function probe(
   name = "PostgreSQL",
   asked?: Promise<unknown>,
 ): Promise<string | undefined> {
-  const result = Promise.all([asked ?? db.probes.query("select 1"), connectIfNoneIdle(db.pool)]).then(
+  const pool = loanOf(db.pool)?.from ?? db.pool;
+  const result = Promise.all([asked ?? db.probes.query("select 1"), connectIfNoneIdle(pool)]).then(
     () => undefined,
-    (error: unknown) => `${name} is unavailable: ${error instanceof Error ? error.message : String(error)}`,
+    (error: unknown) =>
+      `${name} ${conditionOf(error)}: ${error instanceof Error ? error.message : String(error)}`,
   );
   const timeoutMessage = `${name} is unavailable: no response within ${PROBE_TIMEOUT_MS} ms`;
   return Promise.race([result, delay(PROBE_TIMEOUT_MS, timeoutMessage, { ref: false })]);
@@ -204,6 +256,8 @@ async function connectIfNoneIdle(pool: pg.Pool): Promise<void> {
 /** Counts the connections of the main pool or of a share of it, and the callers waiting for one. */
 export function countConnections(db: Database): { idle: number; used: number; waiting: number } {
   if (db.share !== undefined) return { idle: 0, ...db.share.connections };
+  const loan = loanOf(db.pool);
+  if (loan !== undefined) return { idle: 0, used: loan.used, waiting: loan.permits.waiting };
   const { idleCount, totalCount, waitingCount } = db.pool;
   return { idle: idleCount, used: totalCount - idleCount, waiting: waitingCount };
 }

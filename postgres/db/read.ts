@@ -1,7 +1,8 @@
 import pg from "pg";
 
-import { isLockTimeout, isQueryTimeout, QueryTimeoutError } from "./errors.ts";
+import { isLockTimeout, isQueryTimeout, POOL_TIMEOUT, QueryTimeoutError } from "./errors.ts";
 import { CLIENT_GRACE_MS, type Database, type SessionLimits, type Share } from "./pool.ts";
+import { loanOf } from "./profile.ts";
 import { backendPidOf } from "./session.ts";
 
 /**
@@ -41,6 +42,7 @@ export async function read<R extends pg.QueryResultRow>(
 ): Promise<readonly R[]> {
   signal?.throwIfAborted();
   const { share } = db;
+  using _turn = share && loanOf(db.pool) && (await takeTurn(share, signal));
   const client = await (share === undefined ? db.pool.connect() : borrow(db, share));
   const timeout = share && { query_timeout: share.own.statementTimeoutMs + CLIENT_GRACE_MS };
   let cancelled: Promise<unknown> | undefined;
@@ -78,6 +80,12 @@ export async function read<R extends pg.QueryResultRow>(
     }
     client.release(shouldClose || (prepared.get(client)?.length ?? 0) > MAX_PREPARED_CHARS);
   }
+}
+
+async function takeTurn({ turns }: Share, signal = new AbortController().signal): Promise<Disposable> {
+  const turn = await turns.acquire(signal);
+  if (turn === undefined) throw new Error(POOL_TIMEOUT);
+  return turn;
 }
 
 async function borrow({ pool }: Database, { connections }: Share): Promise<pg.PoolClient> {

@@ -11,7 +11,7 @@ export const VERSIONS = { oldest: 16, newest: 18 } as const;
  * The settings that Weir's SQL and its parsing of results depend on. They override the defaults of the server, the
  * database and the role, as well as PGOPTIONS and the URL's `options`.
  */
-const REQUIRED_SETTINGS = {
+export const REQUIRED_SETTINGS: Readonly<Record<string, string>> = {
   datestyle: "ISO, MDY",
   intervalstyle: "postgres",
   timezone: "UTC",

@@ -4,6 +4,7 @@ import pg from "pg";
 import { type Logger } from "#runtime/log.ts";
 
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
+import { type Profile } from "../db/profile.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
 /** The connections to an application's database that has an outbox. */
@@ -20,6 +21,13 @@ export interface OutboxDatabase extends AsyncDisposable {
   query<Row>(text: string): Promise<Row[]>;
 }
 
+/** Weir's own database, and a pool on it that has PostgreSQL's default planner settings. */
+export interface OutboxHost {
+  readonly url: string;
+  readonly pool: pg.Pool;
+  readonly profile: Profile;
+}
+
 /** Options for {@link openOutboxDatabase}. */
 export interface OutboxDatabaseOptions {
   readonly id: string;
@@ -31,6 +39,8 @@ export interface OutboxDatabaseOptions {
   /** The limit on one statement, and on the pause between two statements of a transaction. */
   readonly timeoutMs: number;
   readonly log: Logger;
+  /** In the small profile, an outbox with the host's URL uses the host's pool. */
+  readonly host?: OutboxHost;
 }
 
 /** An outbox could not be read or written. The message tells an operator why, and never contains the URL. */
@@ -48,7 +58,7 @@ const CLOSE_TIMEOUT_MS = 2_000;
  * through a transaction pooler. For the same reason, statements on it must not be named.
  */
 export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDatabase {
-  const { id, timeoutMs, log } = options;
+  const { id, timeoutMs, log, host } = options;
   const pool = new pg.Pool({
     connectionString: options.url,
     application_name: options.applicationName,
@@ -67,15 +77,19 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
   const fail = (error: unknown): never => {
     throw new OutboxError(error);
   };
+  const withPool = async <T>(use: (pool: pg.Pool) => Promise<T>): Promise<T> =>
+    use(host?.url === options.url && (await host.profile.isSmall()) ? host.pool : pool);
   return {
     id,
     transaction: (work) =>
-      transaction({ pool }, async (tx) => {
-        await tx.query({ text: `${setUp}; set local idle_in_transaction_session_timeout = ${timeoutMs}` });
-        return work(tx);
-      }).catch(fail),
+      withPool((chosen) =>
+        transaction({ pool: chosen }, async (tx) => {
+          await tx.query({ text: `${setUp}; set local idle_in_transaction_session_timeout = ${timeoutMs}` });
+          return work(tx);
+        }),
+      ).catch(fail),
     async query<Row>(text: string) {
-      const results: unknown = await pool.query(`${setUp}; ${text}`).catch(fail);
+      const results: unknown = await withPool((chosen) => chosen.query(`${setUp}; ${text}`)).catch(fail);
       return (results as { rows: Row[] }[]).at(-1)!.rows;
     },
     [Symbol.asyncDispose]: () =>

@@ -1,5 +1,5 @@
 import { duration, integer } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { buildWithPool, type Group, type WithPool } from "./setting.ts";
 
 /** Limits of the admin services. Times are in milliseconds. */
 export interface AdminConfig {
@@ -12,7 +12,7 @@ export interface AdminConfig {
 }
 
 /** The settings behind {@link AdminConfig}. */
-export const ADMIN: Group<AdminConfig> = {
+export const ADMIN: Group<AdminConfig, WithPool<AdminConfig>> = {
   title: "Server: administration",
   settings: {
     poolSize: {
@@ -21,7 +21,7 @@ export const ADMIN: Group<AdminConfig> = {
       default: "4",
       unit: "connections",
       description:
-        "The maximum number of connections to WEIR_DATABASE_URL that a server uses for its admin services.",
+        "The maximum number of connections to WEIR_DATABASE_URL that a server uses for its admin services. If PostgreSQL allows fewer than 50 connections, the default is 2 of the 3 that the server shares.",
     },
     statementTimeoutMs: {
       name: "WEIR_ADMIN_STATEMENT_TIMEOUT",
@@ -60,5 +60,5 @@ export const ADMIN: Group<AdminConfig> = {
         "How long to scan dead letters for one page or plan before returning a partial result. Reading the dead letters found for a plan may take half as long again.",
     },
   },
-  build: (values) => values,
+  build: buildWithPool,
 };

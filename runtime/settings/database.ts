@@ -1,5 +1,5 @@
 import { duration, integer, url } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { buildWithPool, type Group, type WithPool } from "./setting.ts";
 
 /** The primary database. Times are in milliseconds. */
 export interface DatabaseConfig {
@@ -10,7 +10,7 @@ export interface DatabaseConfig {
 }
 
 /** The settings behind {@link DatabaseConfig}. */
-export const DATABASE: Group<DatabaseConfig> = {
+export const DATABASE: Group<DatabaseConfig, WithPool<DatabaseConfig>> = {
   title: "PostgreSQL",
   settings: {
     url: {
@@ -28,7 +28,7 @@ export const DATABASE: Group<DatabaseConfig> = {
       default: "6",
       unit: "connections",
       description:
-        "The maximum number of connections that a worker uses for storing, maintenance and redrives. The deliver role has WEIR_DELIVERY_DATABASE_POOL, and a server does not use this setting.",
+        "The maximum number of connections that a worker uses for storing, maintenance and redrives. The deliver role has WEIR_DELIVERY_DATABASE_POOL, and a server does not use this setting. If PostgreSQL allows fewer than 50 connections, the default is 3.",
     },
     connectTimeoutMs: {
       name: "WEIR_DATABASE_CONNECT_TIMEOUT",
@@ -45,5 +45,5 @@ export const DATABASE: Group<DatabaseConfig> = {
       description: "How long one statement of a worker may run.",
     },
   },
-  build: (values) => values,
+  build: buildWithPool,
 };

@@ -1,5 +1,5 @@
 import { duration, integer } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { buildWithPool, type Group, type WithPool } from "./setting.ts";
 
 /** The settings of the deliver role. Times are in milliseconds. */
 export interface DeliveryConfig {
@@ -18,7 +18,7 @@ export interface DeliveryConfig {
 }
 
 /** The settings behind {@link DeliveryConfig}. */
-export const DELIVERY: Group<DeliveryConfig> = {
+export const DELIVERY: Group<DeliveryConfig, WithPool<DeliveryConfig>> = {
   title: "Workers: delivery",
   settings: {
     poolSize: {
@@ -27,7 +27,7 @@ export const DELIVERY: Group<DeliveryConfig> = {
       default: "4",
       unit: "connections",
       description:
-        "The most connections of the deliver role. They are separate, so delivery cannot delay storing.",
+        "The most connections of the deliver role. They are separate, so delivery cannot delay storing. If PostgreSQL allows fewer than 50 connections, the default is 2.",
     },
     leaseMs: {
       name: "WEIR_DELIVERY_LEASE",
@@ -112,5 +112,5 @@ export const DELIVERY: Group<DeliveryConfig> = {
       description: "How long failed and cancelled deliveries are kept, and so how long they can be retried.",
     },
   },
-  build: (values) => values,
+  build: buildWithPool,
 };

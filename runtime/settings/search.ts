@@ -1,5 +1,5 @@
 import { duration, integer, url } from "./schemas.ts";
-import { type Group } from "./setting.ts";
+import { buildWithPool, type Group, type WithPool } from "./setting.ts";
 
 /** Limits of searches and other reads. Times are in milliseconds. */
 export interface SearchConfig {
@@ -15,7 +15,7 @@ export interface SearchConfig {
 }
 
 /** The settings behind {@link SearchConfig}. */
-export const SEARCH: Group<SearchConfig> = {
+export const SEARCH: Group<SearchConfig, WithPool<SearchConfig>> = {
   title: "Server: reading",
   settings: {
     databaseUrl: {
@@ -31,7 +31,7 @@ export const SEARCH: Group<SearchConfig> = {
       default: "8",
       unit: "connections",
       description:
-        "The maximum number of connections that a server uses for searches, exports and lagging tails. It is raised to WEIR_SEARCH_EXPORTS + WEIR_TAIL_READS + 1 if that is more. PostgreSQL needs up to 50 MB per connection for cached plans, and more with years of events.",
+        "The maximum number of connections that a server uses for searches, exports and lagging tails. It is raised to WEIR_SEARCH_EXPORTS + WEIR_TAIL_READS + 1 if that is more. PostgreSQL needs up to 50 MB per connection for cached plans, and more with years of events. If PostgreSQL allows fewer than 50 connections, the default is 2 of the 3 that the server shares.",
     },
     statementTimeoutMs: {
       name: "WEIR_READ_DATABASE_STATEMENT_TIMEOUT",
@@ -96,5 +96,5 @@ export const SEARCH: Group<SearchConfig> = {
       },
     },
   ],
-  build: (values) => values,
+  build: buildWithPool,
 };

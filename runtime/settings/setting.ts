@@ -39,8 +39,16 @@ export interface Group<V, C = V> {
   readonly settings: { readonly [K in keyof V]: SettingOf<V[K]> };
   /** Constraints across settings, apart from those that `build` reports. */
   readonly rules?: readonly Rule<V>[];
-  /** Builds the configuration once all settings are parsed, or reports why it cannot. */
-  build(values: V, report: Report): C | undefined;
+  /** Builds the configuration once all settings are parsed, or reports why it cannot. `given` are the settings that were set. */
+  build(values: V, report: Report, given: ReadonlySet<string>): C | undefined;
+}
+
+/** A configuration with a pool, whose default size depends on how many connections PostgreSQL allows. */
+export type WithPool<V> = V & { readonly isPoolSizeSet: boolean };
+
+/** The `build` of a group that has a setting `poolSize`. */
+export function buildWithPool<V>(values: V, _report: Report, given: ReadonlySet<string>): WithPool<V> {
+  return { ...values, isPoolSizeSet: given.has("poolSize") };
 }
 
 /** A group with its value types erased. */
@@ -51,5 +59,5 @@ export interface AnyGroup {
     readonly keys: readonly string[];
     check(values: never, report: Report): void;
   }[];
-  build(values: never, report: Report): unknown;
+  build(values: never, report: Report, given: ReadonlySet<string>): unknown;
 }

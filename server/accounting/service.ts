@@ -19,6 +19,7 @@ import {
   type LossPeriod,
 } from "#postgres/accounting/loss-periods.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { conditionOf } from "#postgres/db/errors.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
@@ -152,7 +153,7 @@ function toAuditError(error: unknown, { schema, logName }: AccountingServiceOpti
     {
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: `${logName} is unavailable, so the log's offsets cannot be read. Retry later.`,
+      message: `${logName} ${conditionOf(error)}, so the log's offsets cannot be read. Retry later.`,
       retryAfterMs: 1_000,
     },
     error,

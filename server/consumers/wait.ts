@@ -2,7 +2,7 @@ import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connec
 import { formatConsumerName } from "#core/consumers/name.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSemaphore } from "#runtime/semaphore.ts";
 import { capacityReached, type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { type GroupRecord, readGroup } from "./snapshot.ts";
 import { createConsumerWatch } from "./watch.ts";

@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { diagnoseEventLog, loadEventLogLibraries } from "#event-log/open.ts";
 import { diagnosePostgres } from "#postgres/diagnose.ts";
 import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
@@ -13,26 +15,46 @@ import { checkTokens } from "./tokens.ts";
 import { findUsedLog } from "./used-log.ts";
 import { checkWebhooks } from "./webhooks.ts";
 
-/** Runs every check whose settings are valid, concurrently, and returns the findings in a fixed order. Changes nothing. */
+const TURNS_MS = 5_000;
+
+/** Runs every check whose settings are valid, and returns the findings in a fixed order. Changes nothing. */
 export async function diagnose(sampleToken: string | undefined): Promise<readonly Finding[]> {
   // Before any connection is opened, so that loading does not use up its timeout. The log's check reports a failure.
   await run("Event log", ["kafka"], (config) => loadEventLogLibraries(config).then(() => []));
+  const postgres = run(
+    "PostgreSQL",
+    ["database", "kafka", "search", "tail", "admin", "delivery", "outbox"],
+    (config) => diagnosePostgres(config, { ...RESTORE_CHECKS, ...DATABASE_CHECKS }),
+  );
+  const inTurn = takeTurnsAfter(postgres);
   const findings = await Promise.all([
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
-    run("PostgreSQL", ["database", "kafka", "search", "tail", "admin", "delivery"], (config) =>
-      diagnosePostgres(config, { ...RESTORE_CHECKS, ...DATABASE_CHECKS }),
-    ),
-    run("Event log", ["database", "kafka", "opensearch"], checkLogChoice),
-    run("Event store", ["database", "opensearch"], checkStore),
-    run("Webhooks", ["database", "webhooks"], checkWebhooks),
-    run("Outboxes", ["outbox"], diagnoseOutboxes),
-    run("Event log", [], async () => diagnoseEventLog(await findUsedLog())),
-    run("API keys", ["database", "tenants"], (config) => checkApiKeys(config, sampleToken)),
+    postgres,
+    inTurn(() => run("Event log", ["database", "kafka", "opensearch"], checkLogChoice)),
+    inTurn(() => run("Event store", ["database", "opensearch"], checkStore)),
+    inTurn(() => run("Webhooks", ["database", "webhooks"], checkWebhooks)),
+    inTurn(() => run("Outboxes", ["outbox"], diagnoseOutboxes)),
+    inTurn(() => run("Event log", [], async () => diagnoseEventLog(await findUsedLog()))),
+    inTurn(() => run("API keys", ["database", "tenants"], (config) => checkApiKeys(config, sampleToken))),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),
   ]);
   return findings.flat();
+}
+
+/**
+ * Runs checks one at a time, so that the doctor does not itself use up the last connection slots. After a while it starts
+ * all that are left, so that the timeouts of unreachable services do not add up.
+ */
+function takeTurnsAfter(first: Promise<unknown>): <T>(check: () => Promise<T>) => Promise<T> {
+  const late = sleep(TURNS_MS, undefined, { ref: false });
+  let last = first;
+  return (check) => {
+    const result = Promise.race([last, late]).then(check);
+    last = result;
+    return result;
+  };
 }
 
 /** Runs a check with these groups of settings. It is skipped if they are invalid, which `checkSettings` reports. */

@@ -2,7 +2,7 @@ import { EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createLimiter } from "../rpc/admin-limiter.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSemaphore } from "#runtime/semaphore.ts";
 import { schemaCapacityReached } from "./schema-runner.ts";
 import { createEventTypeService } from "./service.ts";
 

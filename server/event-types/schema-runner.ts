@@ -6,7 +6,7 @@ import { type Result } from "#core/reason.ts";
 import { declaredKind, readPayload } from "#core/payload/read.ts";
 import { reject } from "#core/violations.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { createSemaphore, type SemaphoreOptions } from "../semaphore.ts";
+import { createSemaphore, type SemaphoreOptions } from "#runtime/semaphore.ts";
 import type { Mismatch } from "#json-schema/compile.ts";
 import type { Jobs, Payload } from "./schema-thread.ts";
 

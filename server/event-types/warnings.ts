@@ -5,7 +5,7 @@ import { findDescription } from "#postgres/event-types/descriptions.ts";
 import { type ServerContext } from "../context.ts";
 import { createLimiter } from "../rpc/admin-limiter.ts";
 import { onAbort } from "../rpc/call.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSemaphore } from "#runtime/semaphore.ts";
 import { payloadOf, schemaCapacityReached } from "./schema-runner.ts";
 
 /** Returns what the catalogue says about an event. If it cannot be consulted, that is a warning too. */

@@ -1,5 +1,5 @@
 import { weirCommand } from "#runtime/installation.ts";
-import { isPermissionDenied } from "#postgres/db/errors.ts";
+import { isPermissionDenied, NO_SLOTS } from "#postgres/db/errors.ts";
 import { listMigrations, pendingMigrations } from "#postgres/schema/migrate.ts";
 import { type Database, probe } from "#postgres/db/pool.ts";
 
@@ -11,10 +11,12 @@ export interface SchemaWatch {
   readonly behind: string | undefined;
   /** What messages call the database. Default "PostgreSQL". */
   readonly name?: string;
+  /** Whether the last probe failed for lack of connection slots. */
+  readonly isOutOfSlots?: boolean;
 }
 
 /** What an error message needs to know about the database that was read. */
-export type ReadSource = Pick<SchemaWatch, "behind" | "name">;
+export type ReadSource = Pick<SchemaWatch, "behind" | "name" | "isOutOfSlots">;
 
 /** A current schema falls behind only if the database is replaced, which usually shows as an outage first. */
 const RECHECK_MS = 30_000;
@@ -23,11 +25,13 @@ const RECHECK_MS = 30_000;
 export function createSchemaWatch(database: Database, isReplica: boolean): SchemaWatch {
   const name = isReplica ? "The read replica (WEIR_READ_DATABASE_URL)" : "PostgreSQL";
   let behind: string | undefined;
+  let isOutOfSlots = false;
   let currentAt = -Infinity;
   return {
     name,
     async probe(asked) {
       const unavailable = await probe(database, name, isReplica ? undefined : asked);
+      isOutOfSlots = unavailable?.includes(NO_SLOTS) === true;
       if (unavailable !== undefined) {
         currentAt = -Infinity;
         return unavailable;
@@ -41,6 +45,9 @@ export function createSchemaWatch(database: Database, isReplica: boolean): Schem
       behind = pending.length === 0 ? undefined : describePending(pending, isReplica);
       if (behind === undefined) currentAt = performance.now();
       return behind;
+    },
+    get isOutOfSlots() {
+      return isOutOfSlots;
     },
     get behind() {
       return behind;

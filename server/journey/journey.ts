@@ -20,7 +20,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { hasScope } from "../auth/auth.ts";
 import { throwIfInvalid } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSemaphore } from "#runtime/semaphore.ts";
 import { fromMicros, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { deliveryStations } from "./delivery-stations.ts";
 import { erasedStation, findErasure } from "./erasure.ts";

@@ -7,7 +7,7 @@ import { type Admin, type LogRange } from "#event-log/log.ts";
 import { decodeRecord } from "#event-log/record.ts";
 
 import { abortable } from "../http/deadlines.ts";
-import { type Semaphore } from "../semaphore.ts";
+import { type Semaphore } from "#runtime/semaphore.ts";
 
 /** Dependencies of a lookup in the log. */
 export interface LogOptions {

@@ -1,14 +1,20 @@
 import { once } from "node:events";
 import { type EventIdentity } from "#core/event-name.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
-import { openOutboxDatabase, type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
+import { OUTBOX_POOLS } from "#postgres/db/pools.ts";
+import {
+  openOutboxDatabase,
+  type OutboxDatabase,
+  OutboxError,
+  type OutboxHost,
+} from "#postgres/outbox/database.ts";
 import { findEntries, type OutboxEntry } from "#postgres/outbox/entries.ts";
 import { type OutboxStatus, readOutboxStatus } from "#postgres/outbox/status.ts";
 import { type NextStep, repeat } from "#runtime/periodic.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";
 import { abortable } from "../http/deadlines.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSemaphore } from "#runtime/semaphore.ts";
 
 /** The status of an outbox, or why it could not be read. */
 export type OutboxCheck = OutboxStatus | OutboxError;
@@ -39,13 +45,16 @@ export interface Outboxes extends Service {
 const CHECK_INTERVAL_MS = 5_000;
 /** For an outbox that is empty and relayed. Only gauges and notes wait for it, because requests check for themselves. */
 const IDLE_INTERVAL_MS = 15_000;
-const POOL_SIZE = 4;
+const POOL_SIZE = OUTBOX_POOLS.monitor;
 const SEARCH_TIMEOUT_MS = 2_000;
 /** Searches leave half of a pool to the checks and the admin service. */
 const SEARCH_LIMITS = { concurrency: POOL_SIZE / 2, queue: 256, waitMs: SEARCH_TIMEOUT_MS };
 
 /** Creates the pools, which connect on first use and are closed when the process stops. */
-export function openOutboxes(process: ProcessContext<"outbox" | "database" | "admin">): Outboxes {
+export function openOutboxes(
+  process: ProcessContext<"outbox" | "database" | "admin">,
+  host: OutboxHost,
+): Outboxes {
   const { config, resources } = process;
   const log = process.log.scope("outbox");
   const pool = {
@@ -55,6 +64,7 @@ export function openOutboxes(process: ProcessContext<"outbox" | "database" | "ad
     connectTimeoutMs: config.database.connectTimeoutMs,
     timeoutMs: config.admin.statementTimeoutMs,
     log,
+    host,
   };
   const databases = config.outbox.outboxes.map((each) =>
     resources.use(openOutboxDatabase({ ...pool, ...each })),

@@ -1,13 +1,14 @@
 import { Code, type HandlerContext } from "@connectrpc/connect";
 
 import { EventLogError } from "#event-log/errors.ts";
+import { conditionOf } from "#postgres/db/errors.ts";
 
 import { tenantIdOf } from "../auth/auth.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toConnectError } from "./errors.ts";
 import { toReadError } from "./read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
-import { type Permits } from "../semaphore.ts";
+import { type Permits } from "#runtime/semaphore.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
 
 const RETRY_AFTER_MS = 1_000;
@@ -75,7 +76,7 @@ function toLogError(error: unknown, logName: string): Error | undefined {
     {
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: `${logName} is unavailable, so nothing was done. Retry later.`,
+      message: `${logName} ${conditionOf(error)}, so nothing was done. Retry later.`,
       retryAfterMs: RETRY_AFTER_MS,
     },
     error,

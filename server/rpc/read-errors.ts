@@ -1,6 +1,6 @@
 import { Code, ConnectError } from "@connectrpc/connect";
 import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
-import { isUndefinedObject, isTransientReadError } from "#postgres/db/errors.ts";
+import { isOutOfSlots, isUndefinedObject, isTransientReadError, NO_SLOTS } from "#postgres/db/errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { toConnectError } from "./errors.ts";
 
@@ -41,13 +41,12 @@ export function toReadError(
   }
   if (!(error instanceof StoreUnavailableError) && !isTransientReadError(error)) return undefined;
   const { service, clientMessage } = error instanceof StoreUnavailableError ? error : {};
+  const condition = isOutOfSlots(error) ? `${NO_SLOTS}.` : "is unavailable. Events are still being accepted.";
   return toConnectError(
     {
       code: Code.Unavailable,
       reason: "DATABASE_UNAVAILABLE",
-      message:
-        clientMessage ??
-        `${service ?? source?.name ?? "PostgreSQL"} is unavailable. Events are still being accepted. Retry later.`,
+      message: clientMessage ?? `${service ?? source?.name ?? "PostgreSQL"} ${condition} Retry later.`,
       retryAfterMs: RETRY_AFTER_MS,
     },
     error,

@@ -5,7 +5,7 @@ import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
-import { type Priority } from "../semaphore.ts";
+import { type Priority } from "#runtime/semaphore.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
 
 /** Dependencies of the read runner. */

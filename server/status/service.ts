@@ -3,8 +3,10 @@ import { type ServiceImpl } from "@connectrpc/connect";
 import { type StoreProvider } from "#event-store/index.ts";
 import { type StatusService } from "#gen/weir/admin/v1/status_pb.ts";
 import { listFaults } from "#postgres/consumers/worker-faults.ts";
+import { NO_SLOTS } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findReadOnlyCause } from "#postgres/db/read-only.ts";
+import { describeShortage, readSlots, SLOTS_REMEDY } from "#postgres/db/slots.ts";
 
 import { checkHold } from "../restores/describe.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
@@ -18,6 +20,8 @@ export interface StatusServiceOptions extends StoringSources {
   readonly withPermit: AdminLimiter;
   readonly findIndexProblem: StoreProvider["findIndexProblem"];
 }
+
+const SLOTS_TIMEOUT_MS = 2_000;
 
 /** Implements weir.admin.v1.StatusService, the one place that judges whether work has stopped. */
 export function createStatusService(options: StatusServiceOptions): ServiceImpl<typeof StatusService> {
@@ -36,6 +40,16 @@ async function listProblems(sources: StatusServiceOptions, signal: AbortSignal):
     const detail = `${readOnly.message} ${effect} ${readOnly.remedy}`;
     return [{ part: "postgresql", title: "PostgreSQL rejects writes", detail }];
   }
+  const slots = await readSlots(database.probes, SLOTS_TIMEOUT_MS);
+  if (slots.free > 0) return checkWork(sources, signal);
+  const detail = `${describeShortage(slots)} ${SLOTS_REMEDY}`;
+  const shortage = { part: "postgresql", title: `PostgreSQL ${NO_SLOTS}`, detail };
+  // They may need a new connection.
+  return [shortage, ...(await checkWork(sources, signal).catch(() => []))];
+}
+
+async function checkWork(sources: StatusServiceOptions, signal: AbortSignal): Promise<Problem[]> {
+  const { database } = sources;
   const found = await Promise.all([
     checkHold(database),
     checkStoring(sources, signal),

@@ -15,7 +15,7 @@ import { type SubscriptionValues } from "#postgres/subscriptions/store.ts";
 
 import { onAbort } from "../rpc/call.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { createSemaphore } from "../semaphore.ts";
+import { createSemaphore } from "#runtime/semaphore.ts";
 import { failedPrecondition, wrongDestination } from "./errors.ts";
 
 /** The stored parts of a destination, and the secret to show once. */

@@ -1,4 +1,6 @@
 import { Code, type ConnectError } from "@connectrpc/connect";
+import { NO_SLOTS } from "#postgres/db/errors.ts";
+import { type ReadSource } from "../health/schema-watch.ts";
 import { toConnectError } from "../rpc/errors.ts";
 
 const RETRY_AFTER_MS = 1_000;
@@ -38,11 +40,13 @@ export function tailCapacityReached(
 }
 
 /** The error when the consumer group's progress cannot be read. */
-export function progressUnknown(database = "PostgreSQL"): ConnectError {
+export function progressUnknown({ name = "PostgreSQL", isOutOfSlots }: ReadSource): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "DATABASE_UNAVAILABLE",
-    message: `${database} is unavailable, so the tail cannot start. Events are still being accepted. Retry later.`,
+    message: isOutOfSlots
+      ? `${name} ${NO_SLOTS}, so the tail cannot start. Retry later.`
+      : `${name} is unavailable, so the tail cannot start. Events are still being accepted. Retry later.`,
     retryAfterMs: RETRY_AFTER_MS,
   });
 }

@@ -52,7 +52,7 @@ export async function findStart(
   const deadline = performance.now() + PROGRESS_WAIT_MS;
   while (ring.end === undefined) {
     const left = deadline - performance.now();
-    if (left <= 0) throw progressUnknown(options.schema.name);
+    if (left <= 0) throw progressUnknown(options.schema);
     await ring.wait(left, signal);
     signal.throwIfAborted();
   }

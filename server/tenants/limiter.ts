@@ -9,7 +9,7 @@ import { TailService } from "#gen/weir/v1/tail_pb.ts";
 import { type CallerTenant } from "../auth/auth.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { createSemaphore, type Semaphore } from "../semaphore.ts";
+import { createSemaphore, type Semaphore } from "#runtime/semaphore.ts";
 import { type WorkMeter } from "./work.ts";
 
 /** Keeps each tenant within its share of one server process. */

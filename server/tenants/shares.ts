@@ -1,4 +1,4 @@
-import { createSemaphore, type Permits, type Semaphore, type SemaphoreOptions } from "../semaphore.ts";
+import { createSemaphore, type Permits, type Semaphore, type SemaphoreOptions } from "#runtime/semaphore.ts";
 
 /** A semaphore whose permits can only be taken in someone's name. */
 export interface SharedSemaphore extends Pick<Semaphore, "waiting"> {

@@ -1,6 +1,6 @@
 import { createDestinations } from "#destinations/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
-import { createDatabase } from "#postgres/db/pool.ts";
+import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { workerPools } from "#postgres/db/pools.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
@@ -25,16 +25,23 @@ export function deliverFeature(context: WorkerContext): {
   readonly role: Role;
   readonly scheduler: LocalScheduler;
 } {
-  const { config, resources, telemetry, workerId } = context;
+  const { config, resources, telemetry, workerId, profile } = context;
   const settings = config.delivery;
   const log = context.log.scope("deliver");
-  const db = resources.use(
+  const own = resources.use(
     createDatabase({
       ...workerPools(config).deliver,
       settings: { ...QUEUE_SETTINGS, ...sessionSettingsOf(config.opensearch.cluster) },
+      profile,
       logger: log,
     }),
   );
+  const db: Database = {
+    ...own,
+    get probes() {
+      return profile.isNormal ? own.probes : context.db.probes;
+    },
+  };
   const destinations = resources.use(createDestinations(config.webhooks));
   const lanes = {
     FAST: createSlotPool(settings.fastSlots, RESERVED_SLOTS),

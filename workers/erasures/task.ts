@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
+import { OUTBOX_POOLS } from "#postgres/db/pools.ts";
 import { claimErasure, keepClaim, listOpen, saveDelay } from "#postgres/erasures/erasures.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { createPeriodicTask, type PeriodicTask, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
@@ -21,7 +22,14 @@ export function createErasureTask(context: WorkerContext): PeriodicTask {
   const { admin, topics } = context.eventLog;
   const [events, letters] = topics;
   const log = context.log.scope("erasures");
-  const pool = { applicationName: "weir erasure", poolSize: 1, connectTimeoutMs, timeoutMs, log };
+  const pool = {
+    applicationName: "weir erasure",
+    poolSize: OUTBOX_POOLS.erasure,
+    connectTimeoutMs,
+    timeoutMs,
+    log,
+    host: context.outboxHost,
+  };
   const outboxes = new Map(
     config.outbox.outboxes.map((each) => [each.id, resources.use(openOutboxDatabase({ ...each, ...pool }))]),
   );

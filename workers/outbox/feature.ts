@@ -1,6 +1,7 @@
 import { once } from "node:events";
 
 import { createListener } from "#postgres/db/listener.ts";
+import { OUTBOX_POOLS } from "#postgres/db/pools.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { type WorkerContext } from "../context.ts";
@@ -25,10 +26,11 @@ export function relayFeature(context: WorkerContext): Role {
       url,
       applicationName: "weir relay",
       // One connection each for relaying, reporting and retention.
-      poolSize: 3,
+      poolSize: OUTBOX_POOLS.relay,
       connectTimeoutMs: config.database.connectTimeoutMs,
       timeoutMs: config.producer.publishTimeoutMs + CLAIM_MARGIN_MS,
       log,
+      host: context.outboxHost,
     });
     const listener = url === config.database.url ? context.db.listener : createListener(url, log);
     const { name: topic, partitions } = events;

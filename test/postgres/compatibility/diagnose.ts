@@ -8,7 +8,7 @@ export async function diagnose(
   url: string,
   env: Readonly<Record<string, string>> = {},
 ): Promise<Record<string, Finding>> {
-  const groups = ["database", "kafka", "search", "tail", "admin", "delivery"] as const;
+  const groups = ["database", "kafka", "search", "tail", "admin", "delivery", "outbox"] as const;
   const findings = await diagnosePostgres(
     loadConfig(groups, { WEIR_DATABASE_URL: url, WEIR_KAFKA_BROKERS: "kafka:9092", ...env }),
     DATABASE_CHECKS,

@@ -14,7 +14,7 @@ import { createErrorMapper } from "../../../server/rpc/error-mapper.ts";
 import { createExportAdmission } from "../../../server/search/export-admission.ts";
 import { createSearchService } from "../../../server/search/service.ts";
 import { OPERATOR } from "../../../server/tenants/viewer.ts";
-import { type SemaphoreOptions } from "../../../server/semaphore.ts";
+import { type SemaphoreOptions } from "#runtime/semaphore.ts";
 import { createSharedSemaphore } from "../../../server/tenants/shares.ts";
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { createTestDatabase, type TestDatabase } from "../../support/database.ts";

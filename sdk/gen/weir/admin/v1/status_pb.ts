@@ -103,6 +103,7 @@ export const StatusService: GenService<{
    * - Webhooks have been due for a minute, and no worker is sending them. Paused, failing and throttled endpoints, pull
    *   subscriptions and tenants' subscriptions do not count.
    * - A worker that sends webhooks lacks a key in WEIR_SECRET_KEYS, or its clock is over 30 s from PostgreSQL's.
+   * - PostgreSQL has no free connection slots.
    * - A worker's background task, such as retention, keeps failing.
    *
    * A backlog that is being worked off is not a problem. Dead letters, failing subscriptions, outboxes and the state of
