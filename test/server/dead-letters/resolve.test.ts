@@ -34,8 +34,9 @@ async function poison(
 /** Replays a dead letter whose record fails again, and returns the name of the new one. */
 async function replayAndFail(name: string): Promise<string> {
   const { plan } = await api().replayDeadLetters({ names: [name], dryRun: false });
-  const { offset } = plan[0]!.position!;
-  await expect.poll(async () => (await list(`offset = ${offset} AND partition = 0`)).length, soon).toBe(1);
+  const { partition, offset } = plan[0]!.position!;
+  const filter = `offset = ${offset} AND partition = ${partition}`;
+  await expect.poll(async () => (await list(filter)).length, soon).toBe(1);
   return suite.nameOf(offset);
 }
 
