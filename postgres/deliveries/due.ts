@@ -18,7 +18,7 @@ import { type DeliveryUpdate, type QueuedDelivery } from "./updates.ts";
 /** A delivery that may be attempted now, with its event. */
 export interface DueDelivery extends QueuedDelivery {
   readonly coalesceKey: string | null;
-  /** When it joined the queue, in microseconds since 1970. It is never due before then. */
+  /** It is never due before then. */
   readonly queuedAt: bigint;
   readonly stored: StoredEvent;
 }
@@ -190,7 +190,7 @@ function toBatch(
   const orphans: DeliveryUpdate[] = [];
   for (const row of found) {
     if (row.is_blocked || !row.fits) continue;
-    const delivery: QueuedDelivery = {
+    const delivery = {
       id: BigInt(row.delivery!),
       position: BigInt(row.position),
       orderKey: row.order_key === null ? null : BigInt(row.order_key),
@@ -199,6 +199,7 @@ function toBatch(
       state: row.state,
       attemptCount: row.attempt_count,
       scheduleStart: row.schedule_start,
+      queuedAt: BigInt(row.queued_at),
     };
     const stored = events.get(row);
     if (row.is_private) orphans.push(endWithoutAttempt(delivery, TYPE_NOT_PUBLIC));
@@ -208,13 +209,7 @@ function toBatch(
         isUserEvent: stored !== undefined && !isOwnEvent(stored),
       });
     else if (stored.eraseTime !== undefined) orphans.push(endWithoutAttempt(delivery, EVENT_ERASED));
-    else
-      ready.push({
-        ...delivery,
-        coalesceKey: row.coalesce_key,
-        queuedAt: BigInt(row.queued_at),
-        stored,
-      });
+    else ready.push({ ...delivery, coalesceKey: row.coalesce_key, stored });
   }
   const blocked = found.find((row) => row.is_blocked);
   const [unread, last] = [found.find(({ fits }) => !fits), found[limit - 1]];

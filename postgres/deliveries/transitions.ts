@@ -35,9 +35,9 @@ update delivery.delivery
 set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null,
   due_at = clock_timestamp() + new.delay_ms * interval '1 ms',
   finished_at = case when new.delay_ms is null then clock_timestamp() end
-from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[])
-  as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms)
-where delivery.id = new.id and delivery.attempt_count = new.old_attempt_count
+from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[])
+  as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at)
+where delivery.id = new.id and delivery.attempt_count = new.old_attempt_count and (delivery.queued_at = new.queued_at) is not false
   and case when delivery.finished_at is null then delivery.position end = new.position
 returning delivery.id`;
 
@@ -79,11 +79,15 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
       column(({ transition }) => transition.attemptCount),
       column(({ transition }) => transition.failureReason),
       column(({ transition }) => transition.delayMs),
+      encodeArray(
+        "timestamptz",
+        column(({ delivery }) => delivery.queuedAt),
+      ),
     ],
   });
   const changed = new Set(rows.map(({ id }) => BigInt(id)));
   const applied = all.filter(({ update }) => changed.has(update.delivery.id));
-  const recorded = await withoutErasedText(tx, queues, changed);
+  const recorded = await reviseLateAttempts(tx, queues, changed);
   await recordAttempts(tx, recorded);
   await trimAttempts(tx, recorded);
   await recordFailures(tx, recorded, changed);
@@ -147,8 +151,11 @@ export async function requeue({ tx, subscription }: LockedQueue, ids: readonly b
   return rowCount ?? 0;
 }
 
-/** A request can be in flight while its event is erased. Its delivery is finished by then, so the update changes nothing. */
-async function withoutErasedText(
+/**
+ * Looks at the attempts whose update changed nothing. One loses its text if the event was erased meanwhile, and is left out
+ * if its delivery is gone, because another may have that id by now.
+ */
+async function reviseLateAttempts(
   tx: Tx,
   queues: readonly QueueUpdates[],
   changed: ReadonlySet<bigint>,
@@ -157,16 +164,33 @@ async function withoutErasedText(
     updates.flatMap(({ delivery, attempt }) => (attempt && !changed.has(delivery.id) ? delivery.id : [])),
   );
   if (late.length === 0) return queues;
-  const text = "select id from delivery.delivery where id = any($1::int8[]) and is_erased";
-  const { rows } = await tx.query<{ id: string }>({ text, values: [late] });
-  const erased = new Set(rows.map(({ id }) => BigInt(id)));
+  const { rows } = await tx.query<{
+    id: string;
+    key: number;
+    source: string;
+    event_id: string;
+    is_erased: boolean;
+  }>({
+    text: "select id, subscription as key, source, event_id, is_erased from delivery.delivery where id = any($1::int8[])",
+    values: [late],
+  });
+  const current = new Map(rows.map((row) => [BigInt(row.id), row]));
   return queues.map((queue) => ({
     ...queue,
-    updates: queue.updates.map((update) =>
-      update.attempt && erased.has(update.delivery.id)
-        ? { ...update, attempt: withoutReceiverText(update.attempt, queue.isPull === true) }
-        : update,
-    ),
+    updates: queue.updates.flatMap((update) => {
+      const { delivery, attempt } = update;
+      if (attempt === undefined || changed.has(delivery.id)) return update;
+      const row = current.get(delivery.id);
+      if (
+        row?.key !== queue.subscription.key ||
+        row.source !== delivery.source ||
+        row.event_id !== delivery.eventId
+      )
+        return [];
+      return row.is_erased
+        ? { ...update, attempt: withoutReceiverText(attempt, queue.isPull === true) }
+        : update;
+    }),
   }));
 }
 

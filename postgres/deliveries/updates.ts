@@ -8,6 +8,11 @@ export interface QueuedDelivery extends DeliveryProgress {
   readonly orderKey: bigint | null;
   readonly source: string;
   readonly eventId: string;
+  /**
+   * When it joined the queue, in microseconds since 1970. A delivery that outlives the transaction that read it needs this,
+   * because after a failover or a restore its id and position can be given to another.
+   */
+  readonly queuedAt?: bigint;
 }
 
 /** A delivery's next state, and the attempt that led to it. */

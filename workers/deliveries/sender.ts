@@ -95,7 +95,8 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
 
   async function send(delivery: DueDelivery): Promise<void> {
     const { subscription, post, origin, health, tracker, perSecond } = current;
-    const { stored } = delivery;
+    // Without the event, so that its payload is not kept until the update is recorded.
+    const { stored, ...queued } = delivery;
     const now = performance.now();
     const lane = tracker.lane(now);
     const slots = slotsFor(stored.event.data?.bytes.byteLength ?? 0);
@@ -120,9 +121,6 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       tracker.finished(attempt.durationMs);
       telemetry.record("weir.webhook.duration", { outcome: attempt.outcome }, attempt.durationMs / 1_000);
       const transition = afterAttempt(delivery, attempt, subscription.retry, sent.retryAfterMs);
-      // Without the event, so that its payload is not kept until the update is recorded.
-      const { id, position, orderKey, source, eventId, state, attemptCount, scheduleStart } = delivery;
-      const queued = { id, position, orderKey, source, eventId, state, attemptCount, scheduleStart };
       const isUserEvent = !isOwnEvent(stored);
       events.onUpdate({
         delivery: queued,

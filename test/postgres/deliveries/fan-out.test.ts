@@ -218,6 +218,32 @@ describe("recording attempts", () => {
     expect(await rowsOf(key)).toMatchObject([{ attemptCount: 1 }]);
     expect((await readAttempts(suite.db, [delivery!.id])).get(delivery!.id)).toHaveLength(1);
   });
+
+  it("leaves alone a delivery that was given the same id and position after a failover", async () => {
+    const { event, store, subscribe } = await setUp();
+    const key = await subscribe({ destination: { kind: "webhook" } as never });
+    await store(event("lost", 0));
+    const { lease } = (await claimQueues(suite.db, { workerId: "a", leaseMs: 0 }, [key]))[0]!;
+    const request = { key, limit: 10, from: FRONT, skip: [] };
+    const lost = (await readDue(suite.db.pool, createEventStore(suite.db), [request]))[0]!.ready[0]!;
+    await suite.db.pool.query(`
+      delete from delivery.delivery where id = ${lost.id};
+      select setval(pg_get_serial_sequence('delivery.delivery', 'id'), ${lost.id}, false),
+        setval('delivery.position', ${lost.position}, false)`);
+    await store(event("other", 1));
+
+    const update = {
+      delivery: lost,
+      attempt: { time: 1n, durationMs: 1, outcome: "SUCCEEDED" as const, probe: false },
+      transition: { state: "DELIVERED" as const, attemptCount: 1 },
+    };
+    const options = { leaseMs: 0, wait: true, tenantLimits: DEFAULT_TENANT_LIMITS };
+    await transaction(suite.db, (tx) =>
+      recordDispatches(tx, [{ lease, release: false, updates: [update] }], options),
+    );
+    expect(await rowsOf(key)).toMatchObject([{ id: lost.id, eventId: "other", state: "PENDING" }]);
+    expect((await readAttempts(suite.db, [lost.id])).get(lost.id) ?? []).toEqual([]);
+  });
 });
 
 describe("retention", () => {
