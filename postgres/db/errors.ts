@@ -68,6 +68,16 @@ export class UnsupportedDatabaseError extends Error {
   override readonly name = "UnsupportedDatabaseError";
 }
 
+/** A transaction has committed on the primary, but a failover could still lose it. */
+export class UnreplicatedCommitError extends Error {
+  override readonly name = "UnreplicatedCommitError";
+  constructor() {
+    super(
+      "A commit's wait for the synchronous standby was cancelled, so the standby may not have it. Check the standby.",
+    );
+  }
+}
+
 /** Classifies a database error. If it is not recognised, its chain of causes is checked. */
 export function classify(error: unknown): FailureClass {
   for (
@@ -75,7 +85,8 @@ export function classify(error: unknown): FailureClass {
     current instanceof Error && depth < 8;
     current = current.cause, depth++
   ) {
-    if (current instanceof UnsupportedDatabaseError) return "unavailable";
+    if (current instanceof UnsupportedDatabaseError || current instanceof UnreplicatedCommitError)
+      return "unavailable";
     const code = "code" in current && typeof current.code === "string" ? current.code : undefined;
     if (code !== undefined && NETWORK_CODES.has(code)) return "unavailable";
     if (code !== undefined && SQLSTATE.test(code))

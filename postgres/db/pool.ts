@@ -10,6 +10,7 @@ import { conditionOf } from "./errors.ts";
 import { createListener, type Listener } from "./listener.ts";
 import { createNotifier, type Notifier } from "./notifier.ts";
 import { loanOf, type Profile, ProfiledPool, SharedClient, type SmallPlan } from "./profile.ts";
+import { rejectUnreplicatedCommits } from "./replication.ts";
 import { setUpSession } from "./session.ts";
 import { connectAndReadSlots, SMALL_BELOW } from "./slots.ts";
 
@@ -134,6 +135,7 @@ export function createDatabase(options: DatabaseOptions): Database {
     // The pool does not listen for errors on a checked-out client, so losing the connection between two statements
     // would crash the process. The client's user gets the error from its next statement.
     pool.on("connect", (client) => client.on("error", () => {}));
+    pool.on("connect", rejectUnreplicatedCommits);
     pool.on("error", (error) => logger.warn("An idle connection to PostgreSQL was lost", { error }));
     return pool;
   };

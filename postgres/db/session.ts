@@ -26,6 +26,8 @@ export const REQUIRED_SETTINGS: Readonly<Record<string, string>> = {
   default_transaction_isolation: "read committed",
   // Any other value makes searches omit matches at random.
   gin_fuzzy_search_limit: "0",
+  // A warning is the only sign that a commit has not reached the synchronous standby.
+  client_min_messages: "notice",
   statement_timeout: "0",
   lock_timeout: "0",
   idle_in_transaction_session_timeout: "0",

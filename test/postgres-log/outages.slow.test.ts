@@ -6,6 +6,7 @@ import { afterAll, expect, test } from "vitest";
 
 import { diagnoseEventLog } from "#event-log/open.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
+import { CommitUnknownError, transaction } from "#postgres/db/tx.ts";
 
 import { holdRestored } from "../../server/restores/restore.ts";
 import { openDatabase } from "../postgres/fixture.ts";
@@ -92,6 +93,43 @@ test("after a failover to a copy that was behind, a record that was read before 
   );
   expect(stored.rows).toEqual([{ data: "event 0" }, { data: "event 2" }]);
 }, 120_000);
+
+test("a commit whose wait for the synchronous standby is cancelled does not count as durable", async () => {
+  await using database = await createTestDatabase(postgres.urlOf("postgres"));
+  const env = { WEIR_PUBLISH_TIMEOUT: "3s" };
+  await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, env });
+  const clients = createClients(weir.baseUrl, await weir.token());
+  await using db = openDatabase(database.url, { applicationName: "test" });
+  const requireStandby = async (name: string) => {
+    await db.pool.query(`alter system set synchronous_standby_names = '${name}'`);
+    await db.pool.query("select pg_reload_conf()");
+  };
+  const cancelWait = (application: string) =>
+    expect
+      .poll(async () => {
+        const text =
+          "select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep' and application_name = $1";
+        return (await db.pool.query(text, [application])).rowCount;
+      })
+      .toBeGreaterThan(0);
+  await db.pool.query("create table note ()");
+  await using _released = { [Symbol.asyncDispose]: () => requireStandby("") };
+  await requireStandby("absent");
+  // The setting takes effect a moment after the reload.
+  const write = () => transaction(db, (tx) => tx.query({ text: "insert into note default values" }));
+  const failure = (async () => {
+    for (;;) await write();
+  })().catch((error: unknown) => error);
+  await cancelWait("test");
+  expect(await failure).toBeInstanceOf(CommitUnknownError);
+
+  const sent = rejectionOf(send(clients));
+  await cancelWait("weir log append");
+  expect(await sent).toMatchObject({ reason: "PUBLISH_OUTCOME_UNKNOWN" });
+
+  await requireStandby("");
+  await expect.poll(() => send(clients).then(() => true)).toBe(true);
+}, 60_000);
 
 test("`weir restore` expires older tail cursors, and keeps the stored events accounted for", async () => {
   await using weir = await startWeir({ eventLog: "postgres", workers: true });

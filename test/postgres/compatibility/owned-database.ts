@@ -26,6 +26,7 @@ export const UNUSUAL_DEFAULTS: Readonly<Record<string, string>> = {
   default_transaction_isolation: "serializable",
   gin_fuzzy_search_limit: "1",
   synchronous_commit: "off",
+  client_min_messages: "error",
   lock_timeout: "7s",
   idle_session_timeout: "7s",
 };

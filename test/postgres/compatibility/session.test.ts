@@ -58,6 +58,7 @@ test("transactions are read committed and durable, and have only Weir's timeouts
     statement_timeout: "30s",
     lock_timeout: "0",
     transaction_timeout: "0",
+    client_min_messages: "notice",
     idle_session_timeout: "0",
   };
   expect(await show(db, ...Object.keys(expected))).toEqual(expected);
