@@ -146,3 +146,12 @@ describe("limits", () => {
     ]);
   });
 });
+
+test.each([
+  ["k", []],
+  ["é".repeat(128), []],
+  ["", ["weiridempotencykey INVALID_ATTRIBUTES"]],
+  [`${"é".repeat(128)}k`, ["weiridempotencykey TOO_LARGE"]],
+])("an idempotency key has 1 to 256 bytes (%#)", (weiridempotencykey, violations) => {
+  expect(fieldsAndReasons(event({ weiridempotencykey }))).toEqual(violations);
+});

@@ -1,6 +1,7 @@
 import { attributesOf } from "./attributes.ts";
 import { encodedSize } from "./encoded-size.ts";
 import { type CloudEvent } from "../event.ts";
+import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../idempotency-key.ts";
 import { createViolationCollector, quote } from "../violations.ts";
 import { type Violation } from "../reason.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
@@ -73,6 +74,10 @@ export function checkAdmission(event: CloudEvent, now: number, limits: Limits): 
       "bytes",
     );
   }
+  if (event.extensions.get(IDEMPOTENCY_KEY_EXTENSION) === "") {
+    const description = `The idempotency key is empty. Give it 1 to ${MAX_IDEMPOTENCY_KEY_BYTES} bytes, or leave it out.`;
+    violations.add(IDEMPOTENCY_KEY_EXTENSION, "INVALID_ATTRIBUTES", description);
+  }
   const window = timeViolation(event, now, limits);
   if (window !== undefined) violations.add(window.field, window.reason, window.description, window.metadata);
   const result = violations.result(() => undefined);
@@ -83,6 +88,7 @@ function valueLimit(name: string, limits: Limits): number {
   if (name === "id") return limits.idBytes;
   if (name === "source") return limits.sourceBytes;
   if (name === "subject") return limits.subjectBytes;
+  if (name === IDEMPOTENCY_KEY_EXTENSION) return MAX_IDEMPOTENCY_KEY_BYTES;
   return name === "type" ? limits.typeBytes : limits.attributeValueBytes;
 }
 

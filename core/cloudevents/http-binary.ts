@@ -118,10 +118,10 @@ function fail(name: string, what: string, violations: ViolationCollector): undef
 }
 
 /**
- * Older senders quote values instead of encoding spaces (HTTP binding § 3.1.3.2). Returns undefined if the quoting is
- * invalid.
+ * Returns the text of a header's value, which may be a quoted string, or undefined if the quoting is invalid. Older
+ * senders quote attributes instead of encoding spaces (HTTP binding § 3.1.3.2).
  */
-function unquote(value: string): string | undefined {
+export function unquote(value: string): string | undefined {
   if (!value.startsWith('"')) return value;
   if (quotedStringEnd(value, 0) !== value.length) return undefined;
   return value.slice(1, -1).replace(/\\(.)/g, "$1");

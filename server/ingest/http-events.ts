@@ -12,6 +12,7 @@ import { jsonResponse } from "../http/response.ts";
 import { type HttpCall } from "../http/http-routes.ts";
 import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type Validate } from "./validate.ts";
+import { withHeaderKey } from "./idempotency-header.ts";
 import { receiptJson } from "./receipt-json.ts";
 import { batchDoc, handshakeDoc, publishDoc, validateDoc } from "./route-docs.ts";
 
@@ -53,7 +54,8 @@ export function createEventRoutes({
       doc: publishDoc,
       async handle(call) {
         if (isBatch(call)) return admitBatch(call);
-        const admitted = await admission.admit(submissionsOf(call)(decodeEvent(call)), call.signal);
+        const arrival = withHeaderKey(decodeEvent(call), call.headers);
+        const admitted = await admission.admit(submissionsOf(call)(arrival), call.signal);
         if (!admitted.ok) throw toConnectError(admitted.failure);
         return jsonResponse(200, { receipt: receiptJson(admitted.acceptance) });
       },
@@ -65,7 +67,7 @@ export function createEventRoutes({
       path: "/v1/events:validate",
       doc: validateDoc,
       async handle(call) {
-        const validation = await validate(decodeEvent(call), call.signal);
+        const validation = await validate(withHeaderKey(decodeEvent(call), call.headers), call.signal);
         // Protobuf JSON omits false, but here it is the result.
         const { valid } = validation;
         return jsonResponse(200, { valid, ...toMessageJson(ValidateEventResponseSchema, validation) });

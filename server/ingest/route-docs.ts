@@ -43,7 +43,7 @@ const ATTRIBUTES = {
 const EVENT: Schema = {
   type: "object",
   description:
-    "An event in the CloudEvents JSON format. Any other member is an extension, such as `partitionkey` or `tenant`.",
+    "An event in the CloudEvents JSON format. Any other member is an extension, such as `partitionkey`, `tenant` or `weiridempotencykey`.",
   required: ["specversion", "id", "source", "type"],
   properties: {
     ...ATTRIBUTES,
@@ -58,14 +58,21 @@ const EVENT: Schema = {
   additionalProperties: true,
 };
 
-const HEADERS: readonly Parameter[] = Object.entries(ATTRIBUTES).map(
-  ([name, { description, ...schema }]) => ({
+const HEADERS: readonly Parameter[] = [
+  ...Object.entries(ATTRIBUTES).map(([name, { description, ...schema }]): Parameter => ({
     name: `ce-${name}`,
     in: "header",
     description: `In binary mode only. ${description}`,
     schema,
-  }),
-);
+  })),
+  {
+    name: "Idempotency-Key",
+    in: "header",
+    description:
+      "Sets the extension `weiridempotencykey`, unless the event has it: 1 to 256 printable ASCII characters, bare or as a quoted string. Events with the same source, tenant and key are stored once, whatever their id and time. A batch ignores this header.",
+    schema: { type: "string", minLength: 1 },
+  },
+];
 
 const MODES = `- Structured mode: the body is the event, as \`${STRUCTURED}\` or \`application/cloudevents+protobuf\`.
 - Binary mode: the body is the data, with its own \`Content-Type\`. Each attribute and extension is a percent-encoded \`ce-\` header.`;

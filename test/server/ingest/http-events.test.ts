@@ -10,7 +10,14 @@ import { type ReceivedRecord } from "#event-log/log.ts";
 import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { httpRejectionOf } from "../clients.ts";
-import { sketch, toBinaryMode, toStructured, toStructuredProtobuf } from "../events.ts";
+import {
+  sketch,
+  type Sketch,
+  toBinaryMode,
+  toJsonBatch,
+  toStructured,
+  toStructuredProtobuf,
+} from "../events.ts";
 
 let weir: Weir;
 let token: string;
@@ -128,7 +135,7 @@ describe("an event is accepted", () => {
   });
 
   test("from a browser, with any attribute names", async () => {
-    const requested = "authorization,ce-id,ce-anything,content-type";
+    const requested = "authorization,ce-id,ce-anything,content-type,idempotency-key";
     const preflight = await fetch(`${weir.baseUrl}/v1/events`, {
       method: "OPTIONS",
       headers: {
@@ -139,6 +146,38 @@ describe("an event is accepted", () => {
     });
     expect(preflight.headers.get("access-control-allow-origin")).toBe("https://console.example");
     expect(preflight.headers.get("access-control-allow-headers")).toBe(requested);
+  });
+});
+
+describe("the header Idempotency-Key", () => {
+  test.each([
+    ["is taken as it is", toBinaryMode, "100% a", undefined, "100% a"],
+    ["may be a quoted string", toStructured, String.raw`"a \"b\""`, undefined, 'a "b"'],
+    ["gives way to the event's own key", toStructuredProtobuf, '"', "own", "own"],
+    ["is ignored on a batch", (event: Sketch) => toJsonBatch([event]), "a", undefined, undefined],
+  ])("%s", async (_, encode, header, weiridempotencykey, expected) => {
+    const event = sketch({ weiridempotencykey });
+    const { headers, body } = encode(event);
+    expect((await post({ headers: { ...headers, "Idempotency-Key": header }, body })).status).toBe(200);
+    const record = await recordOf(event.attributes["id"]!);
+    expect(record!.headers.find(([name]) => name === "ce_weiridempotencykey")?.[1]?.toString()).toBe(
+      expected,
+    );
+  });
+
+  test.each([
+    [[""], 400, "is empty"],
+    [['"a'], 400, "not a valid quoted string"],
+    [["é"], 400, "only printable ASCII"],
+    [["a", "b"], 400, "more than once"],
+    [["k".repeat(257)], 413, "the limit is 256"],
+  ])("is named in the error if it is invalid (%#)", async (values, status, problem) => {
+    const { headers, body } = toStructured(sketch());
+    const sent = [...Object.entries(headers).flat(), ...values.flatMap((each) => ["Idempotency-Key", each])];
+    expect(await httpRejectionOf(await rawPost(sent, body))).toMatchObject({
+      status,
+      violations: [{ field: "idempotency-key", description: expect.stringContaining(problem) as string }],
+    });
   });
 });
 
