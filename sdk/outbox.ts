@@ -1,5 +1,7 @@
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { context, isSpanContextValid, trace } from "@opentelemetry/api";
+import { utf8Length } from "../core/encoding/utf8.ts";
+import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../core/idempotency-key.ts";
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import { runInTransaction, type Statement, type Transaction } from "./outbox-transaction.ts";
@@ -26,7 +28,8 @@ const TEXT =
  * `traceparent`. With `Events`, which `weir types generate` writes, `type` and `data` must agree with it.
  *
  * `tx` is a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. Rejects with a TypeError if it is
- * one of their pools, whose statement would commit on its own, and for the values that `cloudEvent` rejects.
+ * one of their pools, whose statement would commit on its own, for an idempotency key that is empty or too long, and for
+ * the values that `cloudEvent` rejects.
  *
  * @example
  * ```ts
@@ -70,7 +73,11 @@ export function recordEventStatement(event: OutboxEvent): Statement {
     if (typeof value !== "string" || value === "") throw new TypeError(`${name} is required`);
   // The message validates the values and gives each its CloudEvents string form.
   const message = cloudEvent({ ...event, id: id ?? "", time: time ?? new Date(0) });
-  const names = [...Object.keys(event.extensions ?? {}), "dataschema"];
+  // The outbox's functions check every other attribute.
+  const key = attributeOf(message, IDEMPOTENCY_KEY_EXTENSION);
+  if (key !== undefined && (key === "" || utf8Length(key) > MAX_IDEMPOTENCY_KEY_BYTES))
+    throw new TypeError(`idempotencyKey must have 1 to ${MAX_IDEMPOTENCY_KEY_BYTES} bytes`);
+  const names = [...Object.keys(event.extensions ?? {}), "dataschema", IDEMPOTENCY_KEY_EXTENSION];
   const extensions = {
     ...(event.extensions?.["traceparent"] === undefined && activeTraceContext()),
     ...Object.fromEntries(names.map((name) => [name, attributeOf(message, name)])),

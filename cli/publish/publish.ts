@@ -27,6 +27,7 @@ interface Options extends ConnectionOptions {
   readonly subject?: string;
   readonly id?: string;
   readonly time?: Timestamp;
+  readonly idempotencyKey?: string;
   readonly ext?: readonly string[];
   readonly wait?: true;
   readonly json?: true;
@@ -48,6 +49,10 @@ export function define(command: WeirCommand): void {
     .option("--subject <subject>", "what it happened to")
     .option("--id <id>", "the event's id (default: a random UUID)")
     .option("--time <time>", "when it happened: RFC 3339, or now-1h (default: now)", timestamp)
+    .option(
+      "--idempotency-key <key>",
+      "makes it safe to run the command again: events with the same source, tenant and key are stored once",
+    )
     .option("--ext <name=value>", "an extension attribute, such as severitytext=WARN (repeatable)", repeated)
     .option("--wait", "wait until the event is stored and can be searched")
     .option("--json", "print the receipt as JSON")
@@ -86,7 +91,7 @@ async function publish(options: Options): Promise<number> {
     return 1;
   } catch (error) {
     const code = reportFailure(error, `weir publish at ${url}`);
-    if (hasCode(weirErrorOf(error), ...UNCERTAIN_CODES)) {
+    if (options.idempotencyKey === undefined && hasCode(weirErrorOf(error), ...UNCERTAIN_CODES)) {
       const sameId = options.id === undefined ? `--id ${id} ` : "";
       process.stderr.write(`To retry without storing the event twice, add: ${sameId}--time ${time}\n`);
     }
@@ -116,7 +121,7 @@ async function explainNotStored(client: WeirClient, name: string, position: LogP
 }
 
 function eventOf(
-  { source, type, subject, data, contentType, ext = [] }: Options,
+  { source, type, subject, data, contentType, idempotencyKey, ext = [] }: Options,
   id: string,
   time: string,
 ): CloudEvent {
@@ -140,6 +145,7 @@ function eventOf(
       subject,
       data,
       datacontenttype,
+      idempotencyKey,
       extensions: Object.fromEntries(extensions),
     });
   } catch (error) {

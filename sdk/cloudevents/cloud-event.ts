@@ -3,6 +3,7 @@ import { base64Encode } from "@bufbuild/protobuf/wire";
 import { timestampFromDate, TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
 import { parseTimestamp, timestampFrom } from "../../core/encoding/timestamp.ts";
+import { IDEMPOTENCY_KEY_EXTENSION } from "../../core/idempotency-key.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import type { TypedEvent } from "./typed-event.ts";
 
@@ -35,6 +36,11 @@ export interface CloudEventInit {
    * then defaults to "application/json".
    */
   readonly data?: Uint8Array | string | object | number | boolean | null | undefined;
+  /**
+   * Makes code that runs twice send one event. Events with the same source, tenant and key are stored and delivered once,
+   * whatever their id and time. It has 1 to 256 bytes, such as "order-17-paid", and sets the extension `weiridempotencykey`.
+   */
+  readonly idempotencyKey?: string | undefined;
   /** Extension attributes by name, such as `{ severitytext: "WARN", tags: "eu,retail" }`. */
   readonly extensions?: Readonly<Record<string, ExtensionValue>> | undefined;
 }
@@ -93,6 +99,13 @@ export function cloudEvent(init: CloudEventInit): CloudEvent {
     if (STANDARD_ATTRIBUTES.includes(name))
       throw new TypeError(`${name} is a standard attribute: set it outside extensions`);
     attributes.push([name, { attr: extensionAttribute(name, value) }]);
+  }
+  if (init.idempotencyKey !== undefined) {
+    if (typeof init.idempotencyKey !== "string") throw new TypeError("idempotencyKey must be a string");
+    attributes.push([
+      IDEMPOTENCY_KEY_EXTENSION,
+      { attr: textAttribute("idempotencyKey", init.idempotencyKey) },
+    ]);
   }
   return create(CloudEventSchema, {
     id: wellFormed("id", init.id),

@@ -18,6 +18,11 @@ test("leaves out an extension whose value is undefined", () => {
   expect(Object.keys(attributes)).toEqual(["time", "retry"]);
 });
 
+test("sends the idempotency key as an extension", () => {
+  const event = fromNewEvent({ ...BASE, idempotencyKey: "order-1-paid" });
+  expect(attributeOf(event, "weiridempotencykey")).toBe("order-1-paid");
+});
+
 test("a plain receipt survives JSON with every digit of its offset", () => {
   const position = { topic: "events", partition: 1, offset: 2n ** 53n + 1n };
   const receipt = create(ReceiptSchema, {
@@ -54,6 +59,7 @@ test.each([
   ["/shop", "Expected an object"],
   [{ type: "t" }, "source must be a string"],
   [{ ...BASE, id: 17 }, "id must be a string"],
+  [{ ...BASE, idempotencyKey: 17 }, "idempotencyKey must be a string"],
   [{ ...BASE, data: new Map() }, "data must be a string, bytes or a JSON value"],
   [{ ...BASE, data: {}, datacontenttype: "text/csv" }, "not a JSON media type"],
 ])("rejects %j", (event, message) => {

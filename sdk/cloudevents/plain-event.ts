@@ -11,7 +11,7 @@ export interface NewEvent<Data = unknown> extends Omit<
   CloudEventInit,
   "id" | "time" | "data" | "extensions"
 > {
-  /** Default: a random UUID. Events with the same source, id and time are stored once. */
+  /** Default: a random UUID. If your code may run twice, set `idempotencyKey`: an id alone does not prevent a second event. */
   readonly id?: string | undefined;
   /** A Date or an RFC 3339 string. Default: now. */
   readonly time?: Date | string | undefined;
@@ -54,7 +54,7 @@ export interface PlainEvent<Data = unknown> extends PlainPayload<Data> {
 }
 
 const OPTIONAL_ATTRIBUTES = ["time", "subject", "datacontenttype", "dataschema"];
-const KEYS = ["id", "source", "type", ...OPTIONAL_ATTRIBUTES, "data", "extensions"];
+const KEYS = ["id", "source", "type", ...OPTIONAL_ATTRIBUTES, "data", "idempotencyKey", "extensions"];
 
 /** Builds the message for a new event. Throws a TypeError for an unknown key, a missing attribute or an invalid value. */
 export function fromNewEvent(event: NewEvent): CloudEvent {

@@ -17,6 +17,7 @@ const EVENT: OutboxEvent = {
   datacontenttype: "application/octet-stream",
   dataschema: "urn:order",
   data: DATA,
+  idempotencyKey: "order-1",
   extensions: { n: 7, ok: true, at: new Date(0), raw: Uint8Array.of(1) },
 };
 const ROW = {
@@ -24,7 +25,14 @@ const ROW = {
   subject: "grün",
   micros: "1793525400.123456",
   datacontenttype: "application/octet-stream",
-  extensions: { n: "7", ok: "true", at: "1970-01-01T00:00:00Z", raw: "AQ==", dataschema: "urn:order" },
+  extensions: {
+    n: "7",
+    ok: "true",
+    at: "1970-01-01T00:00:00Z",
+    raw: "AQ==",
+    dataschema: "urn:order",
+    weiridempotencykey: "order-1",
+  },
   data: Buffer.from(DATA),
 };
 
@@ -85,6 +93,8 @@ it("rejects an unknown library, and values that an event cannot have", async () 
   await expect(recordEvent({}, EVENT)).rejects.toThrow("run recordEventStatement");
   expect(() => recordEventStatement({ ...EVENT, source: "" })).toThrow("source is required");
   expect(() => recordEventStatement({ ...EVENT, time: "tomorrow" })).toThrow("RFC 3339");
+  for (const idempotencyKey of ["", "é".repeat(129)])
+    expect(() => recordEventStatement({ ...EVENT, idempotencyKey })).toThrow("1 to 256 bytes");
   expect(await pending()).toEqual([]);
 });
 

@@ -35,6 +35,11 @@ def test_a_lost_response_gives_one_stored_event(client: weir.Client, proxy: Prox
     assert sorted(each.name for each in stored(client, source, 2)) == sorted([receipt.name, last.name])
 
 
+def test_the_idempotency_key_becomes_an_extension(client: weir.Client, source: str) -> None:
+    client.publish({"source": source, "type": "t", "idempotency_key": "order-1-paid"})
+    assert [each.extensions for each in stored(client, source, 1)] == [{"weiridempotencykey": "order-1-paid"}]
+
+
 def test_an_unknown_outcome_stays_unknown_and_can_be_published_again(proxy: Proxy, source: str) -> None:
     proxy.faults[BATCH] = [lose_response, respond(403)]
     with pytest.raises(weir.PublishError, match=r"may have been published.*HTTP 403") as raised:

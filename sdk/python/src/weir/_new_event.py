@@ -33,6 +33,8 @@ class NewEvent(TypedDict, total=False):
     """Text and bytes are sent unchanged, and need a datacontenttype. None is no data. Anything else is sent as JSON."""
     datacontenttype: str | None
     dataschema: str | None
+    idempotency_key: str | None
+    """1 to 256 bytes. Events with the same source, tenant and key are stored once, whatever their id and time."""
     extensions: Mapping[str, str | int | bool | datetime | bytes | None]
     """Extension attributes, such as {"tenant": "acme"}. An integer has 32 bits. None leaves the attribute out."""
     specversion: Literal["1.0"]
@@ -81,6 +83,8 @@ def to_message(event: NewEvent) -> CloudEvent:
             raise ValueError(f"{name} cannot be the name of an extension.")
         if value is not None:
             message.attributes[text("The name of an extension", name)] = extension(f"extensions[{name!r}]", value)
+    if (idempotency_key := event.get("idempotency_key")) is not None:
+        message.attributes["weiridempotencykey"] = attribute("ce_string", text("idempotency_key", idempotency_key))
     return message
 
 
