@@ -1,5 +1,5 @@
 import { Provider, type Rejection, type Source } from "../../sdk/admin.ts";
-import { hasLocalUrl } from "../../sdk/sources/hints.ts";
+import { describeIds, hasLocalUrl, notableCounts } from "../../sdk/sources/hints.ts";
 import { fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeScheme } from "../signatures/scheme-options.ts";
@@ -34,7 +34,7 @@ export function describeSource(source: Source): string {
     ["Description", source.description],
     ["URL", source.url],
     ["Provider", describeScheme(source.scheme!)],
-    ["Id from", locations?.id],
+    ["Id from", describeIds(source)],
     ["Type from", locations?.type],
     ["Subject from", locations?.subject],
     ["Tenant", source.tenant],
@@ -44,6 +44,7 @@ export function describeSource(source: Source): string {
       health?.lastAcceptTime &&
         `${count(health.acceptedCount)}, the latest at ${time(health.lastAcceptTime)}`,
     ],
+    ...notableCounts(source).map(([label, each, outcome]) => [label, `${count(each)}, ${outcome}`] as const),
     ["Last handshake", time(health?.lastHandshakeTime)],
     ["Rejected", byReason.join(", ")],
     ["Last rejection", last && `${time(last.time)}: ${last.likelyCause}`],

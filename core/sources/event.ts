@@ -21,7 +21,12 @@ export interface InboundSource {
   readonly id: string;
   readonly tenant: string | null;
   readonly inbound: InboundFormat;
+  /** If each request is an event of its own, this returns a new id. */
+  readonly newId?: (() => string) | undefined;
 }
+
+/** Whether a request lacks a usable id or type where its source looks for one. */
+export type Missing = Readonly<Record<"id" | "type", boolean>>;
 
 /** Returns the SHA-256 in hex. */
 export type Sha256 = (data: string | Uint8Array) => string;
@@ -35,17 +40,18 @@ const MAX_HEADER_BYTES = 512;
  * an id that cannot be an attribute is replaced by its hash, such a type by "unknown", and anything else is left out.
  */
 export function readRequest(
-  { id: sourceId, tenant, inbound }: InboundSource,
+  { id: sourceId, tenant, inbound, newId }: InboundSource,
   request: InboundRequest,
   sha256: Sha256,
-): { readonly event: CloudEvent } | { readonly answer: string } {
+): { readonly event: CloudEvent; readonly missing: Missing } | { readonly answer: string } {
   const find = createFinder(request);
   const ownType = find(inbound.type);
   const { handshake, action, typeSeparator, typePrefix = sourceId } = inbound;
   const answer = handshake && ownType === handshake.type ? find([handshake.answer]) : undefined;
   if (answer !== undefined) return { answer };
 
-  const id = toId(find(inbound.id), request.body, sha256);
+  const ownId = toId(find(inbound.id), sha256);
+  const id = ownId ?? newId?.() ?? `sha256:${sha256(request.body)}`;
   const subject = usable(find(inbound.subject), subjectBytes);
   const dotted = typeSeparator === undefined ? ownType : ownType?.replaceAll(typeSeparator, ".");
   const type = extend(typePrefix, dotted);
@@ -56,8 +62,8 @@ export function readRequest(
     const value = usable(request.header(header), MAX_HEADER_BYTES);
     if (value !== undefined) extensions.push([name, value]);
   }
-  // Otherwise all such events of a source would share one partition.
-  if (subject === undefined) extensions.push(["partitionkey", id]);
+  // Otherwise all such events of a source would share one partition. Those with new ids do, so that "on, off, on" stays in order.
+  if (subject === undefined && newId === undefined) extensions.push(["partitionkey", id]);
   if (tenant !== null) extensions.push([TENANT_EXTENSION, tenant]);
 
   return {
@@ -71,6 +77,10 @@ export function readRequest(
       dataschema: undefined,
       extensions: new Map(extensions.toSorted(([a], [b]) => (a < b ? -1 : 1))),
       data: { bytes: request.body, protoType: undefined },
+    },
+    missing: {
+      id: ownId === undefined && inbound.id.length > 0,
+      type: type === undefined && inbound.type.length > 0,
     },
   };
 }
@@ -104,9 +114,9 @@ function createFinder({ header, body }: InboundRequest): (among: readonly Locati
   };
 }
 
-function toId(own: string | undefined, body: Uint8Array, sha256: Sha256): string {
+function toId(own: string | undefined, sha256: Sha256): string | undefined {
   // U+FFFD replaces bytes that are not UTF-8, so different ids can turn into the same text with it.
-  if (own === undefined || own.includes("\ufffd")) return `sha256:${sha256(body)}`;
+  if (own === undefined || own.includes("\ufffd")) return undefined;
   // JSON keeps unpaired surrogates apart, and UTF-8 would not.
   return usable(own, idBytes) ?? `sha256:${sha256(JSON.stringify(own))}`;
 }

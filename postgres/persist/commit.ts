@@ -18,6 +18,7 @@ import { findPastOutcomes, hasOldEvents, type PastOutcomes } from "../retention/
 import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/insert.ts";
 import { type Claim } from "../consumers/claims.ts";
 import { lockRecipients } from "../subscriptions/recipients.ts";
+import { countSourceRepeats } from "../sources/repeats.ts";
 import { insertDuplicates } from "./duplicates.ts";
 
 /** A processed offset range of one partition. Every offset in it is an event, a dead letter or a skip. */
@@ -126,6 +127,7 @@ export async function commitBatches(
     const results: PersistResult[] = [];
     for (const [index, each] of batches.entries())
       results.push({ outcome: "stored", ...(await accountForRest(tx, each, outcomes[index]!, past)) });
+    await countSourceRepeats(tx, outcomes);
     const inserted = outcomes.flatMap(({ written, adopted = [] }) => [...adopted, ...written]);
     const events = toDeliver(inserted);
     if (events.length === 0) return results;

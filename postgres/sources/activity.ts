@@ -18,6 +18,9 @@ export interface NewRejection extends Pick<
 /** What one source has received since a server last saved that. */
 export interface Activity {
   accepted: number;
+  /** The accepted requests in which the id was not found. */
+  missingIds: number;
+  missingTypes: number;
   lastAcceptTime?: Date;
   lastHandshakeTime?: Date;
   /** By reason. */
@@ -35,13 +38,16 @@ const LOCK = "select from admin.source where key = any($1::int8[]) order by key 
 const ADD_COUNTS = `
 update admin.source set
   accepted_count = accepted_count + added.accepted,
+  missing_id_count = missing_id_count + added."missingIds",
+  missing_type_count = missing_type_count + added."missingTypes",
   last_accepted_at = greatest(last_accepted_at, added."lastAcceptTime"),
   last_handshake_at = greatest(last_handshake_at, added."lastHandshakeTime"),
   rejected_counts = rejected_counts || coalesce((
     select jsonb_object_agg(reason, requests::int8 + coalesce((rejected_counts ->> reason)::int8, 0))
     from jsonb_each_text(added.rejected) as counted (reason, requests)), '{}')
 from jsonb_to_recordset($1) as added (
-  key int8, accepted int8, "lastAcceptTime" timestamptz, "lastHandshakeTime" timestamptz, rejected jsonb)
+  key int8, accepted int8, "missingIds" int8, "missingTypes" int8,
+  "lastAcceptTime" timestamptz, "lastHandshakeTime" timestamptz, rejected jsonb)
 where source.key = added.key`;
 
 const ADD_REJECTIONS = `

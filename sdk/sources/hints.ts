@@ -1,5 +1,7 @@
 import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
 
+import { NO_ID } from "../../core/sources/locations.ts";
+import { Provider } from "../gen/weir/v1/signature_pb.ts";
 import { type Source } from "../gen/weir/v1/source_pb.ts";
 
 // What the CLI and the console point out about a source.
@@ -19,6 +21,34 @@ export function onlyRejects({ health, updateTime }: Source, nowMs: number = Date
     !isRecent(health?.lastAcceptTime) &&
     !isRecent(health?.lastHandshakeTime)
   );
+}
+
+/** The counts of a source's accepted requests that are not zero, each with a label and what became of those requests. */
+export function notableCounts({
+  health,
+}: Source): readonly (readonly [label: string, count: bigint, outcome: string])[] {
+  if (health === undefined) return [];
+  const counts = [
+    ["Duplicates", health.duplicateCount, "not delivered again"],
+    ["Conflicts", health.conflictCount, "with the id of a different event, so set aside as dead letters"],
+    [
+      "Id not found",
+      health.missingIdCount,
+      "identified by a hash of the body, so equal bodies are one event",
+    ],
+    ["Type not found", health.missingTypeCount, 'given a type that ends in "unknown"'],
+  ] as const;
+  return counts.filter(([, count]) => count > 0n);
+}
+
+/** Says where a custom or token source gets its ids, and what follows from that. Undefined for other providers. */
+export function describeIds({ scheme, locations }: Source): string | undefined {
+  if (scheme?.provider !== Provider.CUSTOM && scheme?.provider !== Provider.TOKEN) return undefined;
+  const location = locations?.id ?? "";
+  if (location === NO_ID) return `${NO_ID} (each request is an event, also a redelivery)`;
+  return location === ""
+    ? "a hash of the body (equal bodies are one event)"
+    : `${location} (requests with the same value are one event)`;
 }
 
 /** Whether a source's URL has a loopback host, which no provider can reach. */

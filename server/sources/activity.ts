@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
+import { type Missing } from "#core/sources/event.ts";
 import { type Activity, KEPT_REJECTIONS, type NewRejection } from "#postgres/sources/activity.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createPeriodicTask } from "#runtime/periodic.ts";
@@ -7,7 +8,7 @@ import { type Service } from "#runtime/service.ts";
 
 /** Collects what sources receive, and saves that in the background, so that no request waits for it or causes a write. */
 export interface ActivityLog extends Service {
-  accepted(source: bigint): void;
+  accepted(source: bigint, missing: Missing): void;
   answeredHandshake(source: bigint): void;
   /**
    * @param digest that of a verified request. If an earlier rejection had it, this one is recorded as not verified, so that
@@ -32,8 +33,10 @@ export function createActivityLog(
 
   function activityOf(source: bigint): Activity {
     let activity = unsaved.get(source);
-    if (activity === undefined)
-      unsaved.set(source, (activity = { accepted: 0, rejected: {}, rejections: [] }));
+    if (activity === undefined) {
+      activity = { accepted: 0, missingIds: 0, missingTypes: 0, rejected: {}, rejections: [] };
+      unsaved.set(source, activity);
+    }
     return activity;
   }
 
@@ -72,9 +75,11 @@ export function createActivityLog(
       if (!signal.aborted) await once(signal, "abort");
       await Promise.race([saved, sleep(LAST_SAVE_MS, undefined, { ref: false })]);
     },
-    accepted(source) {
+    accepted(source, missing) {
       const activity = activityOf(source);
       activity.accepted += 1;
+      if (missing.id) activity.missingIds += 1;
+      if (missing.type) activity.missingTypes += 1;
       activity.lastAcceptTime = new Date();
     },
     answeredHandshake(source) {
@@ -95,8 +100,15 @@ function combine(earlier: Activity, later: Activity): Activity {
   const rejected = { ...earlier.rejected };
   for (const [reason, count] of Object.entries(later.rejected))
     rejected[reason] = (rejected[reason] ?? 0) + count;
-  const rejections = [...earlier.rejections, ...later.rejections];
-  return { ...earlier, ...later, accepted: earlier.accepted + later.accepted, rejected, rejections };
+  return {
+    ...earlier,
+    ...later,
+    accepted: earlier.accepted + later.accepted,
+    missingIds: earlier.missingIds + later.missingIds,
+    missingTypes: earlier.missingTypes + later.missingTypes,
+    rejected,
+    rejections: [...earlier.rejections, ...later.rejections],
+  };
 }
 
 /** Leaves what PostgreSQL would keep. */

@@ -33,7 +33,7 @@ export function sourcesFeature(context: ServerContext): FeatureParts {
     publicUrl: config.tenants.publicUrl,
     // The change is made even if this fails, and the next load applies it.
     refresh: () => sources.reload().catch(() => {}),
-    passGate: (call) => requireFeature(context, "sources", call),
+    passGate: (feature, call) => requireFeature(context, feature, call),
   });
   return {
     rpcServices: [rpcService(SourceService, ["postgresql"], service)],

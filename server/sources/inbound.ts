@@ -119,7 +119,7 @@ export function createInboundRoute({
       const { failure } = admitted;
       throw toConnectError(failure.reason === "TOO_LARGE" ? tooLarge(buffer.size, limits.body) : failure);
     }
-    activity.accepted(source.key);
+    activity.accepted(source.key, read.missing);
     return ACCEPTED;
   }
 
@@ -216,7 +216,7 @@ const CAUSES: Partial<Record<Failure["reason"], string>> = {
   PRODUCER_UNAVAILABLE:
     "The event log was unavailable or too slow. Unless the provider retries by itself, have it send the request again.",
   PUBLISH_OUTCOME_UNKNOWN:
-    "The event log did not confirm the event in time, but may have it. Sending the request again is safe.",
+    "The event log did not confirm the event in time, but may have it. Sending the request again is safe, unless each request to this source is an event of its own.",
 };
 
 function explain(error: unknown): { readonly reason: Failure["reason"]; readonly likelyCause: string } {

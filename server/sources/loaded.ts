@@ -1,8 +1,8 @@
-import { createHmac } from "node:crypto";
+import { createHmac, randomUUID } from "node:crypto";
 import { formatOf } from "#core/signatures/scheme.ts";
 import { createVerifier, type HeaderOf, type Verifier } from "#core/signatures/verify.ts";
 import { type InboundSource } from "#core/sources/event.ts";
-import { inboundOf } from "#core/sources/locations.ts";
+import { inboundOf, NO_ID } from "#core/sources/locations.ts";
 import { type Keyring } from "#destinations/keyring.ts";
 import { type SourceRow } from "#postgres/sources/sources.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -44,7 +44,8 @@ export function createLoadedSources(
 
 function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
   const { key, id, tenant, scheme, locations } = row;
-  const source = { key, id, tenant, inbound: inboundOf(scheme.provider, locations) };
+  const newId = locations.id === NO_ID ? randomUUID : undefined;
+  const source = { key, id, tenant, inbound: inboundOf(scheme.provider, locations), newId };
   const secrets = decryptSecrets(keyring, row);
   if (secrets === undefined) return { ...source, verify: undefined };
   const { secret, oldSecret } = secrets;

@@ -2,11 +2,13 @@ import { isDeepStrictEqual } from "node:util";
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { checkSecret, formatOf, type Scheme } from "#core/signatures/scheme.ts";
+import { NO_ID } from "#core/sources/locations.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type Keyring, SecretKeyError } from "#destinations/keyring.ts";
 import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { type GatedFeature } from "#postgres/db/version-gate.ts";
 import { listRejections } from "#postgres/sources/activity.ts";
 import {
   createSource,
@@ -36,11 +38,14 @@ export interface SourceServiceOptions {
   readonly publicUrl: string | undefined;
   /** Applies a change in this process at once. Others notice it by themselves. Never rejects. */
   readonly refresh: () => Promise<unknown>;
-  /** Rejects while a server that does not know sources is running. It would answer providers with 404. */
-  readonly passGate: (context: HandlerContext) => Promise<void>;
+  /** Rejects while a process that lacks the feature is running. */
+  readonly passGate: (feature: GatedFeature, context: HandlerContext) => Promise<void>;
 }
 
 const DAY_MS = 24 * 60 * 60_000;
+
+/** An older server would take equal bodies for one event. */
+const WITHOUT_IDS: GatedFeature = "idempotency keys, conflicts as dead letters and sources without ids";
 
 /** Implements weir.v1.SourceService. */
 export function createSourceService(options: SourceServiceOptions): ServiceImpl<typeof SourceService> {
@@ -81,7 +86,7 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       if (source.scheme?.provider) checkSecretField(settings.scheme, secret, violations);
       valueOf(violations.result(() => undefined));
       const secrets = encrypt({ secret }, id);
-      await passGate(context);
+      await passGate(settings.locations.id === NO_ID ? WITHOUT_IDS : "sources", context);
       return change(id, context, async () => {
         const created = await createSource(database, { ...settings, id, secrets });
         if (created === "exists") {
@@ -114,8 +119,9 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       };
     },
 
-    updateSource({ source: changes = create(SourceSchema), updateMask }, context) {
+    async updateSource({ source: changes = create(SourceSchema), updateMask }, context) {
       const id = valueOf(parseSourceName(changes.name, "source.name"));
+      if (changes.locations?.id === NO_ID) await passGate(WITHOUT_IDS, context);
       return change(id, context, () =>
         updateSource(database, id, (current) => {
           checkEtag(changes.etag, current);

@@ -103,6 +103,8 @@ test("a token source gets a generated secret, is edited, and is deleted", async 
     post(`${suite.weir.baseUrl}/v1/inbound/crm`, '{"uid": "lead-7", "kind": "won"}', { "x-token": token });
   expect(await send()).toBe(200);
   await expectText(rows(page, "Latest events").filter({ hasText: "lead-7" }), "crm.won");
+  expect(await send()).toBe(200);
+  await expectText(page, "1 request, not delivered again");
 
   await button(page, "Edit").click();
   await clients.sources.updateSource({ source: { name: "sources/crm", description: "Changed meanwhile" } });

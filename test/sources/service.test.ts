@@ -1,3 +1,4 @@
+import pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
@@ -66,7 +67,7 @@ test("invalid settings are rejected with every violation", async () => {
     "secret",
   ]);
   // The token would become an attribute of every event.
-  const locations = { id: "header:x-token", type: "type", subject: "body:a..b" };
+  const locations = { id: "header:x-token", type: "none", subject: "body:a..b" };
   const scheme = { provider: Provider.TOKEN, header: "X-Token" };
   expect(await fieldsOf(createSource(operator, "token", { scheme, locations }))).toEqual(
     ["id", "type", "subject"].map((field) => `source.locations.${field}`),
@@ -79,6 +80,23 @@ test("invalid settings are rejected with every violation", async () => {
     "source.scheme.provider",
   ]);
   expect(await fieldsOf(operator.sources.rotateSourceSecret({ name, secret: "" }))).toEqual(["secret"]);
+});
+
+test("a source without ids waits for the last older process", async () => {
+  const scheme = { provider: Provider.TOKEN, header: "X-Token" };
+  const older = new pg.Client({ connectionString: weir.databaseUrl });
+  await older.connect();
+  await using _ = { [Symbol.asyncDispose]: () => older.end() };
+  // As a server of 0.4.0 shows itself.
+  await older.query(
+    "select pg_advisory_lock_shared(hashtext('weir.feature_level'), 10); set application_name = 'weir server'",
+  );
+  const { name } = await createSource(operator, "gated", { scheme });
+  const locations = { id: "none" };
+  expect([
+    await rejectionOf(createSource(operator, "without-ids", { scheme, locations })),
+    await rejectionOf(operator.sources.updateSource({ source: { name, locations } })),
+  ]).toMatchObject(Array(2).fill({ reason: "OLDER_VERSION_RUNNING" }));
 });
 
 test("whatever decides who can publish, or for which tenant, also needs events.write", async () => {

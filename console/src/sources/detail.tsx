@@ -3,7 +3,7 @@ import { LoaderCircle } from "lucide-react";
 import { useState } from "react";
 
 import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
-import { hasLocalUrl, onlyRejects } from "#sdk/sources/hints.ts";
+import { describeIds, hasLocalUrl, notableCounts, onlyRejects } from "#sdk/sources/hints.ts";
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
 import { idOf } from "../admin/values.tsx";
@@ -98,7 +98,11 @@ function Endpoint({ source }: { readonly source: Source }) {
           items={[
             ["Provider", providerLabel(source)],
             ["Tenant", tenant],
+            ["Id from", describeIds(source)],
             ["Accepted", accepted],
+            ...notableCounts(source).map(
+              ([label, count, outcome]) => [label, `${plural(count, "request")}, ${outcome}`] as const,
+            ),
             [
               "Handshake answered",
               health?.lastHandshakeTime && <Time value={health.lastHandshakeTime} relative />,

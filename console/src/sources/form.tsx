@@ -169,6 +169,8 @@ function EventFields({ draft, onChange }: FieldsProps) {
         <>
           <p className="muted">
             Say where a request has each attribute, as <code>header:NAME</code> or <code>body:PATH</code>.
+            Requests with the same event ID are one event, and by default so are those with equal bodies. If
+            the sender has no IDs, enter <code>none</code>: each request is then an event, also a redelivery.
           </p>
           <div className="field-row">
             {LOCATIONS.map(({ key, ...field }) => (

@@ -28,6 +28,10 @@ export const sources = admin.table("source", {
   rejectedCounts: jsonb("rejected_counts").$type<Readonly<Record<string, number>>>().notNull().default({}),
   lastAcceptedAt: timestampMicros("last_accepted_at"),
   lastHandshakeAt: timestampMicros("last_handshake_at"),
+  duplicateCount: int8("duplicate_count").notNull().default(0n),
+  conflictCount: int8("conflict_count").notNull().default(0n),
+  missingIdCount: int8("missing_id_count").notNull().default(0n),
+  missingTypeCount: int8("missing_type_count").notNull().default(0n),
 });
 
 /** Each source's latest rejected requests. */

@@ -5,6 +5,7 @@ import { insertDeadLetters, type DeadLetteredRecord } from "#postgres/dead-lette
 import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
 import { accountFor } from "#postgres/accounting/log-audit.ts";
+import { createSource, listSources } from "#postgres/sources/sources.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
@@ -211,4 +212,33 @@ test("a fenced or rejected batch writes nothing to any table", async () => {
   for (const table of tables) expect(await rowsOf(table, claim.topic)).toEqual([]);
   await persistBatch(suite.db, present, batch);
   for (const table of tables) expect(await rowsOf(table, claim.topic)).toHaveLength(1);
+});
+
+test("a source counts each of its duplicates and conflicts once, also if they are read again", async () => {
+  const claim = await claimFresh();
+  const scheme = { provider: "github" } as const;
+  const settings = { description: "", scheme, locations: {}, tenant: null, secrets: new Uint8Array() };
+  for (const id of ["counted", "other"]) await createSource(suite.db, { ...settings, id });
+  const records: readonly [principal: string, type: string][] = [
+    ["sources/counted", "first"],
+    ["sources/counted", "first"],
+    ["sources/counted", "first"],
+    ["sources/counted", "second"],
+    ["a publisher", "first"],
+  ];
+  const first = sketchEvent({ source: "/sources/counted", offset: 0n });
+  const events = records.map(([principal, type], offset) => ({
+    ...first,
+    event: { ...first.event, type },
+    principal,
+    position: { topic: claim.topic, partition: claim.partition, offset: BigInt(offset) },
+  }));
+  // The claim does not know the second time that it reads them again, as after a lost COMMIT.
+  for (let round = 0; round < 2; round++) {
+    await persistBatch(suite.db, claim, { events, deadLetters: [], skips: [], nextOffset: 5n });
+    expect(await listSources(suite.db, { after: "", limit: 2 })).toMatchObject([
+      { source: { duplicateCount: 2n, conflictCount: 1n } },
+      { source: { duplicateCount: 0n, conflictCount: 0n } },
+    ]);
+  }
 });

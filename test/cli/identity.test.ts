@@ -1,0 +1,66 @@
+import { describe, expect, test } from "vitest";
+
+import { startReceiver } from "../deliveries/receiver.ts";
+import { PROVIDER_SECRET, useSources } from "./sources.ts";
+
+const suite = useSources();
+const { weir, output } = suite;
+const SOON = { timeout: 30_000, interval: 100 };
+
+/** Creates a token source with these options, and posts the bodies to it in order. */
+async function receive(id: string, options: string, ...bodies: readonly string[]): Promise<void> {
+  await output(
+    `sources create ${id} --provider token --signature-header X-Token --secret-env PROVIDER_SECRET ${options}`,
+  );
+  for (const body of bodies) expect(await suite.post(id, body, { "x-token": PROVIDER_SECRET })).toBe(true);
+}
+
+describe.concurrent("a source", () => {
+  test("with --id-from none makes an event of each request, in order", async ({ expect }) => {
+    await using handler = await startReceiver();
+    await output(
+      `subscriptions create lamp --webhook ${handler.url} --format binary --ordered`,
+      "--filter",
+      'principal = "sources/lamp"',
+    );
+    const bodies = ['{"on":true}', '{"on":false}', '{"on":true}', "", ""];
+    await receive("lamp", "--id-from none", ...bodies);
+    await expect.poll(() => handler.requests.map(({ body }) => String(body)), SOON).toEqual(bodies);
+    const { events } = await suite.fixture.clients.search.searchEvents({
+      filter: 'principal = "sources/lamp"',
+    });
+    expect(new Set(events.map(({ position }) => position!.partition)).size).toBe(1);
+
+    await expect.poll(() => output("sources get lamp"), SOON).toMatch(/^Accepted +5,/m);
+    const shown = await output("sources get lamp");
+    expect(shown).toMatch(/^Id from +none \(each request is an event/m);
+    expect(shown).not.toMatch(/^Duplicates|not found/m);
+  });
+
+  test("counts the requests in which it does not find the id or the type", async ({ expect }) => {
+    const bodies = ['{"event_id":"e1","type":"a"}', '{"event_id":"e2"}', '{"evnet_id":"e3","type":"a"}'];
+    await receive("typo", "--id-from body:evnet_id --type-from body:type", ...bodies);
+    await expect
+      .poll(() => output("sources get typo"), SOON)
+      .toMatch(/^Id not found +2, .*\nType not found +1, /m);
+  });
+
+  test("counts a redelivery as a duplicate, and a different event with its id as a conflict", async ({
+    expect,
+  }) => {
+    const [firing, resolved] = ["firing", "resolved"].map((state) =>
+      JSON.stringify({ alert: { id: "a1", state } }),
+    );
+    await receive("alerts", "--id-from body:alert.id", firing!, firing!, firing!, resolved!);
+    await expect
+      .poll(() => output("sources get alerts"), SOON)
+      .toMatch(/^Duplicates +2, .*\nConflicts +1, /m);
+  });
+});
+
+test("weir publish rejects an empty idempotency key, as from a variable that is not set", async () => {
+  expect(await weir("publish --source /shop --type paid --idempotency-key=")).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("The idempotency key is empty") as string,
+  });
+});
