@@ -21,6 +21,7 @@ test.each<[Partial<CloudEventInit>, boolean]>([
   [{ time: `${SECOND}.000+00:00` }, false],
   [{ data: "second", id: "2" }, false],
   [{ data: "second", time: `${SECOND}.000001Z` }, false],
+  [{ extensions: { traceparent: "00-1-2-01" } }, false],
   [{ data: "second" }, true],
   [{ subject: "s" }, true],
   [{ data: "second", time: `${SECOND}.0000001+00:00` }, true],
@@ -28,6 +29,14 @@ test.each<[Partial<CloudEventInit>, boolean]>([
   const checker = createChecker(() => {});
   checker.remember(recordOf());
   expect("rejection" in checker.check(recordOf(more))).toBe(isConflict);
+});
+
+test("with an idempotency key, another extension is no conflict, but another tenant is", () => {
+  const isConflict = createConflictDetector(() => {});
+  const sent: readonly Record<string, string>[] = [{}, { attempt: "2" }, { tenant: "b" }];
+  expect(
+    sent.map((extensions) => isConflict(cloudEvent({ ...BASE, idempotencyKey: "k", extensions }))),
+  ).toEqual([false, false, true]);
 });
 
 test("forgets the oldest events when it is full, and says so", () => {

@@ -34,8 +34,14 @@ function instantOf(event: CloudEvent): string {
   return Number.isNaN(seconds) ? time : `${String(seconds)}.${fraction.slice(1, 7).padEnd(6, "0")}`;
 }
 
+// As in core/store/conflict.ts, a retry may differ in its trace context, and with an idempotency key in much more.
+const NOT_COMPARED = ["time", "traceparent", "tracestate"];
+const COMPARED_WITH_KEY = ["subject", "tenant", "weiridempotencykey"];
+
 function contentHash(event: CloudEvent): number {
-  const names = Object.keys(event.attributes).filter((name) => name !== "time");
+  const names = attributeOf(event, "weiridempotencykey")
+    ? COMPARED_WITH_KEY
+    : Object.keys(event.attributes).filter((name) => !NOT_COMPARED.includes(name));
   const attributes = names.toSorted().map((name) => [name, attributeOf(event, name)]);
   return createHash("sha256")
     .update(JSON.stringify([event.type, attributes]))
