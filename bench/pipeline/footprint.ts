@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { queryOnce } from "../../test/faults/query.ts";
 import { type Receiver } from "../deliveries/receiver.ts";
 import { install, type Installation } from "../support/installation.ts";
 import { listRounded } from "../support/report.ts";
@@ -51,6 +52,9 @@ export async function measureIdle(
   await weir.query("create extension pg_stat_statements");
   await using load = await startSteadyLoad(weir, receiver);
   await load.send(50, 100);
+  // Otherwise autovacuum's first round in a new cluster can fall into the count, with an fsync for each table.
+  for (const name of ["template1", "postgres", "weir"])
+    await queryOnce(new URL(name, weir.databaseUrl).href, "vacuum analyze");
   await sleep(seconds * 1_000);
   const [activity, readCpu] = [await startCounting(weir, ACTIVITY), startCpuClock(weir)];
   await sleep(seconds * 1_000);
