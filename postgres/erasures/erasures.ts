@@ -1,4 +1,4 @@
-import { type ErasedItem, MAX_STALE_MS } from "#core/erasures/erasure.ts";
+import { type ErasedItem, type ErasureCounts, MAX_STALE_MS } from "#core/erasures/erasure.ts";
 
 import { and, desc, eq, getTableColumns, lt, type PgUpdateSetSource, type SQL, sql } from "../db/drizzle.ts";
 import { announceJob } from "../db/jobs.ts";
@@ -16,19 +16,15 @@ export type ErasureRow = typeof erasures.$inferSelect;
 export interface ClaimedErasure extends ErasureRow {
   /** Every process has had time to notice its last progress. */
   readonly isNoticed: boolean;
-  /** How long ago its last progress was. */
-  readonly idleMs: number;
 }
 
 /** What a step changes in its erasure. */
-export type Changes = PgUpdateSetSource<typeof erasures>;
+export type Changes = PgUpdateSetSource<typeof erasures> & { readonly counts?: ErasureCounts };
 
 /** How long an erasure waits after its worker has died. Repeating a step is harmless. */
 const LEASE_MS = 10_000;
 /** Later erasures wait until these have ended. */
 const MAX_OPEN = 100;
-/** A statement has a limited number of parameters. */
-const ITEMS_PER_STATEMENT = 1_000;
 
 const IS_RUNNING = sql`${erasures.state} = 'RUNNING'`;
 /** A cancelled erasure still erases what it has listed. */
@@ -37,6 +33,9 @@ const IS_DRY_RUN = sql`coalesce((${erasures.scan} -> 'isDryRun')::boolean, false
 /** A dry run that has ended could be mistaken for an erasure. */
 const IS_LISTED = sql`(${IS_RUNNING} or not ${IS_DRY_RUN})`;
 const leases = createLeases(erasures);
+
+/** SQL condition: the erasure may still add to the list. One that is only counting may yet be refused. */
+export const IS_SEARCHING: string = `state = 'RUNNING' and phase <> 'ENDING' and (scan ->> 'isCounting') is distinct from 'true'`;
 
 /** The changes that end an erasure. */
 export function ended(state: "COMPLETED" | "CANCELLED"): Changes {
@@ -69,12 +68,35 @@ export async function insertErasure(
   items: readonly ErasedItem[],
 ): Promise<ErasureRow> {
   const [row] = await orm(tx).insert(erasures).values(erasure).returning();
-  for (let from = 0; from < items.length; from += ITEMS_PER_STATEMENT) {
-    const lastItem = await addItems(tx, row!.id, items.slice(from, from + ITEMS_PER_STATEMENT));
-    await orm(tx).update(erasures).set({ lastItem }).where(eq(erasures.id, row!.id));
-  }
+  if (items.length > 0) await addFound(tx, row!.id, items, 0);
   await announceJob(tx);
   return row!;
+}
+
+/**
+ * Lists items for an erasure from outside its steps, and adds `events` to its count. Returns false, and does neither, if it has
+ * stopped searching.
+ */
+export async function addFound(
+  tx: Tx,
+  id: bigint,
+  items: readonly ErasedItem[],
+  events: number,
+): Promise<boolean> {
+  // The lock comes first, so that an erasure's items are committed in the order of their ids.
+  const text = `select from admin.erasure where id = $1 and ${IS_SEARCHING} for update`;
+  if ((await tx.query({ text, values: [id] })).rowCount === 0) return false;
+  const changes = {
+    lastItem: await addItems(tx, id, items),
+    counts: withMoreEvents(erasures.counts, events),
+  };
+  await orm(tx).update(erasures).set(changes).where(eq(erasures.id, id));
+  return true;
+}
+
+/** These counts, with the row's current number of events plus `events`. */
+function withMoreEvents(counts: unknown, events: number): SQL {
+  return sql`${counts}::jsonb || jsonb_build_object('events', coalesce((${erasures.counts} -> 'events')::int8, 0) + ${events})`;
 }
 
 /** Returns an erasure that has something left to erase, or the `required` one if it has not completed. */
@@ -182,8 +204,11 @@ export function saveDelay(db: Database, claimed: ClaimedErasure, why: Changes): 
 }
 
 async function release(target: Pick<Tx, "query">, claimed: ClaimedErasure, changes: Changes): Promise<void> {
+  // Storing may have counted events since the claim.
+  const added = (changes.counts?.events ?? 0) - (claimed.counts.events ?? 0);
+  const counts = changes.counts && { counts: withMoreEvents(JSON.stringify(changes.counts), added) };
   await orm(target)
     .update(erasures)
-    .set({ ...changes, owner: null, leaseUntil: null })
+    .set({ ...changes, ...counts, owner: null, leaseUntil: null })
     .where(leases.fence(claimed));
 }

@@ -1,4 +1,5 @@
 import { hash } from "node:crypto";
+import type pg from "pg";
 
 import { toErased } from "#core/erasures/erased.ts";
 import { type ErasedItem, eventItem, type Item, MAX_STALE_MS } from "#core/erasures/erasure.ts";
@@ -18,6 +19,9 @@ import { erasedItems } from "../schema/tables/erasures.ts";
 
 /** An entry of the list, with its place in it. */
 export type ListedItem = typeof erasedItems.$inferSelect;
+
+type FoundRow = Record<"erased_at" | "erased_by", string> & { readonly nth: number };
+type FoundItems = readonly (ErasedItem | undefined)[];
 
 // LIMIT keeps it a lookup by index, whatever the planner estimates.
 const FIND = `
@@ -40,13 +44,17 @@ function hashOf(name: string): string {
   return hash("sha256", name, "hex").slice(0, 32);
 }
 
+/** A statement has a limited number of parameters. */
+const ITEMS_PER_STATEMENT = 1_000;
+
 /** Adds one or more items to the list for an erasure to erase, and returns the id of the last. */
 export async function addItems(tx: Tx, erasure: bigint, items: readonly ErasedItem[]): Promise<bigint> {
+  const [first, rest] = [items.slice(0, ITEMS_PER_STATEMENT), items.slice(ITEMS_PER_STATEMENT)];
   const rows = await orm(tx)
     .insert(erasedItems)
-    .values(items.map((item) => ({ ...item, erasure, nameHash: hashOf(item.name) })))
+    .values(first.map((item) => ({ ...item, erasure, nameHash: hashOf(item.name) })))
     .returning({ id: erasedItems.id });
-  return rows.at(-1)!.id;
+  return rest.length === 0 ? rows.at(-1)!.id : addItems(tx, erasure, rest);
 }
 
 /** Returns an erasure's first items after an id. */
@@ -83,20 +91,24 @@ export async function listItems(
 }
 
 /** Returns when and by whom each item was first erased, in order; undefined for those that are not on the list. */
-export async function findItems(
-  db: Database,
+export function findItems(db: Database, items: readonly Item[], signal?: AbortSignal): Promise<FoundItems> {
+  return find(items, (statement) => read(db, statement, signal));
+}
+
+/** Like {@link findItems}, in a transaction. */
+export function findItemsIn(tx: Tx, items: readonly Item[]): Promise<FoundItems> {
+  return find(items, async (statement) => (await tx.query<FoundRow>(statement)).rows);
+}
+
+async function find(
   items: readonly Item[],
-  signal?: AbortSignal,
-): Promise<readonly (ErasedItem | undefined)[]> {
+  run: (statement: pg.QueryConfig) => Promise<readonly FoundRow[]>,
+): Promise<FoundItems> {
   if (items.length === 0) return [];
   const [hashes, times] = [items.map(({ name }) => hashOf(name)), items.map(({ time }) => time)];
   const flags = items.map(({ isTimeless }) => Number(isTimeless));
   const values = [encodeArray("text", hashes), encodeArray("timestamptz", times), encodeArray("int2", flags)];
-  const rows = await read<{ nth: number; erased_at: string; erased_by: string }>(
-    db,
-    { name: "erasures.find", text: FIND, values },
-    signal,
-  );
+  const rows = await run({ name: "erasures.find", text: FIND, values });
   const found = new Map(rows.map((row) => [row.nth - 1, row]));
   return items.map((item, index) => {
     const row = found.get(index);

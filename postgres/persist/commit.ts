@@ -14,6 +14,7 @@ import {
   type Tx,
 } from "../db/tx.ts";
 import { beginFanOut, type FanOut, type LocalScheduler } from "../deliveries/fan-out.ts";
+import { RUNNING_ERASURES, withholdErased } from "../erasures/running.ts";
 import { findPastOutcomes, hasOldEvents, type PastOutcomes } from "../retention/rereads.ts";
 import { insertDeadLetters, type DeadLetteredRecord } from "../dead-letters/insert.ts";
 import { type Claim } from "../consumers/claims.ts";
@@ -131,8 +132,9 @@ export async function commitBatches(
     const inserted = outcomes.flatMap(({ written, adopted = [] }) => [...adopted, ...written]);
     const events = toDeliver(inserted);
     if (events.length === 0) return results;
-    const locked = await tx.query(lockRecipients(events));
-    const fanOut = await beginFanOut(tx, events, locked, { db, scheduler: options.scheduler });
+    const [locked, erasures] = await tx.pipeline([lockRecipients(events), RUNNING_ERASURES]);
+    const kept = await withholdErased(tx, events, erasures!);
+    const fanOut = await beginFanOut(tx, kept, locked!, { db, scheduler: options.scheduler });
     const created = fanOut.statements.length === 0 ? [] : await tx.pipeline(fanOut.statements);
     announce = () => fanOut.committed(created);
     return results;
@@ -158,10 +160,11 @@ export async function commitNewEvents(
   let fanOut: FanOut | undefined;
   const results = await pipelinedTransaction(
     db,
-    [advancing(batches), lockRecipients(delivered)],
-    async (tx, [advanced, locked]) => {
+    [advancing(batches), lockRecipients(delivered), RUNNING_ERASURES],
+    async (tx, [advanced, locked, erasures]) => {
       if (advanced!.rowCount !== batches.length) throw fencedError();
-      fanOut = await beginFanOut(tx, delivered, locked!, { db, scheduler: options.scheduler });
+      const kept = await withholdErased(tx, delivered, erasures!);
+      fanOut = await beginFanOut(tx, kept, locked!, { db, scheduler: options.scheduler });
       return [...inserts, ...fanOut.statements];
     },
     options,

@@ -47,7 +47,7 @@ test("it waits for storing, survives a crash, and spares later events", async ()
   const [name, cancelled] = [await start("subject = dave"), await start("source = /late")];
   await clients.erasures.cancelErasure({ name: cancelled });
   await send("later");
-  await db.pool.query("update admin.erasure set updated_at = now() - interval '1 min'");
+  await db.pool.query("update admin.erasure set started_at = now() - interval '1 min'");
   worker = await weir.startWorker();
 
   await expect

@@ -1,8 +1,3 @@
-import { type ErasureQuery } from "#core/erasures/erasure.ts";
-import { type Containing } from "#core/erasures/scan.ts";
-import { createTextSearch } from "#core/erasures/text-search.ts";
-import { parseStoredFilter } from "#core/filter/parse.ts";
-import { type LogOffsets } from "#core/tail/cursor.ts";
 import { expiryOf } from "#event-log/expiry.ts";
 import { describeUnerasedCopy } from "#event-store/index.ts";
 import {
@@ -13,7 +8,8 @@ import {
   saveProgress,
   toEndOffsets,
 } from "#postgres/erasures/erasures.ts";
-import { addItems } from "#postgres/erasures/list.ts";
+import { addItems, itemsOf } from "#postgres/erasures/list.ts";
+import { endsOf, queryOf } from "#postgres/erasures/running.ts";
 import { countNotStored } from "#postgres/erasures/storing.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
@@ -30,11 +26,14 @@ import { type ErasureOptions } from "./options.ts";
 //
 // A step of a search adds its matches to the list, in the transaction that saves its cursor. Whatever is listed is erased
 // before the next step. So any worker can go on after a crash. An erasure that applies an exported list searches nothing.
+// Storing lists matches too (`withholdErased`), also while a step is under way.
 //
 // An erasure by text first goes from EVENTS to DEAD_LETTERS only to count, and lists nothing. Its dry run ends there.
 
 /** If storing takes longer than this, what is stored already is erased meanwhile. */
 const PATIENCE_MS = 5_000;
+/** If storing lists more than this during one step of a search, an event can be counted twice. */
+const MAX_LISTED_MEANWHILE = 10_000;
 
 /** Takes one step of an erasure, and gives up its claim. Returns false if it has to wait. */
 export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure): Promise<boolean> {
@@ -82,7 +81,9 @@ async function awaitStoring(options: ErasureOptions, erasure: ClaimedErasure): P
   const counts = { ...erasure.counts, ...(await countNotStored(db, options, ranges, endsOf(erasure))) };
   const isLastPass = counts.unstoredRecords === 0;
   // The count is absent until the first pass has begun.
-  const isOverdue = erasure.counts.unexaminedDeadLetters === undefined && erasure.idleMs > PATIENCE_MS;
+  const isOverdue =
+    erasure.counts.unexaminedDeadLetters === undefined &&
+    Date.now() - Number(erasure.startedAt / 1_000n) > PATIENCE_MS;
   if (!isLastPass && (erasure.filter === null || !isOverdue)) {
     const waitingFor =
       "Records that were accepted before the erasure are not stored yet. " +
@@ -108,7 +109,7 @@ async function search(
   find: Find,
   nextPhase: ClaimedErasure["phase"],
 ): Promise<boolean> {
-  const found = await find(options, queryOf(options, erasure), erasure.cursor);
+  const found = await find(options, queryOf(options.topic, erasure), erasure.cursor);
   const { items, counts, next } = found;
   const position = { phase: next === undefined ? nextPhase : erasure.phase, cursor: next ?? null };
   if (erasure.scan?.isCounting === true) {
@@ -120,11 +121,14 @@ async function search(
     );
   }
   const by = { erasedAt: BigInt(Date.now()) * 1_000n, erasedBy: erasure.startedBy };
-  const listed = items.map((item) => ({ ...item, ...by }));
+  const meanwhile = await itemsOf(options.db, erasure.id, erasure.lastItem, MAX_LISTED_MEANWHILE);
+  const known = new Set(meanwhile.map(({ time, name }) => `${time} ${name}`));
+  const listed = items.flatMap((item) => (known.has(`${item.time} ${item.name}`) ? [] : { ...item, ...by }));
+  const events = Math.max(0, (counts.events ?? 0) - (items.length - listed.length));
   await saveProgress(options.db, erasure, async (tx) => ({
     ...position,
-    counts: addCounts(erasure.counts, counts),
-    lastItem: listed.length === 0 ? erasure.lastItem : await addItems(tx, erasure.id, listed),
+    counts: addCounts(erasure.counts, { ...counts, events }),
+    ...(listed.length > 0 && { lastItem: await addItems(tx, erasure.id, listed) }),
   }));
   return true;
 }
@@ -137,27 +141,4 @@ async function advance({ db }: ErasureOptions, erasure: ClaimedErasure, changes:
 async function wait({ db }: ErasureOptions, erasure: ClaimedErasure, why: Changes = {}): Promise<false> {
   await saveDelay(db, erasure, why);
   return false;
-}
-
-function queryOf({ topic }: ErasureOptions, erasure: ClaimedErasure): ErasureQuery {
-  const containing = erasure.scan === null ? undefined : (JSON.parse(erasure.filter!) as Containing);
-  const parsed = parseStoredFilter(containing?.filter ?? erasure.filter ?? "");
-  if (!parsed.ok || (parsed.value ?? containing) === undefined)
-    throw new Error("This worker cannot parse the erasure's filter. Upgrade it.");
-  return {
-    filter: parsed.value,
-    ...(containing && {
-      search: createTextSearch(containing.text),
-      searchAnywhere: createTextSearch(containing.text, { isAnywhere: true }),
-    }),
-    now: Number(erasure.startedAt / 1_000n),
-    topic,
-    ends: endsOf(erasure),
-  };
-}
-
-function endsOf({ endOffsets }: ClaimedErasure): LogOffsets {
-  return new Map(
-    Object.entries(endOffsets ?? {}).map(([partition, end]) => [Number(partition), BigInt(end)]),
-  );
 }

@@ -140,8 +140,9 @@ export async function describeUnerasedCopy(db: Database, id: bigint): Promise<st
 
 /** Waits for the batches that are being stored. Until the transaction ends, none is stored and no erasure starts. */
 export async function blockChanges(tx: Tx, maxIdleMs: number): Promise<void> {
+  // In the order in which storing locks them.
   await tx.query({
     text: `set local idle_in_transaction_session_timeout = ${maxIdleMs};
-      lock table admin.erasure, consumer.checkpoint in share row exclusive mode`,
+      lock table consumer.checkpoint, admin.erasure in share row exclusive mode`,
   });
 }

@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
+import { eventItem } from "#core/erasures/erasure.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { applyRetention, cancelDeleted } from "#postgres/deliveries/cleanup.ts";
 import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
@@ -11,6 +12,13 @@ import { claimQueues, sweepQueues } from "#postgres/deliveries/leases.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
 import { listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
 import { CLOSED_CIRCUIT } from "#core/deliveries/circuit.ts";
+import {
+  cancelErasure,
+  claimErasure,
+  type ErasureRow,
+  getErasure,
+  startErasure,
+} from "#postgres/erasures/erasures.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
@@ -23,6 +31,8 @@ import {
 } from "#postgres/subscriptions/store.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
+import { type ErasureOptions } from "../../../workers/erasures/options.ts";
+import { takeStep } from "../../../workers/erasures/steps.ts";
 import { createProxy, openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { persistBatch } from "../../support/persist.ts";
 
@@ -267,5 +277,64 @@ describe("retention", () => {
     expect(
       (await suite.db.pool.query("select from delivery.subscription where deleted_at is not null")).rowCount,
     ).toBe(0);
+  });
+});
+
+describe("while an erasure runs", () => {
+  const SCAN = { isDryRun: false, isCounting: false, counted: {}, examples: [] };
+  const BY_TEXT = { filter: JSON.stringify({ text: "dave", filter: "" }), scan: SCAN };
+
+  /** Starts an erasure that covers offsets 0 to 3, and no later one. */
+  async function start(request: Partial<ErasureRow>, listed: readonly StoredEvent[] = []): Promise<bigint> {
+    const { id } = await startErasure(
+      suite.db,
+      { reason: "", outboxes: [], startedBy: "alice", startedAt: 0n, endOffsets: { 0: "4" }, ...request },
+      listed.map((each) => ({ ...eventItem(each), erasedAt: 0n, erasedBy: "alice" })),
+    );
+    onTestFinished(() => cancelErasure(suite.db, id));
+    return id;
+  }
+
+  it.each([
+    ["a filter", { filter: "subject = dave" }, ["other", "later"]],
+    ["a text", BY_TEXT, ["other", "later"]],
+    ["a list", {}, ["other", "later"]],
+    [
+      "a text that is still being counted",
+      { ...BY_TEXT, scan: { ...SCAN, isCounting: true } },
+      ["alone", "shared", "other", "later"],
+    ],
+  ])("only the events that it spares get deliveries: %s", async (_, request, expected) => {
+    const { event, store, subscribe, batch, claim } = await setUp();
+    const subscription = await subscribe();
+    const dave = { subject: "dave" };
+    const [alone, shared] = [event("alone", 0, dave), event("shared", 1, dave)];
+    await start(request, "filter" in request ? [] : [alone, shared]);
+    await store(alone);
+    const writer = createBatchWriter(suite.db, createEventStore(suite.db));
+    await writer.persist(claim, batch(shared, event("other", 2), event("later", 4, dave)));
+    expect(await eventIdsOf(subscription)).toEqual(expected);
+  });
+
+  it("a match that is stored during a step is counted once, and is erased even after a cancellation", async () => {
+    const { id: topic, event, store } = await setUp();
+    const options = { db: suite.db, store: createEventStore(suite.db), topic, outboxes: new Map() };
+    const subject = topic;
+    const id = await start({ filter: `subject = "${subject}"`, phase: "EVENTS" });
+    async function step(meanwhile?: StoredEvent): Promise<void> {
+      const claimed = await claimErasure(suite.db, id, "a");
+      if (meanwhile !== undefined) await store(meanwhile);
+      await takeStep(options as unknown as ErasureOptions, claimed!);
+    }
+    await step(event("during a search", 0, { subject }));
+    await step(event("during erasing", 1, { subject }));
+    await store(event("last", 2, { subject }));
+    await cancelErasure(suite.db, id);
+    await store(event("spared", 3, { subject }));
+    await step();
+
+    expect(await getErasure(suite.db, id)).toMatchObject({ counts: { events: 3 } });
+    const { rows } = await suite.db.pool.query("select id from events.event where subject = $1", [subject]);
+    expect(rows).toEqual([{ id: "spared" }]);
   });
 });
