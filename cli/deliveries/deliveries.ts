@@ -159,7 +159,10 @@ async function list({ client, options, print }: Context<ListOptions>, subscripti
     const { deliveries, nextPageToken } = await client.deliveries.listDeliveries({ ...query, ...page });
     return [deliveries, nextPageToken];
   });
-  await print(items, describeDeliveries(items));
+  const isFiltered = [options.state, options.event, options.webhookId, options.since, options.until].some(
+    Boolean,
+  );
+  await print(items, isFiltered && items.length === 0 ? "No deliveries match.\n" : describeDeliveries(items));
   if (hasMore) process.stderr.write("There are more deliveries. Raise --limit to see them.\n");
 }
 

@@ -117,7 +117,8 @@ async function list(
     labelsOf(each),
     excerpt(each.description.split("\n")[0]!),
   ]);
-  await print(items, table(["TYPE ", "LAST 7 DAYS", "LABELS ", "DESCRIPTION "], rows, "No event types."));
+  const ifEmpty = query === "" ? "No event types." : "No event type matches.";
+  await print(items, table(["TYPE ", "LAST 7 DAYS", "LABELS ", "DESCRIPTION "], rows, ifEmpty));
   if (hasMore) process.stderr.write("There are more types. Raise --limit to see them.\n");
 }
 

@@ -1,7 +1,9 @@
+import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 
 import { CircuitState, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
-import { describeWait } from "./format.ts";
+import { SubscriptionSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
+import { describeSubscription, describeWait } from "./format.ts";
 
 const waitOf = (health: object): string =>
   describeWait({ state: SubscriptionState.ACTIVE, destination: {}, health } as Subscription);
@@ -11,4 +13,16 @@ test("a delivery waits while the circuit is open or the endpoint has asked for a
   expect(waitOf({ circuit: CircuitState.OPEN, holdTime })).toMatch(/circuit is open.* 1970-01-01T00:01:00Z/);
   expect(waitOf({ circuit: CircuitState.CLOSED, holdTime })).toContain("Retry-After");
   expect(waitOf({ circuit: CircuitState.CLOSED })).toBe("");
+});
+
+test.each([
+  [[], /^State:? +active$/m],
+  [["headers.Authorization"], /^State:? +active, credentials missing$/m],
+])("the state of an active subscription that lacks the credentials %j is %s", (missingCredentials, state) => {
+  const subscription = create(SubscriptionSchema, {
+    state: SubscriptionState.ACTIVE,
+    destination: { case: "webhook", value: { url: "https://example.com/", missingCredentials } },
+    health: {},
+  });
+  expect(describeSubscription(subscription)).toMatch(state);
 });

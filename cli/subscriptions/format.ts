@@ -31,6 +31,7 @@ export function describeSubscriptions(subscriptions: readonly Subscription[], sh
 export function describeSubscription(subscription: Subscription, secret = ""): string {
   const { health } = subscription;
   const isPush = subscription.destination.case !== "pull" && health !== undefined;
+  const lacking = missingCredentialsOf(subscription) && ", credentials missing";
   return fields([
     ["Subscription", subscription.name],
     ["Description", subscription.description],
@@ -39,7 +40,7 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ["Ordered", subscription.ordered && "yes"],
     ["Retry delays", delaysOf(subscription)],
     ["Retry statuses", describeRetriedStatuses(subscription)],
-    ["State", health && nameOf(SubscriptionState, subscription.state)],
+    ["State", health && `${nameOf(SubscriptionState, subscription.state)}${lacking}`],
     [
       "Disabled",
       subscription.disableTime && `${time(subscription.disableTime)}: ${subscription.disabledReason}`,

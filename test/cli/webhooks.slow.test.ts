@@ -118,7 +118,7 @@ describe("weir deliveries", () => {
       `${name}  failed (REJECTED)`,
     );
     expect((await weir(`deliveries list ${subscription.name} --state pending`)).stdout).toBe(
-      "No deliveries.\n",
+      "No deliveries match.\n",
     );
     expect((await weir(`deliveries get ${name}`)).stdout).toMatch(
       /rejected +400 +\d+m?s +bad\ufffd\[2J\ufffd\ufffd\n$/,
