@@ -29,7 +29,7 @@ describe("failureOf", () => {
       (field) => `event.${field}`,
     );
     expect(failure).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_ATTRIBUTES" });
-    expect(failure.message).toBe("event.id: id is wrong.; event.time: time is wrong.");
+    expect(failure.message).toBe("event.id: id is wrong; event.time: time is wrong.");
     const [details] = toConnectError(failure).findDetails(BadRequestSchema);
     expect(details?.fieldViolations.map(({ field, reason }) => [field, reason])).toEqual([
       ["event.id", "INVALID_ATTRIBUTES"],
@@ -58,7 +58,7 @@ describe("failureOf", () => {
   it("lists a limited number of violations and reports the total", () => {
     const violations = Array.from({ length: 100 }, (_, i) => violation("INVALID_ATTRIBUTES", `a${i}`));
     const failure = failureOf(violations as [Violation, ...Violation[]]);
-    expect(failure.message).toMatch(/a2 is wrong\.; and 97 more$/);
+    expect(failure.message).toMatch(/a2 is wrong; and 97 more$/);
     const error = toConnectError(failure);
     expect(error.findDetails(BadRequestSchema)[0]?.fieldViolations).toHaveLength(MAX_LISTED_VIOLATIONS);
     expect(error.findDetails(ErrorInfoSchema)[0]?.metadata).toEqual({ faults: "100" });

@@ -84,7 +84,7 @@ export function failureOf(
   return {
     code: CODES[primary.reason] ?? Code.InvalidArgument,
     reason: primary.reason,
-    message: parts.join("; "),
+    message: parts.reduce((text, part) => `${text.replace(/\.$/, "")}; ${part}`),
     violations: located,
     ...(primary.metadata && { metadata: primary.metadata }),
   };
