@@ -8,6 +8,7 @@ import { type Finding } from "#runtime/finding.ts";
 
 import { RESTORE_CHECKS } from "../restores/diagnose.ts";
 import { checkApiKeys } from "./api-keys.ts";
+import { checkAuditLog } from "./audit-log.ts";
 import { checkIssuerClock } from "./issuer-clock.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
 import { checkLogChoice, checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
@@ -37,6 +38,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     inTurn(() => run("Outboxes", ["outbox"], diagnoseOutboxes)),
     inTurn(() => run("Event log", [], async () => diagnoseEventLog(await findUsedLog()))),
     inTurn(() => run("API keys", ["database", "tenants"], (config) => checkApiKeys(config, sampleToken))),
+    inTurn(() => run("Audit log", ["database", "maintenance"], checkAuditLog)),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),
   ]);

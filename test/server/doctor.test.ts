@@ -9,8 +9,9 @@ import { type Finding } from "#runtime/finding.ts";
 
 import { checkTokens } from "../../server/doctor/tokens.ts";
 import { startCommand } from "../cli/command.ts";
+import { queryOnce } from "../faults/query.ts";
 import { createApplication } from "../outbox/application.ts";
-import { createEmptyDatabase } from "../support/database.ts";
+import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 import { type Issuer, startIssuer } from "../support/issuer.ts";
 import { startDurablePostgres } from "../support/local-services.ts";
 
@@ -131,4 +132,20 @@ test("points out a local Weir's settings file, and a token that starts with Bear
   const { stdout } = await startCommand(["doctor"], { cwd, env }).ended;
   expect(stdout).toContain("set -a; . .weir/env; set +a");
   expect(stdout).toContain('Remove "Bearer" from WEIR_TOKEN');
+});
+
+test("names the setting while the audit log has entries and no retention", async () => {
+  await using database = await createTestDatabase();
+  await queryOnce(
+    database.url,
+    "insert into admin.audit_entry (dry_run, principal, method, resource, result) values (false, '', '', '', '')",
+  );
+  const env = { WEIR_DATABASE_URL: database.url };
+  const [unlimited, limited] = await Promise.all([
+    runDoctor(env),
+    runDoctor({ ...env, WEIR_RETENTION_AUDIT_LOG: "13mo" }),
+  ]);
+  expect(unlimited.stdout).toMatch(/^note +Audit log: .*\n +Remedy: .*WEIR_RETENTION_AUDIT_LOG/m);
+  expect(limited.stdout).toMatch(/^ok +Settings/m);
+  expect(limited.stdout).not.toContain("Audit log");
 });
