@@ -10,6 +10,7 @@ import {
   type DeliveryHistograms,
 } from "./instruments/deliveries.ts";
 import { type Instrument, SECONDS, type Unlabelled } from "./instruments/instrument.ts";
+import { HEALTH_GAUGES, type HealthGauges } from "./instruments/health.ts";
 import { OPENSEARCH_GAUGES, type OpenSearchGauges } from "./instruments/opensearch.ts";
 import {
   OUTBOX_COUNTERS,
@@ -76,7 +77,8 @@ export interface Histograms extends DeliveryHistograms, OutboxHistograms {
 }
 
 /** The gauges and their labels. They are read at collection time. */
-export interface Gauges extends DeadLetterGauges, DeliveryGauges, OpenSearchGauges, OutboxGauges {
+export interface Gauges
+  extends DeadLetterGauges, DeliveryGauges, HealthGauges, OpenSearchGauges, OutboxGauges {
   "weir.connections.active": { readonly protocol: "http/1.1" | "h2" };
   "weir.streams.active": Unlabelled;
   "weir.api_keys.age": Unlabelled;
@@ -389,6 +391,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   },
   ...DEAD_LETTER_GAUGES,
   ...DELIVERY_GAUGES,
+  ...HEALTH_GAUGES,
   ...OPENSEARCH_GAUGES,
   ...OUTBOX_GAUGES,
 };

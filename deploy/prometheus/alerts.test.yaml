@@ -33,6 +33,30 @@ tests:
               summary: "25% of events cannot be published to the event log."
               runbook_url: docs/operations.md#events-are-not-accepted
 
+  - name: a dependency is unavailable only when no server can use it, and no event needs to arrive
+    interval: 1m
+    input_series:
+      - { series: 'weir_dependency_up{dependency="postgresql", instance="a"}', values: "0x20" }
+      - { series: 'weir_dependency_up{dependency="postgresql", instance="b"}', values: "1x9 0x10" }
+      - { series: 'weir_dependency_up{dependency="event_log", instance="a"}', values: "1x14 0x5" }
+    alert_rule_test:
+      - { alertname: WeirPostgresUnavailable, eval_time: 11m, exp_alerts: [] }
+      - { alertname: WeirEventLogUnavailable, eval_time: 16m, exp_alerts: [] }
+      - alertname: WeirPostgresUnavailable
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "No server can use PostgreSQL."
+              runbook_url: docs/operations.md#postgresql-is-unavailable
+      - alertname: WeirEventLogUnavailable
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "No server can use the event log, so no event is accepted."
+              runbook_url: docs/operations.md#events-are-not-accepted
+
   - name: one slow partition is lag, and a short spike is not
     interval: 1m
     input_series:

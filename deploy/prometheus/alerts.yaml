@@ -20,8 +20,25 @@ groups:
           summary: "{{ $value | humanizePercentage }} of events cannot be published to the event log."
           runbook_url: docs/operations.md#events-are-not-accepted
 
+      # A load balancer sends nothing to servers that are not ready, so WeirIngestFailing may have no failures to count.
+      - alert: WeirEventLogUnavailable
+        expr: max(weir_dependency_up{dependency="event_log"}) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No server can use the event log, so no event is accepted."
+          runbook_url: docs/operations.md#events-are-not-accepted
+
   - name: weir-storage
     rules:
+      - alert: WeirPostgresUnavailable
+        expr: max(weir_dependency_up{dependency="postgresql"}) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No server can use PostgreSQL."
+          runbook_url: docs/operations.md#postgresql-is-unavailable
+
       - alert: WeirConsumerLagging
         expr: max by (group) (weir_consumer_oldest_age) > 300
         for: 5m

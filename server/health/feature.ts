@@ -80,6 +80,14 @@ export function createHealth(
     stopping: context.stopping,
     log: context.log.scope("readiness"),
   });
+  const isUp = (dependency: Dependency): number =>
+    Number(readiness.report.dependencies[nameOf(dependency)]!.ready);
+  context.resources.use(
+    context.telemetry.observe("weir.dependency.up", () => [
+      [{ dependency: "postgresql" }, isUp("postgresql")],
+      [{ dependency: "event_log" }, isUp("kafka")],
+    ]),
+  );
   return {
     readiness,
     register: (router) => void router.service(Health, createHealthService(readiness)),
