@@ -36,6 +36,8 @@ interface Options extends ConnectionOptions {
 /** After these, the event may be on the log. */
 const UNCERTAIN_CODES = [Code.Unknown, Code.DeadlineExceeded, Code.Internal, Code.Unavailable];
 
+/** Longer than the default of WEIR_PUBLISH_TIMEOUT, so that the server can say why it gave up. */
+const PUBLISH_TIMEOUT_MS = 15_000;
 const JOURNEY_TIMEOUT_MS = 5_000;
 
 /** Defines `weir publish`. */
@@ -72,10 +74,10 @@ async function publish(options: Options): Promise<number> {
   const event = eventOf(options, id, time);
   const { url, client } = connect(options, createWeirClient);
   try {
-    const { receipt } = await client.ingest.createEvent({
-      event,
-      ...(options.wait && { waitFor: Stage.STORED }),
-    });
+    const { receipt } = await client.ingest.createEvent(
+      { event, ...(options.wait && { waitFor: Stage.STORED }) },
+      { timeoutMs: PUBLISH_TIMEOUT_MS },
+    );
     const { name, position, stage, deadLetter } = receipt!;
     const { topic, partition, offset } = position!;
     const json = { name, time, position: { topic, partition, offset: String(offset) } };

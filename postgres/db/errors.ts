@@ -128,6 +128,8 @@ const TRANSIENT_READ_CODES = /^(28|25006|40)/;
  */
 export function isTransientReadError(error: unknown): boolean {
   if (classify(error) === "unavailable") return true;
+  // The session was refused or ended, such as by a database that does not allow connections.
+  if (error instanceof pg.DatabaseError && error.severity === "FATAL") return true;
   return TRANSIENT_READ_CODES.test(codeOf(error));
 }
 

@@ -1,5 +1,6 @@
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { type Reason } from "#core/reason.ts";
+import { conditionOf, isUndefinedObject } from "#postgres/db/errors.ts";
 import { toConnectError } from "../rpc/errors.ts";
 
 /** Options of {@link createSharedQuery}. */
@@ -40,7 +41,7 @@ export function createSharedQuery<Input, Result>(
       } catch (error) {
         if (!isFailing) options.onFailure(error);
         isFailing = true;
-        for (const { reject } of batch) reject(cannotCheck());
+        for (const { reject } of batch) reject(cannotCheck(error));
       }
       await new Promise((resume) => setTimeout(resume, options.pauseMs));
     }
@@ -57,9 +58,10 @@ export function createSharedQuery<Input, Result>(
   };
 }
 
-/** The error for a token that only the database can verify, while it is unavailable. */
-export function cannotCheck(): ConnectError {
-  return unavailable("DATABASE_UNAVAILABLE", "The token cannot be checked now.");
+/** The error for a token that only the database can verify, after a statement has failed with `cause` or taken too long. */
+export function cannotCheck(cause?: unknown): ConnectError {
+  const condition = isUndefinedObject(cause) ? "lacks a migration" : conditionOf(cause);
+  return unavailable("DATABASE_UNAVAILABLE", `PostgreSQL ${condition}, so the token cannot be checked.`);
 }
 
 function unavailable(reason: Reason, problem: string): ConnectError {

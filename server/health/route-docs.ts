@@ -42,7 +42,8 @@ export const briefReadyzDoc: RouteDoc = () => ({
 
 const DEPENDENCIES: Schema = {
   type: "object",
-  description: "The state of each dependency, such as `kafka` and `postgresql`.",
+  description:
+    "The state of each dependency, such as `postgresql`. The event log is `kafka`, or `event_log` if it is in PostgreSQL.",
   additionalProperties: {
     type: "object",
     required: ["ready"],
@@ -95,7 +96,7 @@ export const readyzDoc: RouteDoc = ({ named }) => {
   return {
     ...READINESS,
     description:
-      "Reports each service with its dependencies. It succeeds while any service is ready, so that a load balancer keeps sending events when only PostgreSQL is unavailable.",
+      "Reports each service with its dependencies. It succeeds while any service is ready, so if the event log is in Kafka, a load balancer keeps sending events while PostgreSQL is unavailable.",
     parameters: [
       {
         name: "service",

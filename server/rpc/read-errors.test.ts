@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 
 import { StoreUnavailableError } from "#core/store/store.ts";
 
+import { progressUnknown } from "../tail/errors.ts";
 import { reasonOf } from "./errors.ts";
 import { toReadError } from "./read-errors.ts";
 
@@ -25,4 +26,17 @@ test("a store that knows that waiting will not help says so, without the details
   const rejection = toReadError(new LostError("There is no index weir-events-1."));
   expect(rejection).toMatchObject({ code: Code.Unavailable, rawMessage: "An index is lost." });
   expect(reasonOf(rejection!)).toBe("DATABASE_UNAVAILABLE");
+});
+
+test("an error says nothing about ingest, which may need the same database", () => {
+  const errors = [
+    toReadError(withCode("ECONNREFUSED")),
+    toReadError(withCode("42P01"), { behind: "the schema is behind" }),
+    progressUnknown({ behind: undefined }),
+  ];
+  expect(errors.map((error) => error?.rawMessage)).toEqual([
+    "PostgreSQL is unavailable. Retry later.",
+    "Cannot read from the database, because the schema is behind. Retry when the schema is up to date.",
+    "PostgreSQL is unavailable, so the tail cannot start. Retry later.",
+  ]);
 });

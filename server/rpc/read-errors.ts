@@ -1,6 +1,6 @@
 import { Code, ConnectError } from "@connectrpc/connect";
 import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
-import { isOutOfSlots, isUndefinedObject, isTransientReadError, NO_SLOTS } from "#postgres/db/errors.ts";
+import { conditionOf, isUndefinedObject, isTransientReadError } from "#postgres/db/errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { toConnectError } from "./errors.ts";
 
@@ -33,7 +33,7 @@ export function toReadError(
       {
         code: Code.Unavailable,
         reason: "DATABASE_UNAVAILABLE",
-        message: `Cannot read from the database, because ${source.behind}. Events are still being accepted. Retry when the schema is up to date.`,
+        message: `Cannot read from the database, because ${source.behind}. Retry when the schema is up to date.`,
         retryAfterMs: RETRY_AFTER_MS,
       },
       error,
@@ -41,12 +41,12 @@ export function toReadError(
   }
   if (!(error instanceof StoreUnavailableError) && !isTransientReadError(error)) return undefined;
   const { service, clientMessage } = error instanceof StoreUnavailableError ? error : {};
-  const condition = isOutOfSlots(error) ? `${NO_SLOTS}.` : "is unavailable. Events are still being accepted.";
   return toConnectError(
     {
       code: Code.Unavailable,
       reason: "DATABASE_UNAVAILABLE",
-      message: clientMessage ?? `${service ?? source?.name ?? "PostgreSQL"} ${condition} Retry later.`,
+      message:
+        clientMessage ?? `${service ?? source?.name ?? "PostgreSQL"} ${conditionOf(error)}. Retry later.`,
       retryAfterMs: RETRY_AFTER_MS,
     },
     error,

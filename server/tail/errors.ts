@@ -44,9 +44,7 @@ export function progressUnknown({ name = "PostgreSQL", isOutOfSlots }: ReadSourc
   return toConnectError({
     code: Code.Unavailable,
     reason: "DATABASE_UNAVAILABLE",
-    message: isOutOfSlots
-      ? `${name} ${NO_SLOTS}, so the tail cannot start. Retry later.`
-      : `${name} is unavailable, so the tail cannot start. Events are still being accepted. Retry later.`,
+    message: `${name} ${isOutOfSlots ? NO_SLOTS : "is unavailable"}, so the tail cannot start. Retry later.`,
     retryAfterMs: RETRY_AFTER_MS,
   });
 }
