@@ -7,6 +7,7 @@ import { type EventLog, type Producer } from "#event-log/log.ts";
 import { openEventLog } from "#event-log/open.ts";
 import { openStoreProvider, type StoreProvider } from "#event-store/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
+import { WITHOUT_MAINTAIN } from "#postgres/db/maintainers.ts";
 import { createDatabase, createProfile, type Database } from "#postgres/db/pool.ts";
 import { observePool, sharedPool, workerPools } from "#postgres/db/pools.ts";
 import { type Profile } from "#postgres/db/profile.ts";
@@ -60,6 +61,7 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
   const db = resources.use(
     createDatabase({
       ...workerPools(config).write,
+      ...(!config.workers.roles.includes("maintain") && { applicationName: WITHOUT_MAINTAIN }),
       settings: sessionSettingsOf(config.opensearch.cluster),
       profile,
       logger,

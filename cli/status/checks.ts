@@ -14,7 +14,7 @@ import { toDate } from "../command/time.ts";
 import { formatBytes, formatCount, plural } from "../output/progress.ts";
 import { backlogOf, failedOf, problemsOf } from "../subscriptions/format.ts";
 
-/** The state of one part of Weir. A "note" is worth reading but is no failure. "skipped" means that the token may not read it. */
+/** The state of one part of Weir. A "note" is worth reading but is no failure. "skipped" means that it was not checked. */
 export interface Check {
   readonly name: string;
   readonly status: "ok" | "note" | "problem" | "skipped";
@@ -33,20 +33,36 @@ export interface Readiness {
 }
 
 /** Checks the server and each of its dependencies. */
-export function checkServer({ status, dependencies, notes = [] }: Readiness): Check[] {
+export function checkServer(readiness: Readiness): Check[] {
+  const { status, dependencies, notes = [] } = readiness;
   const problems = status === "ready" ? notes : [status.replace("_", " "), ...notes];
   return [
     check("server", problems.length === 0, problems.join(". ") || "ready"),
-    ...Object.entries(dependencies).map(([name, { ready, reason, note, problem }]) =>
-      check(
+    ...Object.entries(dependencies).map(([name, { ready, reason, note, problem }]) => {
+      if (isPostgresDown(readiness)) {
+        if (name === "api_keys" && ready) return needsPostgres(name);
+        if (name === "event_log" && !ready)
+          return check("event log", false, "in PostgreSQL, so new events are refused");
+      }
+      return check(
         name === "event_log" ? "event log" : name,
         ready && problem === undefined,
         [reason ?? problem ?? (name === "event_log" ? "available, in PostgreSQL" : "available"), note ?? []]
           .flat()
           .join(". "),
-      ),
-    ),
+      );
+    }),
   ];
+}
+
+/** What a part says instead of repeating that PostgreSQL is down. */
+export function needsPostgres(name: string): Check {
+  return { name, status: "skipped", detail: "needs PostgreSQL" };
+}
+
+/** Whether the server cannot reach the primary database at all. */
+export function isPostgresDown({ dependencies }: Readiness): boolean {
+  return dependencies["postgresql"]?.reason?.startsWith("PostgreSQL is unavailable") === true;
 }
 
 /** Shows the server's judgement of whether work has stopped. */
@@ -57,7 +73,15 @@ export function checkProgress(problems: readonly Problem[]): Check[] {
 
 /** Describes the size of the event store. No size is a problem in itself. */
 export function checkStorage(storage: GetStorageResponse): Check[] {
-  const { bytes, bytesPerDay, oldestEventTime, detachedPartitions, detachedBytes, heldEvents } = storage;
+  const {
+    bytes,
+    bytesPerDay,
+    oldestEventTime,
+    detachedPartitions,
+    detachedBytes,
+    heldEvents,
+    databaseBytes,
+  } = storage;
   const oldest = oldestEventTime && toDate(oldestEventTime).toISOString();
   const sentences = [
     `${formatBytes(bytes)} stored, growth a day: ${formatBytes(bytesPerDay)}, oldest event: ${oldest ?? "none"}`,
@@ -65,9 +89,12 @@ export function checkStorage(storage: GetStorageResponse): Check[] {
     ...(detachedPartitions > 0
       ? [`${formatBytes(detachedBytes)} in ${plural(detachedPartitions, "detached partition")}`]
       : []),
+    // A 0.4.0 server does not say.
+    ...(databaseBytes > 0n ? [`The whole database has ${formatBytes(databaseBytes)}`] : []),
   ];
   const figures = {
     bytes: Number(bytes),
+    databaseBytes: databaseBytes > 0n ? Number(databaseBytes) : null,
     bytesPerDay: Number(bytesPerDay),
     oldestEventTime: oldest ?? null,
     heldEvents: Number(heldEvents),

@@ -20,6 +20,8 @@ import {
   checkSources,
   checkStorage,
   checkSubscriptions,
+  isPostgresDown,
+  needsPostgres,
   type Readiness,
 } from "./checks.ts";
 
@@ -60,16 +62,15 @@ async function status(options: Options): Promise<number> {
     return 3;
   }
   const admin = await client.admin();
+  const failed = (name: string) => failedCheck(name, readiness);
   const parts = await Promise.all([
-    admin.status.listProblems({}).then(({ problems }) => checkProgress(problems), failedCheck("progress")),
-    admin.accounting.getStorage({}).then(checkStorage, failedCheck("storage")),
-    admin.consumers
-      .listConsumers({})
-      .then(({ consumers }) => checkConsumers(consumers), failedCheck("consumers")),
-    admin.deadLetters.getDeadLetterDepth({}).then(checkDeadLetters, failedCheck("dead letters")),
-    admin.outboxes.listOutboxes({}).then(({ outboxes }) => checkOutboxes(outboxes), failedCheck("outboxes")),
-    readSubscriptions(client).catch(failedCheck("subscriptions")),
-    readSources(admin).catch(failedCheck("sources")),
+    admin.status.listProblems({}).then(({ problems }) => checkProgress(problems), failed("progress")),
+    admin.accounting.getStorage({}).then(checkStorage, failed("storage")),
+    admin.consumers.listConsumers({}).then(({ consumers }) => checkConsumers(consumers), failed("consumers")),
+    admin.deadLetters.getDeadLetterDepth({}).then(checkDeadLetters, failed("dead letters")),
+    admin.outboxes.listOutboxes({}).then(({ outboxes }) => checkOutboxes(outboxes), failed("outboxes")),
+    readSubscriptions(client).catch(failed("subscriptions")),
+    readSources(admin).catch(failed("sources")),
   ]);
   const others = parts.flat();
   // Both can report on PostgreSQL, and the later one knows more.
@@ -109,10 +110,12 @@ async function readReadiness(url: string): Promise<Readiness> {
   throw new Error(`/readyz returned status ${response.status} without a readiness report. Check the URL.`);
 }
 
-function failedCheck(name: string): (error: unknown) => Check[] {
+function failedCheck(name: string, readiness: Readiness): (error: unknown) => Check[] {
   return (error) => {
     const weirError = weirErrorOf(error);
     if (weirError === undefined || hasCode(weirError, Code.Unauthenticated)) throw error;
+    if (weirError.reason === "DATABASE_UNAVAILABLE" && isPostgresDown(readiness))
+      return [needsPostgres(name)];
     const isSkipped = hasCode(weirError, Code.PermissionDenied, Code.Unimplemented);
     return [{ name, status: isSkipped ? "skipped" : "problem", detail: weirError.message }];
   };

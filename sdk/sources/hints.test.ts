@@ -34,3 +34,18 @@ test.each<[string, { changed?: number; accepted?: number; handshake?: number; re
     expect(onlyRejects(source, NOW)).toBe(expected);
   },
 );
+
+test.each([
+  [0.5, { reason: "SIGNATURE_MISMATCH" }, true],
+  [0.5, { reason: "TIME_OUT_OF_WINDOW" }, true],
+  [0.5, { reason: "TOO_LARGE", verified: true }, true],
+  [0.5, { reason: "SIGNATURE_MISSING" }, false],
+  [0.5, { reason: "SIGNATURE_MISMATCH", time: ago(1) }, false],
+  [0.2, { reason: "SIGNATURE_MISMATCH" }, false],
+])(
+  "a source that last accepted %s hours ago and rejected %o only rejects: %s",
+  (hours, rejection, expected) => {
+    const health = { lastAcceptTime: ago(hours), lastRejection: { time: ago(0), ...rejection } };
+    expect(onlyRejects(create(SourceSchema, { health }), NOW)).toBe(expected);
+  },
+);

@@ -3,6 +3,7 @@ import { type EventReader } from "#core/store/store.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type GetStorageResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { readDatabaseSize } from "#postgres/db/size.ts";
 import { countHeld } from "#postgres/retention/held-events.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
@@ -24,5 +25,6 @@ export async function readStorage(
     detachedPartitions: detached.count,
     detachedBytes: BigInt(detached.bytes),
     heldEvents: await countHeld(database, signal),
+    databaseBytes: await readDatabaseSize(database, signal),
   };
 }

@@ -1,5 +1,6 @@
 import { StatusService } from "#gen/weir/admin/v1/status_pb.ts";
 import { repeat } from "#runtime/periodic.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
@@ -17,6 +18,7 @@ export function statusFeature(context: ServerContext): FeatureParts {
     database,
     admin: eventLog.admin,
     clientId: eventLog.clientId,
+    logKind: eventLogKind(context.config),
     checkpointAges,
     findIndexProblem: context.findIndexProblem,
     withPermit: context.adminLimiter,

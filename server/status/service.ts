@@ -7,16 +7,18 @@ import { NO_SLOTS } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findReadOnlyCause } from "#postgres/db/read-only.ts";
 import { describeShortage, readSlots, SLOTS_REMEDY } from "#postgres/db/slots.ts";
+import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 import { checkHold } from "../restores/describe.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { type Problem } from "./problem.ts";
 import { checkStoring, type StoringSources } from "./storing.ts";
 import { checkWebhooks } from "./webhooks.ts";
-import { checkWorkers } from "./workers.ts";
+import { checkMaintainRole, checkWorkers } from "./workers.ts";
 
 /** Options for {@link createStatusService}. */
 export interface StatusServiceOptions extends StoringSources {
+  readonly logKind: EventLogKind;
   readonly withPermit: AdminLimiter;
   readonly findIndexProblem: StoreProvider["findIndexProblem"];
 }
@@ -37,7 +39,8 @@ async function listProblems(sources: StatusServiceOptions, signal: AbortSignal):
   // It stops all work, so the other checks would only name false causes.
   if (readOnly !== undefined) {
     const effect = "Workers can neither store nor deliver, and they are shown as missing.";
-    const detail = `${readOnly.message} ${effect} ${readOnly.remedy}`;
+    const ingest = sources.logKind === "postgres" ? " New events are refused." : "";
+    const detail = `${readOnly.message}${ingest} ${effect} ${readOnly.remedy}`;
     return [{ part: "postgresql", title: "PostgreSQL rejects writes", detail }];
   }
   const slots = await readSlots(database.probes, SLOTS_TIMEOUT_MS);
@@ -56,6 +59,7 @@ async function checkWork(sources: StatusServiceOptions, signal: AbortSignal): Pr
     checkIndices(sources),
     checkWebhooks(database, signal),
     checkWorkers(database, signal),
+    checkMaintainRole(database, signal),
     checkFaults(database, signal),
   ]);
   return found.flat();

@@ -1,4 +1,5 @@
 import { misconfigurationsOf } from "#core/deliveries/misconfiguration.ts";
+import { isMaintainMissing } from "#postgres/db/maintainers.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
 
@@ -22,4 +23,12 @@ export async function checkWorkers(database: Database, signal: AbortSignal): Pro
       };
     },
   );
+}
+
+/** Finds that workers run, but none with the maintain role. Nothing else shows that until the disk is full. */
+export async function checkMaintainRole(database: Database, signal: AbortSignal): Promise<Problem[]> {
+  if (!(await isMaintainMissing(database, signal))) return [];
+  const detail =
+    "Retention, erasures, rollups and the creation of table partitions have stopped. Start a worker that has the role, or add maintain to WEIR_WORKER_ROLES.";
+  return [{ part: "maintain role", title: "No worker has the maintain role", detail }];
 }

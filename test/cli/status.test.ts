@@ -35,11 +35,39 @@ afterAll(async () => {
 const parts = async (): Promise<string[]> =>
   (await admin.status.listProblems({})).problems.map(({ part }) => part);
 
-describe("with a worker that only stores events", () => {
+describe("with workers that do not deliver", () => {
+  const stack = new AsyncDisposableStack();
+  async function startWorker(role: string): Promise<void> {
+    const worker = await fixture.weir.startWorker({ WEIR_WORKER_ROLES: role });
+    stack.defer(() => worker.stop());
+  }
   beforeAll(async () => {
-    const worker = await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "persist" });
+    await startWorker("persist");
     await untilConsuming(fixture.weir);
-    return () => worker.stop();
+    return () => stack.disposeAsync();
+  });
+
+  test("it is a problem until one of them has the role maintain", async () => {
+    const { problems } = await readStatus(fixture.weir);
+    await startWorker("maintain");
+    expect(problems["maintain role"]).toMatch(/^No worker has the maintain role\. .*WEIR_WORKER_ROLES/);
+    await expect.poll(parts, soon).toEqual([]);
+  });
+
+  test("the storage line has the size of the whole database", async () => {
+    const { checks } = JSON.parse((await runCli(fixture.weir, "status", "--json")).stdout) as {
+      checks: { name: string; detail: string; figures: { bytes: number; databaseBytes: number } }[];
+    };
+    const { detail, figures } = checks.find(({ name }) => name === "storage")!;
+    expect(detail).toMatch(/The whole database has [\d.]+ MiB$/);
+    expect(figures.databaseBytes).toBeGreaterThan(figures.bytes);
+  });
+
+  test("an empty list says so if it was filtered", async () => {
+    const outputOf = async (line: string) => (await runCli(fixture.weir, ...line.split(" "))).stdout;
+    expect(await outputOf("types list absent")).toBe("No event type matches.\n");
+    expect(await outputOf("deliveries list --state failed")).toBe("No deliveries match.\n");
+    expect(await outputOf("deliveries list")).toBe("No deliveries.\n");
   });
 
   test("a source that only rejects is a note and no failure, and junk to a healthy one is not even that", async () => {

@@ -27,7 +27,7 @@ let fixture: DeliveryFixture;
 beforeAll(async () => {
   const env = { WEIR_SECRET_KEYS: KEY, WEIR_WORKER_ROLES: "deliver" };
   fixture = await startDeliveryFixture({ workers: false, env });
-  await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "persist" });
+  await fixture.weir.startWorker({ WEIR_WORKER_ROLES: "persist,maintain" });
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 

@@ -14,10 +14,19 @@ export function Storage() {
   if (!enabled) return null;
   return (
     <Panel title="Storage" query={query}>
-      {({ bytes, bytesPerDay, oldestEventTime, heldEvents, detachedPartitions, detachedBytes }) => (
+      {({
+        bytes,
+        databaseBytes,
+        bytesPerDay,
+        oldestEventTime,
+        heldEvents,
+        detachedPartitions,
+        detachedBytes,
+      }) => (
         <Details
           items={[
             ["Stored", formatBytes(bytes)],
+            ["Whole database", databaseBytes > 0n ? formatBytes(databaseBytes) : ""],
             ["Growth a day", formatBytes(bytesPerDay)],
             ["Oldest event", <Time key="oldest" value={oldestEventTime} />],
             ["Held for deliveries", heldEvents > 0n ? plural(heldEvents, "expired event") : ""],

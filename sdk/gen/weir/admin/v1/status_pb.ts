@@ -104,6 +104,7 @@ export const StatusService: GenService<{
    *   subscriptions and tenants' subscriptions do not count.
    * - A worker that sends webhooks lacks a key in WEIR_SECRET_KEYS, or its clock is over 30 s from PostgreSQL's.
    * - PostgreSQL has no free connection slots.
+   * - Workers are running, and none has the maintain role.
    * - A worker's background task, such as retention, keeps failing.
    *
    * A backlog that is being worked off is not a problem. Dead letters, failing subscriptions, outboxes and the state of

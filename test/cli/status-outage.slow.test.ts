@@ -1,0 +1,55 @@
+import { expect, test } from "vitest";
+
+import { queryOnce } from "../faults/query.ts";
+import { createClients, rejectionOf } from "../server/clients.ts";
+import { createTestDatabase } from "../support/database.ts";
+import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
+import { startWeir } from "../support/weir.ts";
+import { runWithEnv } from "./command.ts";
+
+const soon = { timeout: 20_000, interval: 250 };
+
+test("with the log in PostgreSQL, a read-only or closed database is named as the reason why events are refused", async () => {
+  await using database = await createTestDatabase();
+  const WEIR_TOKEN = await createApiKey({ databaseUrl: database.url });
+  await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, env: WITHOUT_JWT });
+  const cli = (...args: string[]) => runWithEnv({ WEIR_URL: weir.baseUrl, WEIR_TOKEN }, args);
+  const status = async () => (await cli("status")).stdout;
+  const metrics = async () => (await fetch(`${weir.baseUrl}/metrics`)).text();
+  const name = new URL(database.url).pathname.slice(1);
+  const otherUrl = Object.assign(new URL(database.url), { pathname: "/postgres" }).href;
+  const alter = (change: string) => queryOnce(otherUrl, `alter database ${name} ${change}`);
+  expect.soft(await metrics()).toMatch(/^weir_dependency_up\{dependency="postgresql".*\} 1$/m);
+
+  await alter("set default_transaction_read_only = on");
+  expect.soft(await status()).toMatch(/^postgresql +problem .*New events are refused/m);
+  await alter("reset default_transaction_read_only");
+
+  await alter("allow_connections false");
+  await queryOnce(
+    otherUrl,
+    `select pg_terminate_backend(pid, 5000) from pg_stat_activity where datname = '${name}'`,
+  );
+  // The key is good until the server next fails to load the keys.
+  const { search } = createClients(weir.baseUrl, WEIR_TOKEN);
+  const searchFailure = () => rejectionOf(search.searchEvents({}));
+  expect.soft(await searchFailure()).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
+  expect
+    .soft((await cli("publish", "--type", "t", "--source", "/s")).stderr)
+    .toMatch(/PostgreSQL .*not currently accepting connections/);
+  await expect.poll(async () => (await searchFailure()).message, soon).toContain("token cannot be checked");
+  expect.soft((await searchFailure()).message).toContain("PostgreSQL is unavailable, so the token");
+
+  const lines = (await status()).split("\n");
+  expect
+    .soft(lines.filter((line) => / (ok|problem) /.test(line)))
+    .toEqual([
+      expect.stringMatching(/^server +problem +not ready$/),
+      expect.stringMatching(/^event log +problem +in PostgreSQL, so new events are refused$/),
+      expect.stringMatching(/^postgresql +problem +PostgreSQL is unavailable: .*not currently accepting/),
+    ]);
+  for (const dependency of ["postgresql", "event_log"])
+    expect
+      .soft(await metrics())
+      .toMatch(new RegExp(`^weir_dependency_up\\{dependency="${dependency}".*\\} 0$`, "m"));
+}, 90_000);
