@@ -14,6 +14,7 @@ import { silentLogger } from "../../test/support/logger.ts";
 import { createIndexTerms } from "#event-store/postgres/maintenance/merge-terms.ts";
 import { cpuSeconds } from "../support/process-usage.ts";
 import { bytesOf, describeGrowth, sizesOf } from "../support/growth.ts";
+import { measureConflicts } from "./conflicts.ts";
 import { createEvents, LOG_PARTITIONS } from "./events.ts";
 import { type Server, startServer, type Store } from "./store.ts";
 import { describeLoad, describeRatio, describeSpread, printRow } from "../support/report.ts";
@@ -62,6 +63,7 @@ export async function run(args: readonly string[]): Promise<void> {
   );
   await using server = await startServer();
   await compare(server, { events, partitions: batchesByPartition(events, batch) }, rounds);
+  await measureConflicts(server, rounds, batch);
   if (growTo > 0) await grow(server, growTo, batch);
 }
 

@@ -14,6 +14,7 @@ export interface Server extends AsyncDisposable {
 
 /** A database under test. */
 export interface Store {
+  readonly url: string;
   /** Opens a new pool. */
   open(connections: number): Database;
   /** Runs one statement on its own connection. */
@@ -39,6 +40,7 @@ export async function startServer(): Promise<Server> {
       const url = urlOf(name);
       await migrate({ url, logger: silentLogger, now });
       return {
+        url,
         open: (poolSize) =>
           createDatabase({
             url,

@@ -78,6 +78,11 @@ export function encodeKafkaBinary(event: CloudEvent): EncodedKafkaMessage {
   return { headers, value: event.data?.bytes ?? null };
 }
 
+/** Whether a header is a part of the event that its record carries. */
+export function isEventHeader(name: string): boolean {
+  return name.startsWith(PREFIX) || name === CONTENT_TYPE || name === DATA_TYPE;
+}
+
 function decodeBinary({ headers, value }: KafkaMessage, contentType: string | undefined): Result<CloudEvent> {
   const violations = createViolationCollector();
   const names: string[] = [];

@@ -25,6 +25,7 @@ export type DeadLetterReason = Extract<
   | "TOO_LARGE"
   | "DECODER_FAULT"
   | "UNPERSISTABLE"
+  | "CONFLICT"
 >;
 
 /** Every DeadLetterReason. */
@@ -36,6 +37,7 @@ export const DEAD_LETTER_REASONS: readonly DeadLetterReason[] = [
   "TOO_LARGE",
   "DECODER_FAULT",
   "UNPERSISTABLE",
+  "CONFLICT",
 ];
 
 /** A complete copy of a record that could not be stored, with the reason. */

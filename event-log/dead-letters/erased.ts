@@ -15,6 +15,7 @@ import { type InvalidRecord, judgeInvalidRecord } from "#core/erasures/invalid-r
 import { type TextSearch } from "#core/erasures/text-search.ts";
 
 import { type DeadLetterBulkReader } from "./bulk-reader.ts";
+import { withNewIdentity } from "./conflicts.ts";
 import { type DeadLetterLookup } from "./reader.ts";
 import { decodeRecord } from "../record.ts";
 
@@ -27,11 +28,12 @@ export interface IndexRow
     Pick<DeadLetterLookup, "letterPosition"> {
   /** When it was dead-lettered, in microseconds since 1970. */
   readonly time: bigint;
+  readonly reason: string;
 }
 
 /** The result of {@link judgeDeadLetters}. */
 export interface Judged<Cursor> {
-  /** For each match, the dead letter and, if its record is a valid event, that event. */
+  /** For each match, the dead letter and, if its record is a valid event, the event that its replay would store. */
   readonly matches: readonly (readonly Item[])[];
   /** How many were judged, and for how many of those the query could not be decided. */
   readonly count: number;
@@ -78,7 +80,12 @@ async function judge(
   if (decoded?.ok === true) {
     const verdict = isMatch(query, decoded.value);
     if (verdict === undefined) return undefined;
-    return verdict ? [deadLetterItem(row), eventItem(decoded.value)] : [];
+    if (!verdict) return [];
+    // The identity of a conflict belongs to another event, which may not match.
+    return [
+      deadLetterItem(row),
+      eventItem(row.reason === "CONFLICT" ? withNewIdentity(decoded.value) : decoded.value),
+    ];
   }
   const record = {
     position: { topic, partition, offset },

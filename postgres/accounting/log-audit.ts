@@ -18,6 +18,7 @@ export interface ConsumedRange extends PartitionRange {
 /** The number of offsets in a range with each outcome. */
 export interface OffsetAccounting {
   readonly stored: bigint;
+  /** Without the conflicts that are dead letters. */
   readonly duplicates: bigint;
   readonly deadLetters: bigint;
   readonly skipped: bigint;
@@ -60,8 +61,8 @@ with accounted (kind, span) as (
   select 0, unnest(${expiredWithin({ ...RANGE, logSince: "$6" })})
 )`;
 const ACCOUNT = `${ACCOUNTED}, counted as (
-  select count(*) filter (where kind = 2) as duplicates,
-    count(*) filter (where kind = 3) as dead_letters,
+  select count(*) filter (where kind = 3) as dead_letters,
+    coalesce(range_agg(span) filter (where kind = 2), '{}') as repeated,
     coalesce(range_agg(span) filter (where kind >= 4), '{}') as skips,
     coalesce(range_agg(span) filter (where kind = 5), '{}') as empty,
     coalesce(range_agg(span) filter (where kind = 3), '{}') as dead_lettered,
@@ -72,7 +73,8 @@ const ACCOUNT = `${ACCOUNTED}, counted as (
   select counted.*, int8multirange(int8range($4, $5)) - skips - read - dead_lettered - expiring as missing,
     expiring - skips - read - dead_lettered as removed, skips * read + empty * dead_lettered as contradicted from counted
 )
-select duplicates, dead_letters,
+select dead_letters,
+  (select coalesce(sum(upper(span) - lower(span)), 0) from unnest(repeated - dead_lettered) as span) as duplicates,
   (select coalesce(sum(upper(skip) - lower(skip)), 0) from unnest(skips) as skip) as skipped,
   (select coalesce(sum(upper(span) - lower(span)), 0) from unnest(removed) as span) as expired,
   array(select lower(gap)::text from unnest(missing) as gap order by lower(gap)) as gap_starts,

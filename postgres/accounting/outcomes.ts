@@ -10,7 +10,7 @@ import { read } from "../db/read.ts";
 /**
  * The outcome of a record that the checkpoint has passed:
  * - stored: its event has a row, or had one until it expired, written from this record or from one that it duplicates.
- * - conflict: a different event with the same source, id and time has the row, so this one exists only in the log.
+ * - conflict: a different event with its identity has the row, and it has no dead letter, so it exists only in the log.
  * - dead_lettered: it became a dead letter.
  * - skipped: the checkpoint moved past it without reading it.
  */
@@ -20,14 +20,16 @@ export type RecordOutcome = "stored" | "conflict" | "dead_lettered" | "skipped";
 // and ignore rows written before the current log started.
 const OUTCOMES = `
 select coalesce(
-    (select case when differs then 'conflict' else 'stored' end from events.duplicate
-      where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
+    case when not duplicate.differs then 'stored' end,
     (select 'dead_lettered' from consumer.dead_letter
       where group_id = $1 and topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
-    case when ${isExpired({ topic: "$2", partition: "wanted.partition", offset: 'wanted."offset"', logSince: "log.log_since" })}
+    case when duplicate.differs then 'conflict' when ${isExpired({ topic: "$2", partition: "wanted.partition", offset: 'wanted."offset"', logSince: "log.log_since" })}
       then 'stored' else 'skipped' end) as outcome
 from unnest($3::int4[], $4::int8[]) with ordinality as wanted (partition, "offset", nth)
-left join ${logStartTimes("$2")} as log on log_partition = wanted.partition order by nth`;
+left join ${logStartTimes("$2")} as log on log_partition = wanted.partition
+left join lateral (select * from events.duplicate
+  where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since limit 1
+) as duplicate on true order by nth`;
 
 /**
  * Returns the outcome at each position, in order. The group's checkpoint must have passed them all.

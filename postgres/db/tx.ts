@@ -35,6 +35,9 @@ export class CommitUnknownError extends Error {
   }
 }
 
+/** Thrown by a transaction's work to roll back on purpose. Unlike with other errors, the connection is known to be sound. */
+export class RollbackError extends Error {}
+
 /** The parts of a {@link Database} that a transaction needs. */
 export interface TransactionSource extends Pick<Database, "pool"> {
   readonly startSpan?: () => Pick<Span<"transaction">, "set" | "end"> | undefined;
@@ -145,7 +148,8 @@ async function committing(
  * primary. After a failover, a new connection finds the new primary.
  */
 async function rollBack(client: pg.PoolClient, error: unknown): Promise<boolean> {
-  if (!(error instanceof pg.DatabaseError) || isReadOnly(error)) return true;
+  if (!(error instanceof pg.DatabaseError || error instanceof RollbackError) || isReadOnly(error))
+    return true;
   return client.query("rollback").then(
     () => false,
     () => true,

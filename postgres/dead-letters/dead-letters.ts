@@ -88,6 +88,8 @@ export interface DeadLetterSelection {
   readonly now: number;
   /** Leave out resolved dead letters. */
   readonly unresolved: boolean;
+  /** Leave out conflicts unless `reason` asks for them, because their replay makes a new event. */
+  readonly isForReplay?: boolean;
   /**
    * Only rows written before this time, in microseconds since 1970. It uses PostgreSQL's clock, whereas `time` uses a
    * worker's.
@@ -198,6 +200,7 @@ export function scanStatement(selection: DeadLetterSelection, chunk: number): pg
   );
   const conditions = [
     ...(unresolved ? [IS_UNRESOLVED] : []),
+    ...(selection.isForReplay && reason === undefined ? ["reason <> 'CONFLICT'"] : []),
     ...(recordedBefore === undefined
       ? []
       : [`recorded_at < ${bind(encodeTimestamptz(recordedBefore), "timestamptz")}`]),

@@ -45,6 +45,8 @@ export interface DeadLetteredRecord {
   readonly replayOf?: DeadLetterIdentity | undefined;
   /** The subject of the sender's token, if the record has one. */
   readonly principal: string | undefined;
+  /** Only a conflict has it: the tenant of its event, if that has one. */
+  readonly tenant?: string | undefined;
   /** The position of the dead letter in the dead-letter topic. */
   readonly letter: LogPosition;
 }
@@ -92,6 +94,7 @@ const COLUMNS: readonly Column[] = [
   limitedText("type", ({ attributes }) => attributes?.type),
   limitedText("subject", ({ attributes }) => attributes?.subject),
   limitedText("principal", ({ principal }) => principal),
+  column("tenant", "text", ({ tenant }) => tenant),
   column("preview", "bytea", ({ value }) => value?.subarray(0, PREVIEW_BYTES)),
 ];
 

@@ -38,6 +38,8 @@ export interface Corrections {
   /** Dead letters that have no row, or whose row lacks attributes or points to an earlier position, each with its consumer group. */
   readonly deadLetters: readonly { readonly group: string; readonly record: DeadLetteredRecord }[];
   readonly foreign: readonly ForeignRecord[];
+  /** The positions of the dead letters. An older worker lists one as foreign if it does not know its reason. */
+  readonly notForeign?: readonly LogPosition[];
 }
 
 /** Returns the progress of a partition's scan, or undefined if it has never been scanned. */
@@ -70,7 +72,7 @@ export async function saveCorrections(
     readonly before: DeadLetterScan | undefined;
     readonly after: DeadLetterScan;
   },
-  { deadLetters, foreign }: Corrections,
+  { deadLetters, foreign, notForeign = [] }: Corrections,
 ): Promise<boolean> {
   return transaction(db, async (tx) => {
     const { topic, partition, before, after } = at;
@@ -88,6 +90,10 @@ export async function saveCorrections(
       );
     }
     await insertForeign(tx, foreign);
+    await tx.query({
+      text: `delete from consumer.foreign_letter where topic = $1 and partition = $2 and "offset" = any($3::int8[])`,
+      values: [topic, partition, notForeign.map(({ offset }) => offset)],
+    });
     return true;
   });
 }

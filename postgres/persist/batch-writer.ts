@@ -96,11 +96,12 @@ function startSpans(batches: readonly Queued[]): ReturnType<NonNullable<Transact
 
 /** Only small batches of events that are read for the first time: anything else needs extra statements that delay the queue. */
 function canShareTransaction(claim: Claim, batch: Batch): boolean {
-  const { events, deadLetters, skips } = batch;
+  const { events, deadLetters, conflicts, skips } = batch;
   return (
     events.length > 0 &&
     events.length <= MAX_SMALL_BATCH_EVENTS &&
     deadLetters.length === 0 &&
+    !conflicts?.size &&
     skips.length === 0 &&
     !isReread(claim, batch)
   );

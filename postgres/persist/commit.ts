@@ -8,6 +8,7 @@ import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";
 import {
   pipelinedTransaction,
+  RollbackError,
   transaction,
   type TransactionOptions,
   type TransactionSource,
@@ -28,6 +29,11 @@ export interface Batch {
   readonly events: readonly StoredEvent[];
   /** Records that are already durable in the dead-letter topic. */
   readonly deadLetters: readonly DeadLetteredRecord[];
+  /**
+   * The events that are known to be conflicts, by offset, each with its dead letter if it needs one. Any other conflict fails
+   * the commit with {@link NewConflictsError}. Without this, a conflict is recorded only as a duplicate that differs.
+   */
+  readonly conflicts?: ReadonlyMap<bigint, DeadLetteredRecord | undefined>;
   /** Offsets for which the log has no record. */
   readonly skips: readonly Skip<"NO_RECORD">[];
   /** The end of the range (exclusive). */
@@ -58,6 +64,16 @@ export interface StoredCounts {
   readonly conflicts: number;
   /** The same record was already stored, and may have expired since: the batch, or part of it, was delivered again. */
   readonly redelivered: number;
+}
+
+/** Nothing was committed, because the checkpoint must not pass a conflict before its dead letter is durable (invariant 6). */
+export class NewConflictsError extends RollbackError {
+  override readonly name = "NewConflictsError";
+  readonly offsets: ReadonlySet<bigint>;
+  constructor(offsets: ReadonlySet<bigint>) {
+    super("The batch has conflicts without a dead letter.");
+    this.offsets = offsets;
+  }
 }
 
 /** Options for {@link commitBatches}. */
@@ -237,8 +253,14 @@ async function accountForRest(
   const repeated = compared.map((each) =>
     each.event.eraseTime === undefined ? each : { ...each, differs: false },
   );
+  const unexpected = repeated.flatMap(({ event: { position }, differs }) =>
+    differs && batch.conflicts?.has(position.offset) === false ? position.offset : [],
+  );
+  if (unexpected.length > 0) throw new NewConflictsError(new Set(unexpected));
   await insertDuplicates(tx, repeated, claim.logSince);
-  await insertDeadLetters(tx, claim.group, batch.deadLetters, claim.logSince);
+  // A dead letter that is in its topic gets its row even if the conflict has gone meanwhile, so that an erasure finds it.
+  const ofConflicts = [...(batch.conflicts?.values() ?? [])].filter((each) => each !== undefined);
+  await insertDeadLetters(tx, claim.group, [...batch.deadLetters, ...ofConflicts], claim.logSince);
   await insertSkips(tx, claim, batch.skips);
   const known = [...repeated, ...batch.events.flatMap((event) => past.get(event) ?? [])];
   const duplicates = known.filter(({ isSamePosition }) => !isSamePosition);

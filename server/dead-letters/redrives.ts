@@ -159,6 +159,7 @@ async function countLetters(
       group: owner.group,
       letterTopic: letters.name,
       unresolved: true,
+      isForReplay: true,
       after,
       limit: COUNTED_LETTERS,
       until,

@@ -106,6 +106,7 @@ export async function planSelected(
       group: options.owner.group,
       letterTopic: options.letters.name,
       unresolved: true,
+      isForReplay: true,
       after,
       limit: Math.min(wanted, MAX_PLANNED - steps.length),
       until,

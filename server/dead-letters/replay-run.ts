@@ -6,6 +6,7 @@ import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Reason, type Result } from "#core/reason.ts";
 import { planReplay } from "#core/dead-letters/replay.ts";
+import { asReplayed } from "#event-log/dead-letters/conflicts.ts";
 import { replayRecord } from "#event-log/dead-letters/reader.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { type Producer } from "#event-log/log.ts";
@@ -174,7 +175,7 @@ async function publish(
     const why = "why" in plan ? plan.why : "";
     return { message: { action: ACTIONS[plan.action], attempt: 0, outcome: ReplayOutcome.REFUSED, why } };
   }
-  const record = replayRecord(read.value, attempt, options.owner, options.retentionMs);
+  const record = replayRecord(asReplayed(read.value, letter), attempt, options.owner, options.retentionMs);
   const result = await options.producer.publish(record, signal);
   switch (result.outcome) {
     case "acknowledged": {

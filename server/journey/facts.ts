@@ -101,7 +101,7 @@ export async function collectFacts(
       facts.duplicates.set(positionKey(fact.position), fact);
       visit(fact.position);
     }
-    for (const fact of deadLetters) {
+    for (const fact of deadLetters.map((each) => deadLetterFor(facts, each))) {
       const { deadLetter, event, recordedAt } = fact;
       // A dead letter without an event is reached through the requested position or through a replay.
       const isOwn =
@@ -135,6 +135,17 @@ export async function collectFacts(
     }
   }
   return facts;
+}
+
+/** A conflict's dead letter belongs to the same event as its duplicate. */
+function deadLetterFor({ duplicates }: Facts, fact: DeadLetterFact): DeadLetterFact {
+  const duplicate = isOfConflict(fact) ? duplicates.get(positionKey(fact.deadLetter)) : undefined;
+  return duplicate === undefined ? fact : { ...fact, event: duplicate, eventTime: duplicate.eventTime };
+}
+
+/** Whether a dead letter is that of a conflict, whose replay is an event with another id. */
+export function isOfConflict(fact: DeadLetterFact | undefined): boolean {
+  return fact?.reason === "CONFLICT";
 }
 
 /**

@@ -29,6 +29,7 @@ import {
   collectFacts,
   type Facts,
   factsOf,
+  isOfConflict,
   targetTime,
   otherTimes,
   positionKey,
@@ -165,7 +166,9 @@ function pendingPositions(
   position: LogPosition | undefined,
 ): readonly LogPosition[] {
   const positions = new Map(position && [[positionKey(position), position]]);
-  for (const [posKey, replay] of replays) positions.set(posKey, replay.position);
+  for (const [posKey, replay] of replays)
+    if (!isOfConflict(deadLetters.get(positionKey(replay.deadLetter))))
+      positions.set(posKey, replay.position);
   const open = [...positions].filter(
     ([posKey]) => !stored.has(posKey) && !duplicates.has(posKey) && !deadLetters.has(posKey),
   );

@@ -4,7 +4,7 @@ import { type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type StationSchema } from "#gen/weir/v1/search_pb.ts";
 import { type DeadLetterFact, type SkipFact } from "#postgres/journey/facts.ts";
 import { fromMicros } from "../rpc/mappers.ts";
-import { type Facts, positionKey } from "./facts.ts";
+import { type Facts, isOfConflict, positionKey } from "./facts.ts";
 
 /** One step of a journey, as a protobuf message. */
 export type Station = MessageInitShape<typeof StationSchema>;
@@ -107,7 +107,10 @@ function acceptancesOf(
   for (const [posKey, { deadLetter, recordTime, principal, attempt }] of deadLetters)
     if (attempt === 0 && !replays.has(posKey))
       found.set(posKey, { position: deadLetter, time: recordTime, principal });
-  const deadLetterTimes = new Set([...found.values()].map(({ time }) => time));
+  // A conflict is never stored under this name, and can have been accepted together with the event that is.
+  const deadLetterTimes = new Set(
+    [...found].flatMap(([posKey, { time }]) => (isOfConflict(deadLetters.get(posKey)) ? [] : time)),
+  );
   for (const [posKey, { event }] of stored) {
     const { position, principal } = event;
     const time = BigInt(event.acceptTime) * 1_000n;

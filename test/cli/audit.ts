@@ -104,7 +104,7 @@ export function describeAudit(writeForeign: (weir: Weir, partition: number) => P
     const report = await auditJson();
     expect(report).toMatchObject({ code: 0, unaccounted: 0 });
     const counts = ["stored", "duplicates", "deadLetters", "skipped"].map((name) => sum(report, name));
-    expect(counts).toEqual([61, 11, 2, skipped]);
+    expect(counts).toEqual([61, 10, 3, skipped]);
     const [oldest] = report.partitions
       .flatMap(({ startTime }) => (startTime as string | null) ?? [])
       .toSorted();

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inspect } from "node:util";
+import pg from "pg";
 import { Webhook } from "standardwebhooks";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
@@ -289,12 +290,20 @@ describe("weir publish, get, search and status", () => {
     }
   }, 60_000);
 
-  test("publish --wait says that a conflict will never be stored, if the token may read the journey", async () => {
+  test("publish --wait names the dead letter of a conflict, or beside an older process says that it will never be stored", async () => {
     const event = ["--source", "/conflict", "--type", "t", "--id", "1", "--time", new Date().toISOString()];
     const publish = async (data: string, scope: string) =>
       weir("publish --wait", ...event, "--data", data, "--token", await fixture.weir.token({ scope }));
     const stdout = "events/%2Fconflict:1\n";
     expect(await publish("1", "events.write")).toEqual({ code: 0, stdout, stderr: "" });
+    const named = expect.stringContaining("became the dead letter deadLetters/") as string;
+    expect(await publish("4", "events.write")).toEqual({ code: 1, stdout, stderr: named });
+    const older = new pg.Client({
+      connectionString: fixture.weir.databaseUrl,
+      application_name: "weir server",
+    });
+    await older.connect();
+    onTestFinished(() => older.end());
     const [reader, writer] = await Promise.all([
       publish("2", "events.write events.read"),
       publish("3", "events.write"),

@@ -168,9 +168,12 @@ describe("a tenant", () => {
     const stationsOf = async ({ search }: Clients) =>
       (await search.getEventJourney({ name })).stations.map(({ station }) => station);
     const delivery: unknown = expect.stringMatching("^tenants/acme/subscriptions/own/deliveries/");
-    expect((await stationsOf(operator)).map((station) => station.case).join(" ")).toBe(
-      "accepted stored duplicate fannedOut delivery delivery",
-    );
+    expect(
+      (await stationsOf(operator))
+        .map((station) => String(station.case))
+        .toSorted()
+        .join(" "),
+    ).toBe("accepted accepted deadLettered delivery delivery duplicate fannedOut stored");
     expect(await stationsOf(acme)).toMatchObject([
       { case: "accepted" },
       { case: "stored" },

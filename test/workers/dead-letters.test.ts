@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 
+import pg from "pg";
 import { expect, test } from "vitest";
 
 import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
@@ -163,6 +164,54 @@ test("only the records that PostgreSQL rejects are dead-lettered, and the rest o
   expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(3);
   expect(await worker.metric('weir_persist_records_total{outcome="written"}')).toBe(60);
   expect(await worker.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(0);
+});
+
+/** The record of an event, and those of `count` different events with its identity. */
+function conflicting(bench: Bench, count: number): OutgoingRecord[] {
+  const { event } = accepted();
+  return Array.from({ length: count + 1 }, (_, index) =>
+    eventRecord(bench, accepted({ ...event, type: `t${index}` })),
+  );
+}
+
+test("conflicts are dead letters before the checkpoint passes them, are logged once, and stay as they are in a rewind", async () => {
+  await using bench = await openBench();
+  await bench.publish(...conflicting(bench, 150), ...eventRecords(bench, 1));
+  {
+    await using failing = bench.work({ deadLetters: "missing", publishTimeoutMs: 100 });
+    await expect
+      .poll(() => failing.metric('weir_persist_batches_total{outcome="failed"}'), soon)
+      .toBeGreaterThan(0);
+    expect([(await bench.checkpoint(0)) ?? 0n, await bench.rows()]).toEqual([0n, 0]);
+  }
+  {
+    await using worker = bench.work();
+    await expect.poll(() => bench.committed(0), soon).toBe(152n);
+    expect(await worker.metric('weir_persist_records_total{outcome="conflict"}')).toBe(150);
+    expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
+    expect(await worker.metric('weir_dead_letters_total{reason="CONFLICT"}')).toBe(150);
+    expect(worker.log.lines.filter(([level]) => level === "warn")).toMatchObject([
+      ["warn", expect.stringContaining("same identity"), { conflicts: 150, deadLetters: 150 }],
+    ]);
+  }
+  await bench.db.pool.query("update consumer.checkpoint set next_offset = 0");
+  await using _again = bench.work();
+  await expect.poll(() => bench.checkpoint(0), soon).toBe(152n);
+  expect([await bench.rows(), (await bench.read(bench.deadLetters)).length]).toEqual([2, 150]);
+});
+
+test("a conflict is only a duplicate that differs while an older process runs", async () => {
+  await using bench = await openBench();
+  const older = new pg.Client({ connectionString: bench.databaseUrl, application_name: "weir server" });
+  await older.connect();
+  await using _session = { [Symbol.asyncDispose]: () => older.end() };
+  await bench.publish(...conflicting(bench, 1));
+  await using _worker = bench.work();
+  await expect.poll(() => bench.checkpoint(0), soon).toBe(2n);
+  expect((await bench.db.pool.query("select differs from events.duplicate")).rows).toEqual([
+    { differs: true },
+  ]);
+  expect(await bench.read(bench.deadLetters)).toEqual([]);
 });
 
 interface Letter {

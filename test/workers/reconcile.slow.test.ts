@@ -99,6 +99,19 @@ function letterOf(
   return { topic: bench.deadLetters, partition: 0, ...letter, timestamp: 1 };
 }
 
+test("stops listing a dead letter as foreign that an older worker could not decode", async () => {
+  await using bench = await openBench();
+  await letters(bench, 1);
+  await publish(bench, [{ key: text("k"), value: text("foreign") }]);
+  await bench.db.pool.query(
+    `insert into consumer.foreign_letter (topic, partition, "offset", time, why) values ($1, 0, 0, now(), 'unknown reason')`,
+    [bench.deadLetters],
+  );
+  await reconciling(bench).reconcile(NOW, NEVER);
+  const { rows } = await bench.db.pool.query('select "offset"::int from consumer.foreign_letter');
+  expect(rows).toEqual([{ offset: 1 }]);
+});
+
 test("restores lost index rows within a day", async () => {
   await using bench = await openBench();
   await letters(bench, 300);

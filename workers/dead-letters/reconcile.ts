@@ -5,11 +5,10 @@ import {
   formatDeadLetterName,
   parseDeadLetterName,
 } from "#core/dead-letters/name.ts";
-import { matchesIndexedRecord, replayedFrom, type ReplayOwner } from "#core/dead-letters/replay.ts";
+import { matchesIndexedRecord, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type Admin, type ReceivedRecord } from "#event-log/log.ts";
-import { principalOf } from "#event-log/record.ts";
 import { type Topic } from "#event-log/topics.ts";
 import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 import { findDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
@@ -25,6 +24,8 @@ import {
 } from "#postgres/dead-letters/reconciliation.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
+
+import { toIndexEntry } from "../persist/index-entry.ts";
 
 /** Options for {@link createReconcile}. */
 export interface ReconcileOptions {
@@ -144,6 +145,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
           record: toIndexRecord(each),
         })),
         foreign,
+        notForeign: own!.map(({ record }) => record),
       },
       count() {
         telemetry.count("weir.dead_letters.reconciled", { outcome: "restored" }, restored.length);
@@ -231,17 +233,9 @@ function toIndexRecord({ letter, record: at }: OwnDeadLetter): DeadLetteredRecor
   const { position, reason, detail, attempt, timestamp, key, value, headers, time } = letter;
   const record: ReceivedRecord = { ...position, key, value, headers, timestamp };
   const { topic, partition, offset } = at;
-  return {
-    position,
-    reason,
-    detail,
-    time: time.seconds * 1_000 + Math.floor(time.nanos / 1_000_000),
-    recordTime: timestamp,
-    attempt,
-    value,
-    attributes: readAttributes(record),
-    replayOf: replayedFrom(headers),
-    principal: principalOf(record),
-    letter: { topic, partition, offset },
-  };
+  const millis = time.seconds * 1_000 + Math.floor(time.nanos / 1_000_000);
+  return toIndexEntry(
+    { record, reason, detail },
+    { position: { topic, partition, offset }, time: millis, attempt },
+  );
 }

@@ -9,6 +9,7 @@ import {
   planReplay,
 } from "#core/dead-letters/replay.ts";
 import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
+import { asReplayed } from "#event-log/dead-letters/conflicts.ts";
 import { replayRecord } from "#event-log/dead-letters/reader.ts";
 import { type Admin, type OutgoingRecord } from "#event-log/log.ts";
 import { type Topic } from "#event-log/topics.ts";
@@ -86,7 +87,7 @@ export async function* chunksOf(
         step: { letter, action: replayPlan.action === "REPLAY" ? "UNDECODABLE" : replayPlan.action },
         bytes: 0,
       };
-    const record = replayRecord(read.value, replayPlan.attempt, owner, retentionMs);
+    const record = replayRecord(asReplayed(read.value, letter), replayPlan.attempt, owner, retentionMs);
     return { step: { letter, action: "REPLAY", attempt: replayPlan.attempt, record }, bytes: sizeOf(record) };
   }
 
@@ -101,6 +102,7 @@ export async function* chunksOf(
       filter: filter.value,
       now: Number(redrive.snapshotTime / 1_000n),
       unresolved: true,
+      isForReplay: true,
       // Both times come from the database's clock.
       recordedBefore: redrive.snapshotTime,
       after,

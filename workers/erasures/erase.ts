@@ -3,7 +3,7 @@ import { type ErasureCounts } from "#core/erasures/erasure.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { type ErasedKey } from "#core/store/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { eraseDeadLetters } from "#postgres/erasures/dead-letters.ts";
+import { eraseDeadLetters, findDeadLettersOf } from "#postgres/erasures/dead-letters.ts";
 import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
 import { type ClaimedErasure, JUST_ERASED, noteWait, saveProgress } from "#postgres/erasures/erasures.ts";
 import { itemsOf, keysOf, STEP_ITEMS } from "#postgres/erasures/list.ts";
@@ -25,6 +25,8 @@ export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasu
     const parsed = parseDeadLetterName(name);
     return parsed.ok ? { ...parsed.value, recordTime: time } : [];
   });
+  // The tenant of an expired event is known only until its held copy is deleted.
+  const ofEvents = await findDeadLettersOf(db, store, options.group, keys);
   // The store comes first, so that no recovery can create a delivery after its event's deliveries were cancelled.
   if (keys.length > 0) {
     await transaction(db, (tx) => store.erase(tx, keys));
@@ -33,7 +35,7 @@ export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasu
   const cancelledDeliveries = await eraseDeliveries(db, keys);
   const { outboxEntries, unreachedOutboxes } = await eraseFromOutboxes(options, erasure, keys);
   await saveProgress(db, erasure, async (tx) => {
-    const deadLetters = await eraseDeadLetters(tx, letters, keys);
+    const deadLetters = await eraseDeadLetters(tx, [...letters, ...ofEvents]);
     const counts = addCounts(erasure.counts, { cancelledDeliveries, outboxEntries, deadLetters });
     return { ...JUST_ERASED, erasedItem: items.at(-1)?.id ?? erasure.lastItem, counts, unreachedOutboxes };
   });

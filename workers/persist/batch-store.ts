@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { DEAD_LETTER_REASONS, type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
+import { recordSize } from "#core/record-size.ts";
 import { type OffsetRange } from "#core/store/log.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { type DeadLetterReceipt, type DeadLetterWriter } from "#event-log/dead-letters/writer.ts";
@@ -10,7 +11,7 @@ import { type ReceivedRecord, type TopicPartition } from "#event-log/log.ts";
 import { decodeRecord } from "#event-log/record.ts";
 import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 import { type Claim } from "#postgres/consumers/claims.ts";
-import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
+import { type Batch, NewConflictsError, type PersistResult } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
@@ -20,6 +21,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
+import { createConflictCheck, CONFLICT_DETAIL } from "./conflicts.ts";
 import { FencedError } from "./fenced.ts";
 import { type Rejected, toIndexEntry } from "./index-entry.ts";
 
@@ -52,6 +54,12 @@ interface Part {
   readonly nextOffset: bigint;
 }
 
+/** The outcome of a transaction, and how many of its conflicts became dead letters. */
+interface Persisted {
+  readonly result: PersistResult;
+  readonly conflictLetters: number;
+}
+
 /**
  * Dead letters that were published but are not covered by a checkpoint yet, by offset. Record contents are not kept.
  */
@@ -61,8 +69,8 @@ interface PendingDeadLetters {
   readonly letters: Map<bigint, DeadLetterReceipt & Pick<Rejected, "reason">>;
 }
 
-/** Per partition, because all partitions share the producer's queue. */
-const DEAD_LETTER_CONCURRENCY = 16;
+/** How much one partition publishes at a time, because all partitions share the producer's queue. */
+const MAX_PUBLISHING = { records: 100, bytes: 1024 * 1024 };
 /** Per transaction. */
 const MAX_ATTEMPTS = 3;
 const RETRY_DELAY_MS = 200;
@@ -97,6 +105,7 @@ export function createBatchStore({
 }: BatchStoreOptions): BatchStore {
   const writer = createBatchWriter(db, store, scheduler);
   const applyErasures = createListCheck(db);
+  const needDeadLetters = createConflictCheck(db, applyErasures);
   const pending = new Map<string, PendingDeadLetters>();
 
   function pendingDeadLetters(claim: Claim): PendingDeadLetters["letters"] {
@@ -123,7 +132,9 @@ export function createBatchStore({
       letter = { ...(await writeDeadLetter(record, reason, detail, signal)), reason };
       letters.set(offset, letter);
       telemetry.count("weir.dead_letters", { reason });
-      log.warn("A record became a dead letter", { topic, partition, offset, reason, detail });
+      // Conflicts come in thousands, and are logged once for each batch.
+      if (reason !== "CONFLICT")
+        log.warn("A record became a dead letter", { topic, partition, offset, reason, detail });
     }
     return toIndexEntry({ record, reason, detail }, letter);
   }
@@ -136,11 +147,41 @@ export function createBatchStore({
   ): Promise<readonly DeadLetteredRecord[]> {
     const known = pendingDeadLetters(claim);
     const letters: DeadLetteredRecord[] = [];
-    for (let at = 0; at < rejected.length; at += DEAD_LETTER_CONCURRENCY) {
-      const next = rejected.slice(at, at + DEAD_LETTER_CONCURRENCY);
+    while (letters.length < rejected.length) {
+      const next = rejected.slice(letters.length, letters.length + MAX_PUBLISHING.records);
+      let bytes = 0;
+      const last = next.findIndex(({ record }) => (bytes += recordSize(record)) >= MAX_PUBLISHING.bytes);
+      if (last !== -1) next.length = last + 1;
       letters.push(...(await Promise.all(next.map((each) => deadLetter(known, each, signal)))));
     }
     return letters;
+  }
+
+  /**
+   * Only the transaction finds conflicts. It is rolled back and repeated once they have their dead letters, so that it holds no
+   * lock while it waits for the log.
+   */
+  async function persist(claim: Claim, part: Part, signal?: AbortSignal): Promise<Persisted> {
+    const { items, ...rest } = part;
+    const conflicts = new Map<bigint, DeadLetteredRecord | undefined>();
+    // Each round adds a conflict, so it ends.
+    for (;;) {
+      const events = await applyErasures(items.map(({ event }) => event));
+      try {
+        const result = await writer.persist(claim, { ...rest, events, conflicts });
+        return { result, conflictLetters: [...conflicts.values()].filter(Boolean).length };
+      } catch (error) {
+        if (!(error instanceof NewConflictsError) || signal === undefined) throw error;
+        const found = items.filter(({ record }) => error.offsets.has(record.offset));
+        const isNeeded = await needDeadLetters(found.map(({ event }) => event));
+        const rejected = found.flatMap(({ record }, index): Rejected[] =>
+          isNeeded[index] ? [{ record, reason: "CONFLICT", detail: CONFLICT_DETAIL }] : [],
+        );
+        for (const offset of error.offsets) conflicts.set(offset, undefined);
+        for (const letter of await deadLetterAll(claim, rejected, signal))
+          conflicts.set(letter.position.offset, letter);
+      }
+    }
   }
 
   async function storePart(claim: Claim, part: Part, signal?: AbortSignal): Promise<void> {
@@ -195,8 +236,8 @@ export function createBatchStore({
 
   /** Commits one transaction, with retries for anything but data errors and fencing. */
   async function commit(claim: Claim, part: Part, signal?: AbortSignal): Promise<void> {
-    const { items, ...rest } = part;
-    const records = items.length + part.deadLetters.length;
+    const events = part.items.map(({ event }) => event);
+    const records = events.length + part.deadLetters.length;
     for (let attempt = 1; ; attempt += 1) {
       const began = performance.now();
       const ended = (outcome: "stored" | "fenced" | "failed"): void => {
@@ -204,13 +245,13 @@ export function createBatchStore({
         telemetry.record("weir.persist.batch.duration", { outcome }, (performance.now() - began) / 1000);
       };
       try {
-        const events = await applyErasures(items.map(({ event }) => event));
-        const result = await writer.persist(claim, { ...rest, events });
+        const persisted = await persist(claim, part, signal);
+        const { result } = persisted;
         ended(result.outcome);
         if (result.outcome === "stored") hints.passed(claim.partition, part.nextOffset);
         if (result.outcome === "stored" && events.length > 0)
           telemetry.record("weir.persist.age", {}, ageOf(events));
-        return recordResult(claim, part, result);
+        return recordResult(claim, part, persisted);
       } catch (error) {
         if (error instanceof FencedError) throw error;
         ended("failed");
@@ -226,7 +267,11 @@ export function createBatchStore({
     }
   }
 
-  function recordResult(claim: Claim, { items, deadLetters, skips }: Part, result: PersistResult): void {
+  function recordResult(
+    claim: Claim,
+    { items, deadLetters, skips }: Part,
+    { result, conflictLetters }: Persisted,
+  ): void {
     if (result.outcome === "fenced") throw new FencedError(claim);
     const { written, duplicates, conflicts, redelivered } = result;
     if (items.length + deadLetters.length > 0)
@@ -240,10 +285,11 @@ export function createBatchStore({
       telemetry.count("weir.persist.skipped", { kind }, Number(to - from));
     if (conflicts > 0) {
       const { topic, partition } = claim;
-      log.warn("Events were not stored because different events with the same source, id and time exist", {
+      log.warn("Events were not stored because different events with the same identity exist", {
         topic,
         partition,
         conflicts,
+        deadLetters: conflictLetters,
       });
     }
   }

@@ -1,9 +1,10 @@
 import { readAttributes } from "#core/dead-letters/attributes.ts";
 import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { replayedFrom } from "#core/dead-letters/replay.ts";
+import { tenantOf } from "#core/tenants/tenant.ts";
 import { type DeadLetterReceipt } from "#event-log/dead-letters/writer.ts";
 import { type ReceivedRecord } from "#event-log/log.ts";
-import { principalOf } from "#event-log/record.ts";
+import { decodeRecord, principalOf } from "#event-log/record.ts";
 import { type DeadLetteredRecord } from "#postgres/dead-letters/insert.ts";
 
 /** A record that cannot be stored, and why. */
@@ -19,6 +20,7 @@ export function toIndexEntry(
   letter: DeadLetterReceipt,
 ): DeadLetteredRecord {
   const { topic, partition, offset, timestamp, value } = record;
+  const conflict = reason === "CONFLICT" ? decodeRecord(record) : undefined;
   return {
     position: { topic, partition, offset },
     reason,
@@ -30,6 +32,7 @@ export function toIndexEntry(
     attributes: readAttributes(record),
     replayOf: replayedFrom(record.headers),
     principal: principalOf(record),
+    tenant: conflict?.ok ? tenantOf(conflict.value.event) : undefined,
     letter: letter.position,
   };
 }

@@ -13,6 +13,10 @@ export const REASONS: ReadonlyMap<string, string> = new Map([
   ["TOO_LARGE", "The event exceeds a limit. A replay sends the same bytes, so fix the producer."],
   ["DECODER_FAULT", "Weir failed while decoding the record. Report it, and replay it after an upgrade."],
   ["UNPERSISTABLE", "PostgreSQL rejected the event. Fix the cause, then replay it."],
+  [
+    "CONFLICT",
+    "The producer reused an id or an idempotency key. Replay it to store and deliver it as a new event, or resolve it.",
+  ],
 ]);
 
 /** Whether a dead letter needs attention, or how it was resolved. */

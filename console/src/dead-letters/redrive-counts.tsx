@@ -18,8 +18,8 @@ export function skippedOf(counts: RedriveCounts | undefined): bigint {
 
 /** Which dead letters a redrive covers. */
 export function scopeOf({ reason, filter }: Pick<Redrive, "reason" | "filter">): string {
-  const parts = [reason && `Reason: ${humanize(reason)}`, filter && `Filter: ${filter}`];
-  return parts.filter((part) => part !== "").join(" · ") || "All dead letters";
+  const reasons = reason === "" ? "All dead letters except conflicts" : `Reason: ${humanize(reason)}`;
+  return filter === "" ? reasons : `${reasons} · Filter: ${filter}`;
 }
 
 /** What a redrive has done or, for a dry run, would do. */

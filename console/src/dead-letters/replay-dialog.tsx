@@ -29,7 +29,7 @@ export function ReplayDialog({ names, onReplayed, onClose }: ReplayDialogProps) 
     <ConfirmDialog
       wide
       title={`Replay ${plural(names.length, "dead letter")}`}
-      description="The original records are published again. Each event is still stored only once."
+      description="The original records are published again. Each event is still stored only once. A conflict gets a new id, and is delivered as a new event."
       plan={() => api.deadLetters.replayDeadLetters({ names: [...names], dryRun: true })}
       blocked={({ skipped }) => (skipped > 0 ? "Some of these dead letters cannot be replayed." : undefined)}
       phrase="replay"

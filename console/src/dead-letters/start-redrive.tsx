@@ -10,7 +10,8 @@ import { TextField } from "../ui/fields.tsx";
 import { RedriveSummary, scopeOf, skippedOf } from "./redrive-counts.tsx";
 
 const TITLE = "Start a redrive";
-const DESCRIPTION = "A worker replays every matching unresolved dead letter, oldest first.";
+const DESCRIPTION =
+  "A worker replays every matching unresolved dead letter, oldest first. Conflicts are left out unless you choose that reason in the list.";
 
 /** Starts a redrive of the dead letters that match the filter in the URL. */
 export function StartRedriveDialog({ onClose }: { readonly onClose: () => void }) {

@@ -41,6 +41,8 @@ export const deadLetters = consumer.table(
     valueSize: integer("value_size"),
     preview: bytea(),
     erasedAt: timestampMicros("erased_at"),
+    /** Only of a conflict. */
+    tenant: text(),
   },
   (table) => [primaryKey({ columns: [table.group, table.topic, table.partition, table.offset] })],
 );

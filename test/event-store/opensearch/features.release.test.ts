@@ -19,6 +19,7 @@ import { startReceiver } from "../../deliveries/receiver.ts";
 import { expectSpellingsErased } from "../../erasures/containing-cases.ts";
 import { erase, rewind, textOf } from "../../erasures/fixture.ts";
 import { type Clients, rejectionOf } from "../../server/clients.ts";
+import { expectConflictReplayed, expectConflictsErased } from "../../server/dead-letters/conflict-cases.ts";
 import { publish } from "../../server/dead-letters/poison.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createTenantClients } from "../../support/tenants.ts";
@@ -168,6 +169,11 @@ test("an erased text is in no document, response, tail or dead letter, even afte
   }
   expect((await search.searchEvents({ filter: marker })).events).toEqual([]);
   expect(await deadLetters()).toEqual([]);
+});
+
+test("a conflict becomes a dead letter, which can be replayed and erased", async () => {
+  await expectConflictReplayed(fixture);
+  await expectConflictsErased(fixture);
 });
 
 test("an erasure by text finds it however it is written, and spares longer addresses", () =>

@@ -55,12 +55,15 @@ describe("a receipt that waits until the event is stored", () => {
     expect((await create(event))?.stage).toBe(Stage.STORED);
   });
 
-  test("reports ACCEPTED at once for a different event with the same source, id and time", async () => {
+  test("reports DEAD_LETTERED for a different event with the same source, id and time", async () => {
     const event = sketch({}, "one");
     expect((await create(event))?.stage).toBe(Stage.STORED);
     // A receipt that waited for this deadline would outlast the test.
     const receipt = await create({ ...event, data: "two" }, 120_000);
-    expect(receipt).toMatchObject({ stage: Stage.ACCEPTED, deadLetter: "" });
+    expect(receipt).toMatchObject({
+      stage: Stage.DEAD_LETTERED,
+      deadLetter: expect.stringMatching(`:${receipt!.position!.offset}$`) as string,
+    });
     // The journey, looked up by the receipt's position, shows its outcome.
     const { name, position } = receipt!;
     const { stations } = await clients.search.getEventJourney({ name, position: position! });

@@ -73,19 +73,23 @@ describe("a journey", () => {
     const same = await send({ source: "/a", id: "again", time }, "one");
     await untilLines("events/%2Fa:again", 3);
     const other = await send({ source: "/a", id: "again", time }, "two");
-    expect(await untilLines("events/%2Fa:again", 4)).toEqual([
-      `accepted ${positionOf(first)} from alice`,
-      `stored ${positionOf(first)}`,
-      `duplicate ${positionOf(same)}`,
-      `conflict ${positionOf(other)}`,
-    ]);
-    const { lines } = await journeyOf(suite.clients, { name: "events/%2Fa:again", position: other });
-    expect(lines).toEqual([
-      `accepted ${positionOf(first)} from alice`,
-      `stored ${positionOf(first)}`,
-      `duplicate ${positionOf(same)}`,
+    const stored = [`accepted ${positionOf(first)} from alice`, `stored ${positionOf(first)}`];
+    const conflict = [
       `accepted ${positionOf(other)} from alice`,
+      `dead-lettered ${positionOf(other)} attempt 0`,
       `conflict ${positionOf(other)}`,
+    ];
+    expect(await untilLines("events/%2Fa:again", 6)).toEqual([
+      ...stored,
+      `duplicate ${positionOf(same)}`,
+      ...conflict,
+    ]);
+    const { lines } = await journeyOf(suite.clients, { name: "events/%2Fa:again", position: same });
+    expect(lines).toEqual([
+      ...stored,
+      `accepted ${positionOf(same)} from alice`,
+      `duplicate ${positionOf(same)}`,
+      ...conflict,
     ]);
   });
 

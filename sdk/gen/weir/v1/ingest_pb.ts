@@ -44,9 +44,9 @@ export type CreateEventRequest = Message<"weir.v1.CreateEventRequest"> & {
    *   unavailable, the server is shutting down, or too many events are being waited for (WEIR_PROGRESS_WAITS). This is
    *   not an error: the event is in the event log and will be stored.
    *
-   * The exception is an event that differs from a stored one with the same source, id and time. It is never stored and
-   * gets STAGE_ACCEPTED at once. It stays in the event log for the topic's retention, and GetEventJourney, given the receipt's
-   * name and position, shows it as a duplicate that differs.
+   * A conflict, which differs from a stored event with its identity, becomes a dead letter. The exception is one that
+   * arrives while a process of 0.4.0 or older runs, or that repeats an erased conflict. It is never stored and gets
+   * STAGE_ACCEPTED at once. GetEventJourney, given the receipt's name and position, shows it as a duplicate that differs.
    *
    * Any other stage fails with UNIMPLEMENTED (STAGE_UNSUPPORTED). If the event is invalid too, its violations decide
    * the code, and the stage is listed among them.

@@ -168,7 +168,7 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
   stored: bigint;
 
   /**
-   * The number of offsets that are duplicates of a stored event.
+   * The number of offsets that are duplicates of a stored event. A conflict counts as a dead letter if it has one.
    *
    * @generated from field: int64 duplicates = 8;
    */

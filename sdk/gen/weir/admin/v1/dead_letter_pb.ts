@@ -311,8 +311,8 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
   name: string;
 
   /**
-   * One of UNKNOWN_MODE, MALFORMED, INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE, DECODER_FAULT or UNPERSISTABLE. Empty
-   * for a foreign record.
+   * One of UNKNOWN_MODE, MALFORMED, INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE, DECODER_FAULT, UNPERSISTABLE or
+   * CONFLICT. Empty for a foreign record.
    *
    * @generated from field: string reason = 2;
    */
@@ -653,7 +653,7 @@ export type ReplayDeadLettersRequest = Message<"weir.admin.v1.ReplayDeadLettersR
   filter: string;
 
   /**
-   * Only dead letters with this reason; empty matches all.
+   * Only dead letters with this reason; empty matches all but CONFLICT.
    *
    * @generated from field: string reason = 3;
    */
@@ -1140,7 +1140,7 @@ export type StartRedriveRequest = Message<"weir.admin.v1.StartRedriveRequest"> &
   filter: string;
 
   /**
-   * Only dead letters with this reason; empty matches all.
+   * Only dead letters with this reason; empty matches all but CONFLICT.
    *
    * @generated from field: string reason = 2;
    */
@@ -1740,6 +1740,9 @@ export const DeadLetterAdminService: GenService<{
    * the event log rejects individually is skipped. If it accepts nothing, the run stops and reports where; repeat the call
    * to continue. A record that fails again becomes a new dead letter with a higher attempt. If its event has been
    * stored in the meantime, it counts as a duplicate.
+   *
+   * A conflict is replayed only by name or with the reason CONFLICT. It becomes a new event, whose id, and idempotency key
+   * if it has one, derive from the old ones and a hash of its content. So copies of it are stored and delivered once.
    *
    * Concurrent calls and redrives publish each dead letter only once. A named dead letter that had already been
    * replayed when the call arrived is replayed again.

@@ -1,0 +1,47 @@
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { runInProcess } from "../../cli/command.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
+import { erase } from "../../erasures/fixture.ts";
+import { expectConflictReplayed, expectConflictsErased, send } from "./conflict-cases.ts";
+
+let fixture: DeliveryFixture;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture({ env: { WEIR_TIME_REQUIRED: "false" } });
+});
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+test("of two tenants' events with one id and time, the second is a dead letter whose replay reaches its tenant once", () =>
+  expectConflictReplayed(fixture));
+
+test("an erasure clears the conflicts of an event's tenant, and another's only if it matches itself", () =>
+  expectConflictsErased(fixture));
+
+test("a conflict without a time is in the first event's journey, and is erased with it", async () => {
+  const { clients } = fixture;
+  const [first] = await send(clients, "/alerts", { time: undefined, state: "firing" });
+  await send(clients, "/alerts", { time: undefined, state: "resolved" });
+  const { stations, otherTimes } = await clients.search.getEventJourney({ name: first!.name });
+  expect([stations.map(({ station }) => station.case).join(" "), otherTimes]).toEqual([
+    "accepted stored accepted deadLettered duplicate",
+    [],
+  ]);
+  expect((await erase(clients, "ext.state = firing")).counts).toMatchObject({ deadLetters: 1n });
+});
+
+test("a redrive without the reason sends no conflict, and the CLI says so", async () => {
+  const { weir, clients } = fixture;
+  await send(clients, "/left-out", { data: "1" }, { data: "2" });
+  const filter = 'source = "/left-out"';
+  const { redrive } = await clients.deadLetters.startRedrive({ filter, dryRun: false });
+  const get = async () => (await clients.deadLetters.getRedrive({ name: redrive!.name })).redrive;
+  await expect.poll(get, { timeout: 20_000 }).toMatchObject({ endTime: {}, counts: { replayed: 0n } });
+
+  const connection = ["--url", weir.baseUrl, "--token", await weir.token()];
+  const warns = async (...args: readonly string[]) =>
+    (await runInProcess(["dead-letters", ...args, ...connection])).stderr.includes("use --reason CONFLICT");
+  expect(await warns("replay", "--all")).toBe(true);
+  expect(await warns("redrive", "--filter", filter)).toBe(true);
+  expect(await warns("redrive", "--filter", "source = /other")).toBe(false);
+  expect(await warns("redrive", "--reason", "CONFLICT")).toBe(false);
+});
