@@ -11,7 +11,7 @@ import { readStoreChoice } from "./installation.ts";
 import { readLogChoice } from "./log-choice.ts";
 import { lockMove, type Move, readMove } from "./opensearch/catalog/move.ts";
 import { type DeadLetterEvents, formatCount, type MoveContext, oldStore } from "./move/context.ts";
-import { cancelMove, cleanUp, copyAndVerify, switchStores } from "./move/move.ts";
+import { cancelMove, cleanUp, copyAndVerify, switchStores, verifyAgain } from "./move/move.ts";
 
 export { type DeadLetterEvents };
 
@@ -75,7 +75,12 @@ async function cancel(
   say("The move is cancelled. PostgreSQL is still the store, and retention continues.");
 }
 
-async function clean(db: Database, begun: Move | undefined, flags: readonly string[]): Promise<void> {
+async function clean(
+  db: Database,
+  begun: Move | undefined,
+  flags: readonly string[],
+  verify: () => Promise<void>,
+): Promise<void> {
   if (begun === undefined) return say("No move has left events in PostgreSQL.");
   if (!begun.isSwitched)
     throw new OperatorError(
@@ -84,6 +89,7 @@ async function clean(db: Database, begun: Move | undefined, flags: readonly stri
   const plan = `Delete the old copy of ${describeSize(await oldStore.measureEvents(db))}.
 Stop every server that still uses PostgreSQL's store first: it would find no events, instead of failing.`;
   if (!confirm(plan, flags)) return;
+  if (!flags.includes("--accept-loss")) await verify();
   await cleanUp(db);
   say("The move is complete, and PostgreSQL's space is free.");
 }
@@ -108,7 +114,7 @@ export async function runStoreCommand(
       `Run \`${weirCommand("migrate")}\` first, with the settings that Weir runs with now.`,
     );
   const begun = await readMove(db.pool);
-  if (command === "clean") return await clean(db, begun, flags);
+  if (command === "clean") return await clean(db, begun, flags, () => withCluster(verifyAgain));
   if ((await readStoreChoice(db.pool)) !== undefined) {
     if (command === "cancel")
       throw new OperatorError("OpenSearch is the store already. That cannot be undone.");
@@ -121,21 +127,19 @@ export async function runStoreCommand(
       `OpenSearch needs Kafka, and this installation's event log is in PostgreSQL. Run \`${weirCommand("log move")}\` first.`,
     );
 
-  const target = config.opensearch.cluster;
-  if (target === undefined)
-    throw new OperatorError("Set WEIR_OPENSEARCH_URL to the cluster that the events move to.");
-  if (begun !== undefined && begun.indexPrefix !== target.indexPrefix)
-    throw new OperatorError(
-      `The move began with another prefix. Set WEIR_OPENSEARCH_INDEX_PREFIX=${begun.indexPrefix}.`,
-    );
-  await using cluster = await openCluster(target);
-  const context = {
-    db,
-    cluster,
-    retention: config.maintenance.retention,
-    signal: lock.lost,
-    say,
-    deadLetter,
-  };
-  await (command === "cancel" ? cancel(context, begun!, flags) : move(context, begun, flags));
+  await withCluster((context) =>
+    command === "cancel" ? cancel(context, begun!, flags) : move(context, begun, flags),
+  );
+
+  async function withCluster(work: (context: MoveContext) => Promise<void>): Promise<void> {
+    const target = config.opensearch.cluster;
+    if (target === undefined)
+      throw new OperatorError("Set WEIR_OPENSEARCH_URL to the cluster that the events move to.");
+    if (begun !== undefined && begun.indexPrefix !== target.indexPrefix)
+      throw new OperatorError(
+        `The move began with another prefix. Set WEIR_OPENSEARCH_INDEX_PREFIX=${begun.indexPrefix}.`,
+      );
+    await using cluster = await openCluster(target);
+    await work({ db, cluster, retention: config.maintenance.retention, signal: lock.lost, say, deadLetter });
+  }
 }

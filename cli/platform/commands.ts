@@ -147,7 +147,10 @@ function defineStore(store: WeirCommand): void {
     "Copy the events to $WEIR_OPENSEARCH_URL, verify them, and switch. After an interruption, run it again.",
   ).option("--copy-only", "stop before the switch");
   add("cancel", "Abandon a move before its switch, and delete the copy in OpenSearch.");
-  add("clean", "Delete the events in PostgreSQL after the switch, which frees their space.");
+  add(
+    "clean",
+    "After the switch, verify the copy in OpenSearch again, and delete the events in PostgreSQL, which frees their space.",
+  ).option("--accept-loss", "delete them without verifying, even if OpenSearch has lost some");
 }
 
 /** A command that passes the options and arguments that `describe` declares on to a script. */

@@ -1,5 +1,4 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { formatEventName } from "#core/event-name.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { insertDeadLetters } from "#postgres/dead-letters/insert.ts";
 import { itemsOf, keysOf, STEP_ITEMS } from "#postgres/erasures/list.ts";
@@ -44,15 +43,10 @@ async function copyChunk(
     const detail = whyRejected(stored);
     return detail === undefined ? [] : [{ stored, detail }];
   });
-  // A dead letter is named by its offset, which now belongs to another record.
-  if (rejected[0] !== undefined && !chunk.isCurrentLog) {
-    const { stored, detail } = rejected[0];
-    throw new OperatorError(
-      `Cannot move ${formatEventName(stored.event.source, stored.event.id)}. ${detail} It is from before the topic was recreated, ` +
-        "so it cannot become a dead letter, and no audit covers it. Save it, and delete its row in PostgreSQL.",
-    );
-  }
-  const letters = rejected.length === 0 ? [] : await deadLetter(group, rejected);
+  // A dead letter is named by its group and offset, and an earlier log's offset now belongs to another record. Under another
+  // group's name it replaces nothing, and the workers list it as a foreign record.
+  const owner = chunk.isCurrentLog ? group : `earlier-log-${chunk.segment}`;
+  const letters = rejected.length === 0 ? [] : await deadLetter(owner, rejected);
   const events = chunk.events.filter(({ stored }) => !rejected.some((each) => each.stored === stored));
   const log = logOf(chunk.logSince);
   const documents = events.map((event) => ({ ...event, log }));
@@ -63,13 +57,15 @@ async function copyChunk(
     async (tx) => {
       if (!(await oldStore.markCopied(tx, chunk)))
         throw new OperatorError("Another process changed the move.");
-      await insertDeadLetters(tx, group, letters, chunk.logSince);
+      if (chunk.isCurrentLog) await insertDeadLetters(tx, group, letters, chunk.logSince);
       if (chunk.events.length > 0) await commitCopied(tx, { topic, partition, log, from, to }, offsets);
     },
     SHORT_WAITS,
   );
-  for (const { position, detail } of letters)
-    say(`An event became ${formatDeadLetterName({ group, ...position })}. ${detail}`);
+  for (const { position, letter, detail } of letters) {
+    const name = chunk.isCurrentLog ? { group, ...position } : { group: "", ...letter };
+    say(`An event became ${formatDeadLetterName(name)}. ${detail}`);
+  }
   return { ...range, from: to };
 }
 

@@ -22,7 +22,7 @@ import {
 } from "../opensearch/catalog/move.ts";
 import { formatCount, type MoveContext, oldStore, SHORT_WAITS } from "./context.ts";
 import { applyErasures, copyStored } from "./copy.ts";
-import { verifyDays, verifyTotal } from "./verify.ts";
+import { verifyDays, verifyKept, verifyTotal } from "./verify.ts";
 
 // PostgreSQL stays the store, and decides what is a duplicate, until one transaction switches. So a move can stop anywhere.
 //
@@ -138,6 +138,12 @@ export async function cancelMove({ db, cluster }: MoveContext): Promise<void> {
     },
     SHORT_WAITS,
   );
+}
+
+/** Checks, after the switch, that OpenSearch still has what was moved. */
+export function verifyAgain(context: MoveContext): Promise<void> {
+  const isDue = createThrottle();
+  return verifyKept(context, (day) => isDue() && context.say(`Verifying ${day}`));
 }
 
 /** Deletes PostgreSQL's copy of the events, after the switch. */

@@ -1,6 +1,7 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
-import { ALL, between } from "../opensearch/filter/query.ts";
-import { ALL_DAYS, DAY_MICROS, dayOf } from "../opensearch/index-ranges.ts";
+import { subtractAge } from "#core/store/age.ts";
+import { ALL, between, compareLong, type Query } from "../opensearch/filter/query.ts";
+import { ALL_DAYS, DAY_MICROS, dayOf, indexOfDay } from "../opensearch/index-ranges.ts";
 import { MAX_TERM_BYTES } from "../opensearch/mapping.ts";
 import { refresh } from "../opensearch/refresh.ts";
 import { narrow, search } from "../opensearch/search/view.ts";
@@ -15,6 +16,12 @@ import { formatCount, type MoveContext, oldStore } from "./context.ts";
 
 const COUNT_TIMEOUT_MS = 30_000;
 
+/** A day on which PostgreSQL has events. */
+interface Day {
+  readonly name: string;
+  readonly times: { readonly from: bigint; readonly before: bigint };
+}
+
 /**
  * Compares the stores' numbers of events, one day at a time so that no statement runs for long. It reads all of PostgreSQL's
  * events. Call it while nothing is being copied.
@@ -22,17 +29,45 @@ const COUNT_TIMEOUT_MS = 30_000;
  * @throws OperatorError if they differ.
  */
 export async function verifyDays(context: MoveContext, onDay: (day: string) => void): Promise<void> {
-  const { db, signal } = context;
+  for await (const { name, times } of listDays(context)) {
+    onDay(name);
+    const { count } = await oldStore.countCopied(context.db, times.from, times.before, MAX_TERM_BYTES);
+    assertCount(await countDocuments(context, times, between("time", times)), count, `for ${name}`);
+  }
+}
+
+/**
+ * Like {@link verifyDays}, after the switch. It leaves out the events that were stored since, and the days that have expired.
+ *
+ * @throws OperatorError if OpenSearch has fewer events.
+ */
+export async function verifyKept(context: MoveContext, onDay: (day: string) => void): Promise<void> {
+  const { db, retention } = context;
+  // A late event can give an expired day a new index.
+  const cutoff = retention ? subtractAge(new Date(), retention).getTime() * 1_000 : -Infinity;
+  for await (const { name, times } of listDays(context)) {
+    if (times.before <= cutoff) continue;
+    onDay(name);
+    const { count, lastStoredAt } = await oldStore.countCopied(db, times.from, times.before, MAX_TERM_BYTES);
+    const filter = [between("time", times), compareLong("stored_at", "<=", lastStoredAt)];
+    const found = await countDocuments(context, times, { bool: { filter } });
+    // Only retention takes an index off the list.
+    if (found >= count || indexOfDay(await listIndices(db.pool), dayOf(times.from)) === undefined) continue;
+    throw new OperatorError(
+      `OpenSearch has only ${formatCount(found)} of the ${formatCount(count)} events that were moved for ${name}, so nothing was deleted. ` +
+        "Restore its index from a snapshot, or save the rows of events.moved_event. To delete them anyway, add --accept-loss.",
+    );
+  }
+}
+
+async function* listDays({ db, signal }: MoveContext): AsyncGenerator<Day> {
   // Events that no index can hold have become dead letters.
   const [first, end] = [BigInt(ALL_DAYS.firstDay) * DAY_MICROS, BigInt(ALL_DAYS.endDay) * DAY_MICROS];
   for (let time = await oldStore.nextEventTime(db, first); time !== undefined && time < end;) {
     signal.throwIfAborted();
     const from = BigInt(dayOf(time)) * DAY_MICROS;
     const before = from + DAY_MICROS;
-    const day = new Date(Number(from / 1_000n)).toISOString().split("T")[0]!;
-    onDay(day);
-    const expected = await oldStore.countCopied(db, from, before, MAX_TERM_BYTES);
-    await assertCount(context, { from, before }, expected, `for ${day}`);
+    yield { name: new Date(Number(from / 1_000n)).toISOString().split("T")[0]!, times: { from, before } };
     time = await oldStore.nextEventTime(db, before);
   }
 }
@@ -44,24 +79,25 @@ export async function verifyDays(context: MoveContext, onDay: (day: string) => v
  */
 export async function verifyTotal(context: MoveContext): Promise<number> {
   const { copied } = (await readMove(context.db.pool))!;
-  await assertCount(context, undefined, copied, "in all");
+  assertCount(await countDocuments(context, {}, ALL), copied, "in all");
   return copied;
 }
 
-async function assertCount(
+async function countDocuments(
   { db, cluster, signal }: MoveContext,
-  times: TimeBounds | undefined,
-  expected: number,
-  scope: string,
-): Promise<void> {
+  times: TimeBounds,
+  query: Query,
+): Promise<number> {
   const indices = await listIndices(db.pool);
-  const view = narrow({ cluster, db: db.pool, timeoutMs: COUNT_TIMEOUT_MS, indices, signal }, times ?? {});
+  const view = narrow({ cluster, db: db.pool, timeoutMs: COUNT_TIMEOUT_MS, indices, signal }, times);
   await refresh(
     cluster,
     view.indices.map(({ name }) => name),
   );
-  const query = times === undefined ? ALL : between("time", times);
-  const found = (await search(view, { query, track_total_hits: true })).hits?.total?.value ?? 0;
+  return (await search(view, { query, track_total_hits: true })).hits?.total?.value ?? 0;
+}
+
+function assertCount(found: number, expected: number, scope: string): void {
   if (found === expected) return;
   throw new OperatorError(
     `OpenSearch has ${formatCount(found)} events ${scope}, but should have ${formatCount(expected)}. PostgreSQL is still the store. ` +

@@ -7,6 +7,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
 import { pendingSegments } from "../log/segments.ts";
+import { eventTable } from "./tables.ts";
 
 // A move keeps a position in each log segment, so it sees every row once, also after a rewind or on a recreated topic.
 
@@ -99,22 +100,23 @@ export async function markNothingCopied(tx: Tx): Promise<void> {
 /** Returns the earliest event time that is at or after `from`, in microseconds since 1970. */
 export async function nextEventTime(db: Database, from: bigint): Promise<bigint | undefined> {
   const { rows } = await db.pool.query<{ time: string | null }>(
-    `select ${microsSql("min(occurred_at)")} as time from events.event where occurred_at >= $1::timestamptz`,
+    `select ${microsSql("min(occurred_at)")} as time from ${await eventTable(db)} where occurred_at >= $1::timestamptz`,
     [encodeTimestamptz(from)],
   );
   return rows[0]!.time === null ? undefined : BigInt(rows[0]!.time);
 }
 
 // It counts whatever is not waiting to be copied, and so also a row that no segment covers.
-const COUNT_COPIED = `
+const countingCopied = (table: string): string => `
 with ${pendingSegments("moved_offset")}
-select count(*)::float8 from events.event where occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz
+select count(*)::float8, ${microsSql("max(stored_at)")} as last from ${table} as event
+where occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz
   and greatest(octet_length(source), octet_length(id), octet_length(type)) <= $3 and not exists (
   select from segment where segment.topic = event.topic and segment.partition = event.partition
     and stored_at >= since and stored_at < until and "offset" >= from_offset and "offset" < bound)`;
 
 /**
- * Counts the events of a range of time that the other store should have.
+ * Counts the events of a range of time that the other store should have. `lastStoredAt` is in microseconds since 1970.
  *
  * @param maxBytes the longest source, id or type that it accepts.
  */
@@ -123,7 +125,10 @@ export async function countCopied(
   from: bigint,
   before: bigint,
   maxBytes: number,
-): Promise<number> {
+): Promise<{ readonly count: number; readonly lastStoredAt: bigint }> {
   const values = [encodeTimestamptz(from), encodeTimestamptz(before), maxBytes];
-  return (await db.pool.query<{ count: number }>(COUNT_COPIED, values)).rows[0]!.count;
+  const text = countingCopied(await eventTable(db));
+  const { count, last } = (await db.pool.query<{ count: number; last: string | null }>(text, values))
+    .rows[0]!;
+  return { count, lastStoredAt: BigInt(last ?? 0) };
 }

@@ -12,7 +12,7 @@ export interface TableSize {
 
 /** Measures the events, which may have been hidden by {@link hideEvents}. */
 export async function measureEvents(db: Database): Promise<TableSize> {
-  const table = (await areEventsHidden(db)) ? "events.moved_event" : "events.event";
+  const table = await eventTable(db);
   const { rows } = await db.pool.query<TableSize>(
     `select greatest(sum(greatest(reltuples, 0)), (select count(*) from (select from ${table} limit 100000) as few))::float8 as events,
       (sum(pg_total_relation_size(oid)) + pg_total_relation_size('events.row_group'))::float8 as bytes
@@ -54,6 +54,11 @@ export async function hideEvents(tx: Tx): Promise<void> {
 /** Whether {@link hideEvents} is in effect. */
 export async function areEventsHidden(db: Database): Promise<boolean> {
   return (await db.pool.query("select where to_regclass('events.moved_event') is not null")).rowCount === 1;
+}
+
+/** The name of the table that has the events. */
+export async function eventTable(db: Database): Promise<string> {
+  return (await areEventsHidden(db)) ? "events.moved_event" : "events.event";
 }
 
 const DELETE_HIDDEN = `

@@ -2,7 +2,9 @@ import { expect, onTestFinished, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { type EventReader } from "#core/store/store.ts";
+import { beginRemoval, listIndices } from "#event-store/opensearch/catalog/indices.ts";
 import { documentId, keyOf } from "#event-store/opensearch/document.ts";
+import { dayOf, indexOfDay } from "#event-store/opensearch/index-ranges.ts";
 import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
 import { readAliases } from "#event-store/opensearch/indices.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
@@ -124,4 +126,25 @@ test("a move follows rewinds and recreated topics between its runs, and suspends
   const skipped = [{ claim: await claim(0, db), batch: batchOf([sketchEvent({ offset: 2n })]) }];
   expect(await commitBatches(db, moved, skipped)).toMatchObject([{ written: 1 }]);
   await expect(store("cancel --yes")).rejects.toThrow("cannot be undone");
+});
+
+test("cleaning deletes nothing while OpenSearch lacks a moved event that has not expired", async () => {
+  const count = async (table: string) => (await suite.db.pool.query(`select from ${table}`)).rowCount;
+  const indices = await listIndices(suite.db.pool);
+  // The previous test has stored a new event since the switch, which must not make up for the recent one.
+  const [old, recent] = [stored.find(({ event }) => event.time!.seconds < 0)!, stored.at(-1)!];
+  for (const key of [old, recent].map(keyOf)) {
+    const { name } = indexOfDay(indices, dayOf(key.occurredAt))!;
+    await suite.cluster.request({ method: "DELETE", path: `/${name}/_doc/${documentId(key)}` });
+  }
+  await expect(store("clean --yes")).rejects.toThrow("only 0 of the 1 events that were moved for 1969-07-20");
+  const env = { ...suite.cluster.env, WEIR_RETENTION: "13mo" };
+  await expect(runStoreCommand(suite.url, { env }, "clean --yes")).rejects.toThrow("were moved for 2");
+  await transaction(suite.db, (tx) => beginRemoval(tx, { ...indices[0]!, index: "", drop: false }));
+  await expect(store("clean --yes")).rejects.toThrow("were moved for 2");
+  await expect(runStoreCommand(suite.url, { env: {} }, "clean --yes")).rejects.toThrow("WEIR_OPENSEARCH_URL");
+  expect(await count("events.moved_event")).toBe(stored.length);
+
+  await store("clean --yes --accept-loss");
+  expect(await count("events.event")).toBe(0);
 });
