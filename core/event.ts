@@ -57,6 +57,8 @@ export interface StoredEvent extends AcceptedEvent {
   readonly position: LogPosition;
   /** When its content was erased, in milliseconds since 1970. Absent if it was not. */
   readonly eraseTime?: number;
+  /** The idempotency key of an event that was erased on its way from the log. Only a hash of it is stored. */
+  readonly erasedKey?: string;
 }
 
 /** A stored event without its payload, as it appears in lists. */

@@ -29,9 +29,7 @@ export function journeyAsJson(journey: GetEventJourneyResponse): string {
     ...stations.map(({ time, position, station }) => ({
       ...(time && { time: toDate(time).toISOString() }),
       position,
-      ...(station.case !== undefined && {
-        [station.case]: station.case === "delivery" ? deliveryAsJson(station.value) : station.value,
-      }),
+      ...(station.case !== undefined && { [station.case]: stationAsJson(station) }),
     })),
     ...inFlight.map((each) => ({ inFlight: each })),
     ...(truncated ? [{ truncated }] : []),
@@ -62,9 +60,7 @@ function describeStation(station: Station["station"]): string {
     case "stored":
       return styleText("green", "stored");
     case "duplicate":
-      return station.value.differs
-        ? styleText("yellow", "duplicate with different content: not stored")
-        : "identical duplicate";
+      return describeDuplicate(station.value);
     case "deadLettered": {
       const { reason, detail, attempt, deadLetter } = station.value;
       const again = attempt === 0 ? "" : ` after replay ${attempt}`;
@@ -89,6 +85,25 @@ function describeStation(station: Station["station"]): string {
     case undefined:
       return "unknown step (upgrade weir to see it)";
   }
+}
+
+function describeDuplicate({
+  differs,
+  firstEvent,
+  firstTime,
+}: Extract<Station["station"], { case: "duplicate" }>["value"]): string {
+  const first =
+    firstTime &&
+    `; its idempotency key belongs to ${withoutControls(firstEvent)} --time ${formatTimestamp(firstTime)}`;
+  if (differs) return `${styleText("yellow", "duplicate with different content: not stored")}${first ?? ""}`;
+  return first === undefined ? "identical duplicate" : `duplicate${first}`;
+}
+
+function stationAsJson(station: Station["station"]): object | undefined {
+  if (station.case === "delivery") return deliveryAsJson(station.value);
+  if (station.case !== "duplicate") return station.value;
+  const { differs, firstEvent, firstTime } = station.value;
+  return { differs, ...(firstTime && { firstEvent, firstTime: formatTimestamp(firstTime) }) };
 }
 
 function describeRecorded({

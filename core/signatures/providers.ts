@@ -67,6 +67,8 @@ export interface InboundFormat {
   readonly typeSeparator?: string;
   /** The headers that are kept, each with the extension that holds it. None may change when a request is sent again. */
   readonly headers: Readonly<Record<string, string>>;
+  /** The provider sends one event with different bodies. Its events are recognised by `typePrefix`. */
+  readonly bodyVaries?: true;
   /** How long the provider waits for an answer. */
   readonly waitSeconds: number;
   /** A request of this type is not an event: it is answered with the text at this location. */
@@ -124,6 +126,8 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       type: ["body:type"],
       subject: ["body:data.object.id", "body:related_object.id"],
       typePrefix: "stripe",
+      // `pending_webhooks` counts down.
+      bodyVaries: true,
       headers: {},
       waitSeconds: 10,
     },
@@ -200,6 +204,8 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       type: ["body:event_type"],
       subject: ["body:data.id"],
       typePrefix: "paddle",
+      // A replay has its own `notification_id`.
+      bodyVaries: true,
       headers: {},
       waitSeconds: 5,
     },

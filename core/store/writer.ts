@@ -1,4 +1,5 @@
-import { type LogPosition, type StoredEvent } from "../event.ts";
+import { occurredAt } from "../event-time.ts";
+import { type EventSummary, type LogPosition, type StoredEvent } from "../event.ts";
 import { type OffsetRange, type PartitionRange } from "./log.ts";
 
 /**
@@ -8,7 +9,8 @@ import { type OffsetRange, type PartitionRange } from "./log.ts";
 export interface EventWriter<Tx> {
   /**
    * Stores the events whose source, id and time are new. An event without a time is new if no event without one has its
-   * source and id. Among equal events, the first one wins.
+   * source and id. An event with an idempotency key also needs that no stored event has its source, tenant and key. Among
+   * equal events, the first one wins.
    *
    * The caller opens the transaction that advances the checkpoints only when this resolves, and then calls the result
    * once for the outcome of each batch. If that transaction does not commit, the same events are new again next time.
@@ -100,8 +102,10 @@ export interface Duplicate {
   readonly event: StoredEvent;
   /** The stored event came from this same record on the same log, so this is a redelivery. */
   readonly isSamePosition: boolean;
-  /** The payload or an attribute differs from the stored event. Always false for a redelivery. */
+  /** It is a conflict, as `isConflict` decides. Always false for a redelivery. */
   readonly differs: boolean;
+  /** The stored event, if this one has its idempotency key and another id or time. */
+  readonly first?: FullKey;
 }
 
 /** Identifies one stored event. */
@@ -109,6 +113,11 @@ export interface FullKey {
   readonly occurredAt: bigint;
   readonly source: string;
   readonly eventId: string;
+}
+
+/** The key under which an event is stored. */
+export function fullKeyOf(stored: StoredEvent | EventSummary): FullKey {
+  return { occurredAt: occurredAt(stored), source: stored.event.source, eventId: stored.event.id };
 }
 
 /** An event to erase, with the time to record for that. */

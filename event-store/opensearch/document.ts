@@ -61,11 +61,6 @@ export function documentId({ occurredAt: time, source, eventId }: FullKey): stri
   return id.toString("base64url");
 }
 
-/** An event's key. */
-export function keyOf(stored: StoredEvent | EventSummary): FullKey {
-  return { occurredAt: occurredAt(stored), source: stored.event.source, eventId: stored.event.id };
-}
-
 /** The value of the field `log` for a checkpoint's `logSince`, which is PostgreSQL's text for a time. */
 export function logOf(logSince: string): bigint {
   if (logSince === "-infinity") return 0n;

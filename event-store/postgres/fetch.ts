@@ -1,10 +1,17 @@
-import { type StoredEvent } from "#core/event.ts";
+import { type EventSummary, type StoredEvent } from "#core/event.ts";
 import { type EventJoin, type FullKey, type KeyRange, type ListedKey } from "#core/store/writer.ts";
 import { encodeArray, encodeTimestamptz } from "#postgres/db/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "#postgres/db/columns.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
-import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "./event-row.ts";
+import {
+  EVENT_COLUMNS,
+  type EventRow,
+  SUMMARY_COLUMNS,
+  type SummaryRow,
+  toStoredEvent,
+  toSummary,
+} from "./event-row.ts";
 
 /** Implements `EventWriter.join`. */
 export const JOIN: EventJoin = {
@@ -40,6 +47,28 @@ export async function fetchEvents(
     values: encodeKeys(keys),
   });
   const found = new Map(rows.map((row) => [row.nth - 1, toStoredEvent(row)]));
+  return keys.map((_, index) => found.get(index));
+}
+
+// LIMIT keeps it a lookup by index, whatever the planner estimates.
+const FETCH_SUMMARIES = `
+select nth::int, event.*
+from unnest($1::timestamptz[], $2::text[], $3::text[]) with ordinality as wanted (time, source, id, nth)
+cross join lateral (
+  select ${SUMMARY_COLUMNS} from events.event where occurred_at = wanted.time and source = wanted.source and id = wanted.id limit 1
+) as event`;
+
+/** Like {@link fetchEvents}, without the payloads. */
+export async function fetchSummaries(
+  tx: Pick<Tx, "query">,
+  keys: readonly FullKey[],
+): Promise<readonly (EventSummary | undefined)[]> {
+  const { rows } = await tx.query<SummaryRow & { readonly nth: number }>({
+    name: "events.summaries",
+    text: FETCH_SUMMARIES,
+    values: encodeKeys(keys),
+  });
+  const found = new Map(rows.map((row) => [row.nth - 1, toSummary(row)]));
   return keys.map((_, index) => found.get(index));
 }
 

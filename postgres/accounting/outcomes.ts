@@ -13,8 +13,15 @@ import { read } from "../db/read.ts";
  * - conflict: a different event with its identity has the row, and it has no dead letter, so it exists only in the log.
  * - dead_lettered: it became a dead letter.
  * - skipped: the checkpoint moved past it without reading it.
+ *
+ * If it repeats the idempotency key of a stored event and is no conflict, the outcome is that event's id.
  */
-export type RecordOutcome = "stored" | "conflict" | "dead_lettered" | "skipped";
+export type RecordOutcome =
+  | "stored"
+  | "conflict"
+  | "dead_lettered"
+  | "skipped"
+  | { readonly firstId: string };
 
 // The checkpoint alone proves nothing, because it may predate a recreation of the topic. So look for the record's row,
 // and ignore rows written before the current log started.
@@ -24,7 +31,8 @@ select coalesce(
     (select 'dead_lettered' from consumer.dead_letter
       where group_id = $1 and topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
     case when duplicate.differs then 'conflict' when ${isExpired({ topic: "$2", partition: "wanted.partition", offset: 'wanted."offset"', logSince: "log.log_since" })}
-      then 'stored' else 'skipped' end) as outcome
+      then 'stored' else 'skipped' end) as outcome,
+  case when not duplicate.differs then duplicate.first_id end as first_id
 from unnest($3::int4[], $4::int8[]) with ordinality as wanted (partition, "offset", nth)
 left join ${logStartTimes("$2")} as log on log_partition = wanted.partition
 left join lateral (select * from events.duplicate
@@ -47,11 +55,12 @@ export async function outcomesOf(
   if (others.length === 0) return positions.map(() => "stored");
   const partitions = others.map(({ partition }) => partition);
   const offsets = others.map(({ offset }) => offset);
-  const rows = await read<{ readonly outcome: RecordOutcome }>(db, {
+  const rows = await read<{ readonly outcome: RecordOutcome; readonly first_id: string | null }>(db, {
     name: "outcomes.read",
     text: OUTCOMES,
     values: [group, topic, encodeArray("int4", partitions), encodeArray("int8", offsets)],
   });
+  const outcomes = rows.map(({ outcome, first_id: firstId }) => (firstId === null ? outcome : { firstId }));
   let next = 0;
-  return isStored.map((each) => (each ? "stored" : rows[next++]!.outcome));
+  return isStored.map((each) => (each ? "stored" : outcomes[next++]!));
 }

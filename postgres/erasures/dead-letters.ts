@@ -20,8 +20,8 @@ cross join lateral (
   select * from consumer.dead_letter where id = i and source = s and event_time = at
   union
   select letter.* from events.duplicate join consumer.dead_letter as letter using (topic, partition, "offset")
-  where duplicate.source = s and duplicate.id = i and occurred_at = at and group_id = $4 and reason = 'CONFLICT'
-    and letter.recorded_at >= duplicate.recorded_at
+  where duplicate.source = s and (duplicate.id = i and occurred_at = at or first_id = i and first_occurred_at = at)
+    and group_id = $4 and reason = 'CONFLICT' and letter.recorded_at >= duplicate.recorded_at
 ) as of_event where erased_at is null`;
 
 interface Row {

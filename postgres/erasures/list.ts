@@ -7,6 +7,7 @@ import { parseEventName } from "#core/event-name.ts";
 import { type ErasedKey } from "#core/store/writer.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
+import { idempotencyKeyOf } from "#core/idempotency-key.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
@@ -171,7 +172,10 @@ export function createListCheck(db: Database): ApplyList {
     const listed = new Map(candidates.map((each, index) => [each, found[index]]));
     return events.map((each) => {
       const item = listed.get(each);
-      return item === undefined ? each : toErased(each, Number(item.erasedAt / 1_000n));
+      if (item === undefined) return each;
+      // Without its key, the event's repeats would be stored with the content that was erased.
+      const erasedKey = idempotencyKeyOf(each.event);
+      return { ...toErased(each, Number(item.erasedAt / 1_000n)), ...(erasedKey && { erasedKey }) };
     });
   };
 }

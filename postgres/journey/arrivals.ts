@@ -4,6 +4,7 @@ import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
 import { type Visibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
+import { microsSql } from "../db/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { eventHash } from "../schema/keys.ts";
@@ -19,6 +20,7 @@ const MAX_DELIVERIES = 500;
 // A dead letter that has been replayed is not the event's outcome: the replay's is.
 const ARRIVALS = `
 select nth::int, stored_time is not null as is_stored, letter.topic, letter.partition, letter."offset",
+  repeat.first_id, ${microsSql("repeat.first_occurred_at")} as first_time,
   array(
     select array[subscription.id, delivery.id::text] from delivery.delivery join delivery.subscription on key = delivery.subscription
     where delivery.occurred_at = stored_time and event_hash = wanted.hash::uuid
@@ -33,7 +35,13 @@ left join lateral (
     and (wanted.time is null or coalesce(event_time, record_time) = wanted.time)
   order by recorded_at desc limit 1
 ) as letter on true
-where stored_time is not null or letter.topic is not null`;
+left join lateral (
+  select first_id, first_occurred_at from events.duplicate
+  where stored_time is null and $7::text is null and source = wanted.source and id = wanted.id and first_id is not null and not differs
+    and (wanted.time is null or occurred_at = wanted.time)
+  limit 1
+) as repeat on true
+where stored_time is not null or letter.topic is not null or repeat.first_id is not null`;
 
 interface Row {
   readonly nth: number;
@@ -41,12 +49,14 @@ interface Row {
   readonly topic: string;
   readonly partition: number;
   readonly offset: string;
+  readonly first_id: string | null;
+  readonly first_time: string | null;
   readonly deliveries: readonly (readonly [subscription: string, id: string])[];
 }
 
 /**
  * Returns the arrival of each event, in order; undefined for one that has not arrived. A tenant gets only its own
- * deliveries, and no dead letters.
+ * deliveries, and no dead letters. For others, an event that repeats an idempotency key has the arrival of the stored one.
  *
  * @param group the consumer group whose dead letters are read.
  */
@@ -58,19 +68,31 @@ export async function arrivalsOf(
   visibility: Visibility,
   signal: AbortSignal,
 ): Promise<readonly (Arrival | undefined)[]> {
-  const times = events.map(({ time }) => time);
-  const values = [
-    group,
-    events.map(({ source }) => source),
-    events.map(({ id }) => id),
-    encodeArray("timestamptz", times),
-    encodeArray("timestamptz", await store.timesOf(events, visibility, signal)),
-    events.map((event) => eventHash(event)),
-    visibility.tenant ?? null,
-  ];
-  const rows = await read<Row>(db, { name: "journey.arrivals", text: ARRIVALS, values }, signal);
+  const find = (keys: readonly EventKey[], storedTimes: readonly (bigint | undefined)[]) => {
+    const times = keys.map(({ time }) => time);
+    const values = [
+      group,
+      keys.map(({ source }) => source),
+      keys.map(({ id }) => id),
+      encodeArray("timestamptz", times),
+      encodeArray("timestamptz", storedTimes),
+      keys.map((key) => eventHash(key)),
+      visibility.tenant ?? null,
+    ];
+    return read<Row>(db, { name: "journey.arrivals", text: ARRIVALS, values }, signal);
+  };
+  const rows = await find(events, await store.timesOf(events, visibility, signal));
+  const { own = [], repeats = [] } = Object.groupBy(rows, (row) =>
+    row.first_id === null ? "own" : "repeats",
+  );
   const arrivals: (Arrival | undefined)[] = events.map(() => undefined);
-  for (const row of rows) arrivals[row.nth - 1] = toArrival(row, group);
+  for (const row of own) arrivals[row.nth - 1] = toArrival(row, group);
+  if (repeats.length === 0) return arrivals;
+
+  const firsts = repeats.map((row) => ({ source: events[row.nth - 1]!.source, id: row.first_id! }));
+  const firstTimes = repeats.map((row) => BigInt(row.first_time!));
+  for (const row of await find(firsts, firstTimes))
+    arrivals[repeats[row.nth - 1]!.nth - 1] = toArrival(row, group);
   return arrivals;
 }
 

@@ -27,6 +27,8 @@ export interface DuplicateFact extends EventIdentity {
   readonly eventTime: bigint;
   readonly recordedAt: bigint;
   readonly differs: boolean;
+  /** The stored event, if the record has its idempotency key and another id or time. */
+  readonly first?: { readonly id: string; readonly eventTime: bigint } | undefined;
 }
 
 /** A row of consumer.dead_letter. */
@@ -84,7 +86,7 @@ export interface SkipFact {
 export interface NamedFacts {
   /** In the order of acceptance. */
   readonly stored: readonly EventRecord[];
-  /** The earliest duplicates. */
+  /** The earliest duplicates, including those that repeat an idempotency key under another id. */
   readonly duplicates: readonly DuplicateFact[];
   readonly deadLetters: readonly DeadLetterFact[];
   /** At least one of the lists was cut off. */
@@ -103,7 +105,8 @@ export interface PositionFacts {
 
 const MICROS = (column: string, name: string): string => `${microsSql(column)} as ${name}`;
 
-const DUPLICATE = `topic, partition, "offset", source, id, differs, ${MICROS("occurred_at", "key")}, ${MICROS("recorded_at", "recorded_micros")}`;
+const DUPLICATE = `topic, partition, "offset", source, id, differs, ${MICROS("occurred_at", "key")}, ${MICROS("recorded_at", "recorded_micros")},
+  first_id, ${MICROS("first_occurred_at", "first_key")}`;
 const DEAD_LETTER = `group_id, topic, partition, "offset", reason, detail, attempt, principal, replays, source, id,
   ${MICROS("time", "time")}, ${MICROS("recorded_at", "recorded_micros")}, ${MICROS("record_time", "record_micros")}, ${MICROS("replayed_at", "replay_micros")},
   resolved_by, ${MICROS("resolved_at", "resolved_micros")}, ${MICROS("coalesce(event_time, record_time)", "key")}`;
@@ -130,7 +133,8 @@ export type StatementName =
 /** Exported so that tests can check the query plans. */
 export const STATEMENTS: Readonly<Record<StatementName, string>> = {
   duplicates: `select ${DUPLICATE} from (
-      select * from events.duplicate where source = $1 and id = $2 limit ${MAX_DUPLICATES}
+      (select * from events.duplicate where source = $1 and id = $2 limit ${MAX_DUPLICATES})
+      union (select * from events.duplicate where source = $1 and first_id = $2 limit ${MAX_DUPLICATES})
     ) as found order by recorded_at, topic, partition, "offset" limit ${MAX_ROWS + 1}`,
   deadLetters: `select ${DEAD_LETTER} from consumer.dead_letter where source = $1 and id = $2 limit ${MAX_ROWS + 1}`,
   duplicatesAt: eachAt(DUPLICATE, `events.duplicate where partition = p and "offset" = o and topic = t`),
@@ -250,6 +254,8 @@ interface DuplicateRow extends PositionRow, EventIdentity {
   readonly differs: boolean;
   readonly key: string;
   readonly recorded_micros: string;
+  readonly first_id: string | null;
+  readonly first_key: string | null;
 }
 
 interface DeadLetterRow extends PositionRow {
@@ -301,6 +307,7 @@ function toDuplicate(row: DuplicateRow): DuplicateFact {
     position: positionOf(row),
     eventTime: BigInt(row.key),
     recordedAt: BigInt(row.recorded_micros),
+    first: row.first_id === null ? undefined : { id: row.first_id, eventTime: BigInt(row.first_key!) },
   };
 }
 

@@ -246,13 +246,9 @@ function firstOffset({ events, deadLetters, skips, nextOffset }: Batch): bigint 
 async function accountForRest(
   tx: Tx,
   { claim, batch }: ClaimedBatch,
-  { written, repeated: compared }: Written,
+  { written, repeated }: Written,
   past: PastOutcomes,
 ): Promise<StoredCounts> {
-  // Nothing is left of an erased event to conflict with.
-  const repeated = compared.map((each) =>
-    each.event.eraseTime === undefined ? each : { ...each, differs: false },
-  );
   const unexpected = repeated.flatMap(({ event: { position }, differs }) =>
     differs && batch.conflicts?.has(position.offset) === false ? position.offset : [],
   );

@@ -5,13 +5,14 @@ import { type ElementType, type ElementValue, encodeArray } from "../db/binary-f
 import { type Tx } from "../db/tx.ts";
 
 const INSERT_DUPLICATES = `
-insert into events.duplicate as known (topic, partition, "offset", source, id, occurred_at, differs)
-select topic, partition, "offset", source, id, occurred_at, differs = 1
-from unnest($1::text[], $2::int4[], $3::int8[], $4::text[], $5::text[], $6::timestamptz[], $7::int2[])
-  as repeat (topic, partition, "offset", source, id, occurred_at, differs)
+insert into events.duplicate as known (topic, partition, "offset", source, id, occurred_at, differs, first_id, first_occurred_at)
+select topic, partition, "offset", source, id, occurred_at, differs = 1, first_id, first_time
+from unnest($1::text[], $2::int4[], $3::int8[], $4::text[], $5::text[], $6::timestamptz[], $7::int2[], $8::text[], $9::timestamptz[])
+  as repeat (topic, partition, "offset", source, id, occurred_at, differs, first_id, first_time)
 on conflict (topic, partition, "offset") do update
-set source = excluded.source, id = excluded.id, occurred_at = excluded.occurred_at, differs = excluded.differs, recorded_at = now()
-where known.recorded_at < $8`;
+set source = excluded.source, id = excluded.id, occurred_at = excluded.occurred_at, differs = excluded.differs,
+  first_id = excluded.first_id, first_occurred_at = excluded.first_occurred_at, recorded_at = now()
+where known.recorded_at < $10`;
 
 /**
  * Records each duplicate. Redeliveries of the same record are left out, because their offset already has an event row.
@@ -37,6 +38,8 @@ export async function insertDuplicates(
       list("text", ({ event }) => event.event.id),
       list("timestamptz", ({ event }) => occurredAt(event)),
       list("int2", ({ differs }) => Number(differs)),
+      list("text", ({ first }) => first?.eventId),
+      list("timestamptz", ({ first }) => first?.occurredAt),
       logSince,
     ],
   });

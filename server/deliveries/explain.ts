@@ -162,10 +162,14 @@ async function describeDuplicates(
   key: EventKey & { readonly time: bigint },
 ): Promise<readonly string[]> {
   const { duplicates } = await factsByName(database, store, key, signal);
-  const own = duplicates.filter(({ eventTime }) => eventTime === key.time);
+  const own = duplicates.filter((each) => {
+    const { id, eventTime } = each.first ?? each;
+    return id === key.id && eventTime === key.time;
+  });
   if (own.length === 0) return [];
   const content = own.some(({ differs }) => differs) ? " with other content" : "";
   // A provider's ids are not the user's to choose.
-  const advice = sourceIdIn(key.source) === undefined ? "Give it a new id." : "Use a recovery instead.";
+  const fresh = own.some(({ first }) => first !== undefined) ? "idempotency key" : "id";
+  const advice = sourceIdIn(key.source) === undefined ? `Give it a new ${fresh}.` : "Use a recovery instead.";
   return [`The event was sent again${content}, but a duplicate is never delivered. ${advice}`];
 }

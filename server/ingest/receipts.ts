@@ -31,7 +31,9 @@ export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reach
     async lookUp(positions) {
       const outcomes = await outcomesOf(database, store, { group, topic }, positions);
       return positions.map((position, index) => {
-        switch (outcomes[index]) {
+        const outcome = outcomes[index];
+        if (typeof outcome === "object") return { stage: "stored", ...outcome };
+        switch (outcome) {
           case "stored":
             return { stage: "stored" };
           case "dead_lettered":

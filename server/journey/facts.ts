@@ -96,7 +96,7 @@ export async function collectFacts(
       facts.stored.set(positionKey(position), fact);
       visit(position);
     }
-    for (const fact of duplicates) {
+    for (const fact of duplicates.map((each) => duplicateFor(target, each))) {
       if (!isNamed(fact) && !isAtTarget(fact.position, fact.recordedAt)) continue;
       facts.duplicates.set(positionKey(fact.position), fact);
       visit(fact.position);
@@ -135,6 +135,12 @@ export async function collectFacts(
     }
   }
   return facts;
+}
+
+/** A record that repeats an idempotency key is a duplicate of the stored event, unless the target names only the record. */
+function duplicateFor({ id, time }: JourneyTarget, fact: DuplicateFact): DuplicateFact {
+  const isTarget = fact.id === id && fact.eventTime === time;
+  return fact.first?.id === id && !isTarget ? { ...fact, ...fact.first, first: undefined } : fact;
 }
 
 /** A conflict's dead letter belongs to the same event as its duplicate. */

@@ -1,5 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
+import { formatEventName } from "#core/event-name.ts";
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type StationSchema } from "#gen/weir/v1/search_pb.ts";
 import { type DeadLetterFact, type SkipFact } from "#postgres/journey/facts.ts";
@@ -64,9 +65,13 @@ export function stationsOf({ facts, accepted, skips }: Known): Station[] {
   for (const [posKey, { event, storedAt }] of stored)
     add(sortKeys.outcome(posKey), event.position, { case: "stored", value: {} }, storedAt);
   const firstStored = latest([...stored.keys()].map((posKey) => sortKeys.outcome(posKey)));
-  for (const [posKey, { position, recordedAt, differs }] of duplicates) {
+  for (const [posKey, { source, position, recordedAt, differs, first }] of duplicates) {
     const sortKey = after(firstStored, after(sortKeys.outcome(posKey), at(recordedAt)));
-    add(sortKey, position, { case: "duplicate", value: { differs } }, recordedAt);
+    const named = first && {
+      firstEvent: formatEventName(source, first.id),
+      firstTime: fromMicros(first.eventTime),
+    };
+    add(sortKey, position, { case: "duplicate", value: { differs, ...named } }, recordedAt);
   }
   for (const [posKey, { deadLetter, reason, detail, attempt, time }] of deadLetters) {
     const value = { deadLetter: formatDeadLetterName(deadLetter), reason, detail, attempt };

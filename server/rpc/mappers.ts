@@ -204,9 +204,9 @@ export interface Acceptance {
   readonly reached?: Reached | undefined;
 }
 
-/** The outcome of an accepted event: stored, or dead-lettered under this name. */
+/** The outcome of an accepted event: stored, perhaps as the earlier event with its idempotency key, or dead-lettered. */
 export type Reached =
-  | { readonly stage: "stored" }
+  | { readonly stage: "stored"; readonly firstId?: string }
   | { readonly stage: "dead_lettered"; readonly deadLetter: string };
 
 const STAGES: Readonly<Record<Reached["stage"], Stage>> = {
@@ -218,7 +218,10 @@ const STAGES: Readonly<Record<Reached["stage"], Stage>> = {
 export function toReceipt({ event, partitionKey, position, acceptTime, reached }: Acceptance): Receipt {
   return {
     $typeName: "weir.v1.Receipt",
-    name: formatEventName(event.source, event.id),
+    name: formatEventName(
+      event.source,
+      (reached?.stage === "stored" ? reached.firstId : undefined) ?? event.id,
+    ),
     partitionKey,
     position: toLogPositionMessage(position),
     stage: reached === undefined ? Stage.ACCEPTED : STAGES[reached.stage],

@@ -2,6 +2,7 @@ import { describe } from "vitest";
 
 import { testErasing } from "./erasing.ts";
 import { type StoreUnderTest } from "./fixture.ts";
+import { testIdempotency } from "./idempotency.ts";
 import { testLog } from "./log.ts";
 import { testLookups } from "./lookups.ts";
 import { testPages } from "./pages.ts";
@@ -27,6 +28,7 @@ export function testEventStore(subject: StoreUnderTest): void {
     tenants: testTenants,
     retention: testRetention,
     times: testTimes,
+    idempotency: testIdempotency,
   };
   describe.each(Object.entries(parts))("%s", (_, defineTests) => {
     defineTests(subject);

@@ -113,6 +113,19 @@ export function testRetention(subject: StoreUnderTest): void {
     expect(await store.usage()).toMatchObject({ oldestTime: occurredAt(recent), detached: usage.detached });
   });
 
+  test("an idempotency key expires with its event", async () => {
+    const keyed = (offset: number, days: number, key: string): StoredEvent =>
+      at(offset, days, { extensions: new Map([["weiridempotencykey", key]]) });
+    await commit([keyed(0, 200, "old"), keyed(1, 1, "recent")]);
+    await run();
+    expect((await subject.db.pool.query("table events.timeless_key")).rowCount).toBe(1);
+    expect(await commit([keyed(2, 1, "old"), keyed(3, 1, "recent")])).toMatchObject({
+      written: 1,
+      duplicates: 1,
+    });
+    expect(await stored()).toEqual([1n, 2n]);
+  });
+
   test("unless they are dropped, expired events are set aside, and so are later ones of the same time", async () => {
     const { detached } = await subject.store.usage();
     for (const offset of [0, 1]) {

@@ -1,3 +1,5 @@
+import { toJson } from "@bufbuild/protobuf";
+import { TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { Ban, Check, Clock, Copy, Eraser, type LucideIcon, RotateCw, Split, X } from "lucide-react";
 import { type ReactNode } from "react";
 import { Link } from "wouter";
@@ -5,6 +7,7 @@ import { Link } from "wouter";
 import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Station_Recorded } from "#gen/weir/v1/search_pb.ts";
 import { type InFlight, type LogPosition, type Station } from "#sdk/index.ts";
+import { EventLink } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { OutboxEntryActions } from "../outboxes/entry-actions.tsx";
@@ -40,15 +43,23 @@ export function stepOf({ station, position }: Station): Step {
       };
     case "stored":
       return { ...DONE, title: "Stored", notes: [] };
-    case "duplicate":
-      return station.value.differs
+    case "duplicate": {
+      const { differs, firstEvent, firstTime } = station.value;
+      const first = firstTime && (
+        <>
+          Its idempotency key belongs to{" "}
+          <EventLink name={firstEvent} time={toJson(TimestampSchema, firstTime)} />
+        </>
+      );
+      return differs
         ? {
             icon: Copy,
             tone: "warning",
             title: "Conflicting duplicate",
-            notes: ["It differs from the stored event and was not stored.", place],
+            notes: ["It differs from the stored event and was not stored.", first, place],
           }
-        : { icon: Copy, tone: "neutral", title: "Duplicate ignored", notes: [place] };
+        : { icon: Copy, tone: "neutral", title: "Duplicate ignored", notes: [first, place] };
+    }
     case "deadLettered": {
       const { reason, detail, deadLetter } = station.value;
       const link = <Link href={href("/dead-letters", { name: deadLetter })}>View the dead letter</Link>;

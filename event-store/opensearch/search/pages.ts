@@ -2,9 +2,10 @@ import { type EventSummary, type StoredEvent } from "#core/event.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import { timeBounds, type TimeBounds } from "#core/filter/time-bounds.ts";
 import { type Continuation, type Page, type ScanQuery, type SearchQuery } from "#core/store/search.ts";
+import { fullKeyOf } from "#core/store/writer.ts";
 
 import { type IndexRow } from "../catalog/indices.ts";
-import { keyOf, payloadOf, toRecord, toStoredEvent } from "../document.ts";
+import { payloadOf, toRecord, toStoredEvent } from "../document.ts";
 import { visibleTo } from "../filter/compile.ts";
 import { spanOf } from "../index-ranges.ts";
 import { type Hit, inBatches, listHits, loadSources, ORDERS } from "./hits.ts";
@@ -132,7 +133,7 @@ export async function payloadStarts(
   const view = await listView(reader, {}, signal);
   const starts: (Uint8Array | undefined)[] = [];
   for (const batch of inBatches(events))
-    for (const source of await loadSources(view, batch.map(keyOf), "payload"))
+    for (const source of await loadSources(view, batch.map(fullKeyOf), "payload"))
       starts.push(source && payloadOf(source)?.slice(0, bytes));
   return starts;
 }

@@ -1,10 +1,11 @@
 import { isDeepStrictEqual } from "node:util";
 
+import { fullKeyOf } from "#core/store/writer.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 import { type Write, writeDocuments } from "../bulk.ts";
 import { type Cluster } from "../cluster.ts";
-import { type Document, documentId, keyOf, toDocument } from "../document.ts";
+import { type Document, documentId, toDocument } from "../document.ts";
 import { ClusterUnavailableError } from "../errors.ts";
 import { getDocuments } from "../get.ts";
 import { dayOf, indexOfDay, type Layout } from "../index-ranges.ts";
@@ -20,11 +21,11 @@ export async function copyDocuments(
   layout: Layout,
   documents: readonly Document[],
 ): Promise<void> {
-  const days = documents.map(({ stored }) => dayOf(keyOf(stored).occurredAt));
+  const days = documents.map(({ stored }) => dayOf(fullKeyOf(stored).occurredAt));
   const indices = await ensureIndices(cluster, db, layout, new Set(days));
   const writes = documents.map((document, at) => ({
     index: indexOfDay(indices, days[at]!)!.name,
-    id: documentId(keyOf(document.stored)),
+    id: documentId(fullKeyOf(document.stored)),
     document,
   }));
   const isWritten = await writeDocuments(cluster, writes);

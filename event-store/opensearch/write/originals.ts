@@ -1,4 +1,5 @@
 import { toErased } from "#core/erasures/erased.ts";
+import { type FullKey } from "#core/store/writer.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 import { type Write, writeDocuments } from "../bulk.ts";
@@ -7,6 +8,12 @@ import { type Cluster } from "../cluster.ts";
 import { type Document, toDocument } from "../document.ts";
 import { ClusterUnavailableError } from "../errors.ts";
 import { getDocuments } from "../get.ts";
+
+/** A record, at the address of the document that it becomes or repeats. */
+export interface Offer extends Write {
+  /** Set if it repeats an idempotency key. The address is then another event's, so its document is never written. */
+  readonly first?: FullKey | undefined;
+}
 
 /** The document that has an event's key. Every other record with that key is its duplicate. */
 export interface Original extends Write {
@@ -21,20 +28,22 @@ const MAX_ROUNDS = 10;
 export async function writeOriginals(
   cluster: Cluster,
   db: Database,
-  writes: readonly Write[],
+  offers: readonly Offer[],
 ): Promise<Map<string, Original>> {
-  const firsts = new Map<string, Write>();
-  for (const write of writes) if (!firsts.has(write.id)) firsts.set(write.id, write);
+  const firsts = new Map<string, Offer>();
+  const { own = [], repeats = [] } = Object.groupBy(offers, ({ first }) => (first ? "repeats" : "own"));
+  for (const offer of [...own, ...repeats]) if (!firsts.has(offer.id)) firsts.set(offer.id, offer);
 
   const originals = new Map<string, Original>();
-  let pending: Original[] = [...firsts.values()];
+  let pending: (Original & Offer)[] = [...firsts.values()];
   for (let round = 0; pending.length > 0; round++) {
     if (round === MAX_ROUNDS)
       throw new ClusterUnavailableError("Other workers keep changing the same events.");
-    const isWritten = await writeDocuments(cluster, pending);
-    for (const [index, write] of pending.entries()) if (isWritten[index]) originals.set(write.id, write);
+    const writes = pending.filter(({ first }) => first === undefined);
+    const isWritten = await writeDocuments(cluster, writes);
+    for (const [index, write] of writes.entries()) if (isWritten[index]) originals.set(write.id, write);
 
-    const refused = pending.filter((_, index) => !isWritten[index]).map(({ id }) => firsts.get(id)!);
+    const refused = pending.filter(({ id }) => !originals.has(id)).map(({ id }) => firsts.get(id)!);
     const existing = await readOriginals(cluster, db, refused);
     pending = [];
     for (const offered of refused) {
@@ -53,19 +62,20 @@ async function readOriginals(
   db: Database,
   writes: readonly Write[],
 ): Promise<ReadonlyMap<string, Original>> {
-  const found = (await getDocuments(cluster, writes)).flatMap((replaces, index) =>
-    replaces === undefined ? [] : { ...writes[index]!, document: toDocument(replaces._source), replaces },
-  );
+  const found = (await getDocuments(cluster, writes)).flatMap((replaces, at) => {
+    const { index, id } = writes[at]!;
+    return replaces === undefined ? [] : { index, id, document: toDocument(replaces._source), replaces };
+  });
   const isCommitted = await areCommitted(db.pool, found.map(positionOf));
   return new Map(found.map((write, index) => [write.id, { ...write, isCommitted: isCommitted[index]! }]));
 }
 
 /** What must be written before an original that was read can be relied on, if anything. */
-function rewriteOf(original: Original, offered: Write): Original | undefined {
+function rewriteOf(original: Original, offered: Offer): Original | undefined {
   const { document } = original;
   const { eraseTime } = offered.document.stored;
   // A snapshot or a fenced worker can bring back what was erased.
-  if (eraseTime !== undefined && document.stored.eraseTime === undefined)
+  if (eraseTime !== undefined && offered.first === undefined && document.stored.eraseTime === undefined)
     return { ...original, document: { ...document, stored: toErased(document.stored, eraseTime) } };
   // A read can show a write that was never acknowledged, and that a failover would lose. Writing it again makes it durable.
   return original.isCommitted ? undefined : original;

@@ -1,20 +1,20 @@
 import { type StoredEvent } from "#core/event.ts";
 import { type OffsetRange } from "#core/store/log.ts";
-import { type EventBatch, type Written } from "#core/store/writer.ts";
+import { type EventBatch, type Written, fullKeyOf } from "#core/store/writer.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { lockTimelessKeys } from "#postgres/persist/timeless-keys.ts";
 
-import { type Write } from "../bulk.ts";
 import { isAnyCommitted, type PartitionLog } from "../catalog/committed-offsets.ts";
 import { commitLocated } from "../catalog/index-offsets.ts";
 import { type IndexRow, listIndices } from "../catalog/indices.ts";
 import { type Cluster } from "../cluster.ts";
-import { documentId, keyOf, logOf } from "../document.ts";
+import { documentId, logOf } from "../document.ts";
 import { dayOf, indexOfDay, type Layout } from "../index-ranges.ts";
 import { ensureIndices } from "../indices.ts";
-import { markRestored, writeOriginals } from "./originals.ts";
+import { claimKeys } from "./idempotency-keys.ts";
+import { markRestored, type Offer, writeOriginals } from "./originals.ts";
 import { outcomesOf } from "./outcomes.ts";
 import { assertStorable } from "./rejections.ts";
 
@@ -76,12 +76,14 @@ async function toWrites(
   db: Database,
   layout: Layout,
   batches: readonly EventBatch[],
-): Promise<{ readonly offered: readonly (readonly Write[])[]; readonly expirable: readonly IndexRow[] }> {
+): Promise<{ readonly offered: readonly (readonly Offer[])[]; readonly expirable: readonly IndexRow[] }> {
   const events = batches.flatMap((batch) => batch.events);
   if (events.length === 0) return { offered: batches.map(() => []), expirable: [] };
   events.forEach(assertStorable);
   const retries = await findTimelessRetries(db, events);
-  const days = new Set(events.map((event) => dayOf(keyOf(retries.get(event) ?? event).occurredAt)));
+  const identified = events.map((event) => retries.get(event) ?? event);
+  const firsts = await claimKeys(cluster, db, identified);
+  const days = new Set(identified.map((event) => dayOf((firsts.get(event) ?? fullKeyOf(event)).occurredAt)));
   const indices = await ensureIndices(cluster, db, layout, days);
   // Storing times are compared with other times from PostgreSQL's clock, such as when a subscription was created.
   const storedAt = await databaseTime(db.pool);
@@ -89,9 +91,10 @@ async function toWrites(
     const log = logOf(batch.logSince);
     return batch.events.map((event) => {
       const stored = retries.get(event) ?? event;
-      const key = keyOf(stored);
+      const first = firsts.get(stored);
+      const key = first ?? fullKeyOf(stored);
       const index = indexOfDay(indices, dayOf(key.occurredAt))!.name;
-      return { index, id: documentId(key), document: { stored, storedAt, log } };
+      return { index, id: documentId(key), document: { stored, storedAt, log }, first };
     });
   });
   const used = [...days].map((day) => indexOfDay(indices, day)!);

@@ -61,7 +61,7 @@ delete from events.timeless_key where ctid = any(array(
     and not exists (select from events.event where event.occurred_at = expired.occurred_at offset 0)
   limit ${DELETE_BATCH_SIZE} for update skip locked))`;
 
-/** Deletes the deduplication keys of events without a time that retention has removed, up to a time. */
+/** Deletes the keys in `events.timeless_key` of the events that retention has removed, up to a time. */
 export async function deleteTimelessKeys(db: Database, before: Date, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     const { rowCount } = await db.pool.query({ text: DELETE_TIMELESS_KEYS, values: [before] });

@@ -53,10 +53,12 @@ export const events = schema.table(
   (table) => [primaryKey({ columns: [table.occurredAt, table.source, table.id] })],
 );
 
-/** Where each event without a time is stored, so that its retries are recognised. */
+/** Where each event without a time, or with an idempotency key, is stored, so that its retries are recognised. */
 export const timelessKeys = schema.table("timeless_key", {
   eventHash: uuid("event_hash").primaryKey(),
   occurredAt: timestampMicros("occurred_at").notNull(),
+  eventId: text("event_id"),
+  claimedAt: timestampMicros("claimed_at"),
 });
 
 /** How far retention has removed events from each partition. */

@@ -3,8 +3,14 @@ import { type EventBatch, type Written } from "#core/store/writer.ts";
 import { isUniqueViolation } from "#postgres/db/errors.ts";
 import { type Statement } from "#postgres/db/pipeline.ts";
 import { type Tx } from "#postgres/db/tx.ts";
+import {
+  claimIdempotencyKeys,
+  hasIdempotencyKeys,
+  insertIdempotencyKeys,
+} from "#postgres/persist/idempotency-keys.ts";
 import { insertTimelessKeys } from "#postgres/persist/timeless-keys.ts";
 
+import { fetchSummaries } from "../fetch.ts";
 import { COPY_EVENTS, encodeColumns, encodeRows, INSERT_EVENTS } from "./event-columns.ts";
 import { chunkBySize } from "./event-values.ts";
 import { classifyDuplicates } from "./duplicates.ts";
@@ -18,18 +24,29 @@ export async function writeEvents(
   const encoded = encodeEvents(events);
   return async (tx) => {
     const retries = await findTimelessRetries(tx, events);
-    const offered = retries.size === 0 ? events : events.filter((event) => !retries.has(event));
-    const inserted = await insertNewEvents(tx, offered, offered === events ? encoded : encodeEvents(offered));
+    const identify = (event: StoredEvent): StoredEvent => retries.get(event) ?? event;
+    const identified = events.map(identify);
+    const firsts = await claimIdempotencyKeys(
+      tx,
+      { find: (keys) => fetchSummaries(tx, keys), leaseMs: 0 },
+      identified,
+    );
+    // A retry is new after all if its original is in this transaction and turns out to repeat an idempotency key.
+    const offered =
+      firsts.size === 0
+        ? events.filter((event) => !retries.has(event))
+        : identified.filter((event) => !firsts.has(event));
+    const isAll = offered.length === events.length;
+    const inserted = await insertNewEvents(tx, offered, isAll ? encoded : encodeEvents(offered));
     if (inserted.length === events.length)
       return batches.map((batch) => ({ written: batch.events, repeated: [] }));
     const unclaimed = new Set(inserted);
     const results: Written[] = [];
     for (const batch of batches) {
-      const { written = [], existing = [] } = Object.groupBy(batch.events, (event) =>
+      const { written = [], existing = [] } = Object.groupBy(batch.events.map(identify), (event) =>
         unclaimed.delete(event) ? "written" : "existing",
       );
-      const keyed = existing.map((event) => retries.get(event) ?? event);
-      results.push({ written, repeated: await classifyDuplicates(tx, keyed, batch.logSince) });
+      results.push({ written, repeated: await classifyDuplicates(tx, existing, batch.logSince, firsts) });
     }
     return results;
   };
@@ -40,6 +57,7 @@ export function insertNew(events: readonly StoredEvent[]): readonly Statement[] 
   const timeless = events.filter(({ event }) => event.time === undefined);
   return [
     ...(timeless.length === 0 ? [] : [insertTimelessKeys(timeless)]),
+    ...(hasIdempotencyKeys(events) ? [insertIdempotencyKeys(events)] : []),
     ...Array.from(chunkBySize(events), (chunk) => copying(encodeRows(chunk))),
   ];
 }

@@ -1,15 +1,16 @@
 import { type StoredEvent } from "#core/event.ts";
+import { fullKeyOf } from "#core/store/writer.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { keyValues, lockTimelessKeys } from "#postgres/persist/timeless-keys.ts";
 
-import { keysOf } from "./duplicates.ts";
+import { encodeKeys } from "../fetch.ts";
 
 const MOVE_KEYS = `
 update events.timeless_key set occurred_at = time from unnest($1::text[], $2::timestamptz[]) as moved (hash, time)
 where event_hash = hash::uuid`;
 
 const STORED = `
-select ordinal::int from unnest($1::text[], $2::text[], $3::timestamptz[]) with ordinality as offered (source, id, time, ordinal)
+select ordinal::int from unnest($1::timestamptz[], $2::text[], $3::text[]) with ordinality as offered (time, source, id, ordinal)
 cross join lateral (
   select from events.event where occurred_at = offered.time and source = offered.source and id = offered.id limit 1
 ) as stored`;
@@ -56,7 +57,7 @@ async function findStored(tx: Tx, events: readonly StoredEvent[]): Promise<Reado
   const { rows } = await tx.query<{ ordinal: number }>({
     name: "timeless.stored",
     text: STORED,
-    values: keysOf(events),
+    values: encodeKeys(events.map(fullKeyOf)),
   });
   return new Set(rows.map(({ ordinal }) => events[ordinal - 1]!));
 }

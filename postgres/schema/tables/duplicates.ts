@@ -12,6 +12,8 @@ export const duplicates = pgSchema("events").table(
     source: text().notNull(),
     id: text().notNull(),
     differs: boolean().notNull(),
+    firstId: text("first_id"),
+    firstOccurredAt: timestampMicros("first_occurred_at"),
     recordedAt: timestampMicros("recorded_at")
       .notNull()
       .default(sql`now()`),

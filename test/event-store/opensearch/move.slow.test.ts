@@ -2,8 +2,9 @@ import { expect, onTestFinished, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { type EventReader } from "#core/store/store.ts";
+import { fullKeyOf } from "#core/store/writer.ts";
 import { beginRemoval, listIndices } from "#event-store/opensearch/catalog/indices.ts";
-import { documentId, keyOf } from "#event-store/opensearch/document.ts";
+import { documentId } from "#event-store/opensearch/document.ts";
 import { dayOf, indexOfDay } from "#event-store/opensearch/index-ranges.ts";
 import { createOpenSearchStore } from "#event-store/opensearch/index.ts";
 import { readAliases } from "#event-store/opensearch/indices.ts";
@@ -58,7 +59,7 @@ test("a copy that has lost an event does not become the store, and cancelling le
   await expect(store("clean --yes")).rejects.toThrow("PostgreSQL is still the store");
 
   const [alias] = (await readAliases(suite.cluster)).keys();
-  await suite.cluster.request({ method: "DELETE", path: `/${alias}/_doc/${documentId(keyOf(lost!))}` });
+  await suite.cluster.request({ method: "DELETE", path: `/${alias}/_doc/${documentId(fullKeyOf(lost!))}` });
   await expect(store("move --yes")).rejects.toThrow(/OpenSearch has 1 events for \S+, but should have 2/);
   expect(await readStoreChoice(suite.db.pool)).toBeUndefined();
 
@@ -76,7 +77,8 @@ test("a move follows rewinds and recreated topics between its runs, and suspends
     to: 3n,
     kind: "ELSEWHERE",
   });
-  await persist(0, { offset: 3n });
+  const extensions = new Map([["weiridempotencykey", "k"]]);
+  const [keyed] = await persist(0, { offset: 3n, extensions });
   await restart(1, 0n, "first");
   const [ofOldTopic] = await persist(1, { offset: 0n }, { offset: 1n });
   await restart(2, 5_000_000_000n, "first");
@@ -111,7 +113,7 @@ test("a move follows rewinds and recreated topics between its runs, and suspends
       data: event?.event.data && Buffer.from(event.event.data.bytes).toString("hex"),
     },
   });
-  expect((await moved.fetch(db.pool, stored.map(keyOf))).map(digest)).toEqual(stored.map(digest));
+  expect((await moved.fetch(db.pool, stored.map(fullKeyOf))).map(digest)).toEqual(stored.map(digest));
 
   // Only new and adopted events get deliveries.
   const repeats = [early!, reread!, ofOldTopic!, ofNewTopic!].map((each, at) => ({
@@ -123,6 +125,10 @@ test("a move follows rewinds and recreated topics between its runs, and suspends
     written: [],
     repeated: repeats.map((event) => ({ event, isSamePosition: false, differs: false })),
   });
+  const again = [{ events: [sketchEvent({ partition: 3, offset: 4n, extensions })], logSince: "-infinity" }];
+  expect(await transaction(db, await moved.write(again))).toMatchObject([
+    { repeated: [{ first: fullKeyOf(keyed!) }] },
+  ]);
   const skipped = [{ claim: await claim(0, db), batch: batchOf([sketchEvent({ offset: 2n })]) }];
   expect(await commitBatches(db, moved, skipped)).toMatchObject([{ written: 1 }]);
   await expect(store("cancel --yes")).rejects.toThrow("cannot be undone");
@@ -133,7 +139,7 @@ test("cleaning deletes nothing while OpenSearch lacks a moved event that has not
   const indices = await listIndices(suite.db.pool);
   // The previous test has stored a new event since the switch, which must not make up for the recent one.
   const [old, recent] = [stored.find(({ event }) => event.time!.seconds < 0)!, stored.at(-1)!];
-  for (const key of [old, recent].map(keyOf)) {
+  for (const key of [old, recent].map(fullKeyOf)) {
     const { name } = indexOfDay(indices, dayOf(key.occurredAt))!;
     await suite.cluster.request({ method: "DELETE", path: `/${name}/_doc/${documentId(key)}` });
   }

@@ -6,9 +6,9 @@ import { expect, onTestFinished, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
+import { fullKeyOf } from "#core/store/writer.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Cluster, openCluster } from "#event-store/opensearch/cluster.ts";
-import { keyOf } from "#event-store/opensearch/document.ts";
 import { createOpenSearchReader } from "#event-store/opensearch/reader.ts";
 import { createOpenSearchWriter } from "#event-store/opensearch/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -67,7 +67,7 @@ const sketchEvents = (count: number, sketch: Partial<EventSketch> = {}): StoredE
 async function store(cluster: Cluster, events: readonly StoredEvent[]): Promise<readonly StoredEvent[]> {
   const writer = createOpenSearchWriter(cluster, suite.db);
   const [outcome] = await transaction(suite.db, await writer.write([{ events, logSince: "-infinity" }]));
-  const found = await writer.fetch(suite.db.pool, events.map(keyOf));
+  const found = await writer.fetch(suite.db.pool, events.map(fullKeyOf));
   expect(found.map((each) => each?.position)).toEqual(events.map(({ position }) => position));
   return outcome!.written;
 }

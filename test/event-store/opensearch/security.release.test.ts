@@ -2,12 +2,12 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
+import { fullKeyOf } from "#core/store/writer.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { checkStore } from "#event-store/diagnose.ts";
 import { USES_OPENSEARCH } from "#event-store/installation.ts";
 import { openCluster } from "#event-store/opensearch/cluster.ts";
 import { createOpenSearchMaintenance, createOpenSearchStore } from "#event-store/opensearch/index.ts";
-import { keyOf } from "#event-store/opensearch/document.ts";
 import { readAliases } from "#event-store/opensearch/indices.ts";
 import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -51,7 +51,7 @@ test("the documented role allows everything that Weir does, and nothing on other
   expect((await store.page({ ...all, size: 9 })).events).toHaveLength(3);
   expect((await store.facets({ ...all, fields: ["type", "subject"], values: 1 })).value).toHaveLength(2);
   expect(await store.get({ ...events[0]!.event, time: undefined }, ALL_EVENTS)).toBeDefined();
-  await transaction(db, (tx) => store.erase(tx, [{ ...keyOf(events[0]!), eraseTime: Date.now() }]));
+  await transaction(db, (tx) => store.erase(tx, [{ ...fullKeyOf(events[0]!), eraseTime: Date.now() }]));
 
   const telemetry = createTelemetry(silentLogger);
   const maintenance = createOpenSearchMaintenance({ cluster, db, telemetry, log: silentLogger });

@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 
 import { toErased } from "#core/erasures/erased.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type Written } from "#core/store/writer.ts";
-import { keyOf } from "#event-store/opensearch/document.ts";
+import { type Written, fullKeyOf } from "#core/store/writer.ts";
 import { createOpenSearchMaintenance } from "#event-store/opensearch/index.ts";
+import { claimKeys } from "#event-store/opensearch/write/idempotency-keys.ts";
 import { createOpenSearchWriter } from "#event-store/opensearch/writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { listIndices } from "#event-store/opensearch/catalog/indices.ts";
@@ -26,7 +26,7 @@ const begin = (...events: StoredEvent[]) => writer().write([{ events, logSince: 
 const commit = async (...events: StoredEvent[]): Promise<Written> =>
   (await transaction(suite.db, await begin(...events)))[0]!;
 const fetch = (...events: StoredEvent[]) =>
-  transaction(suite.db, (tx) => writer().fetch(tx, events.map(keyOf)));
+  transaction(suite.db, (tx) => writer().fetch(tx, events.map(fullKeyOf)));
 
 /** Records of one event, each in a partition of its own. */
 function records(sketch: Partial<EventSketch> = {}): readonly [StoredEvent, StoredEvent, StoredEvent] {
@@ -64,6 +64,44 @@ test("a retry of an event without a time finds the document of a batch that did 
     repeated: [{ event: { ...retry, acceptTime: first.acceptTime } }],
     adopted: [first],
   });
+});
+
+/** Different events with one idempotency key, each in a partition of its own. */
+function keyedRecords(): readonly [StoredEvent, StoredEvent, StoredEvent] {
+  const extensions = new Map([["weiridempotencykey", randomUUID()]]);
+  return [records({ extensions })[0], records({ extensions })[1], records({ extensions })[2]];
+}
+
+test("a repeat of an idempotency key adopts a document that is not committed, and never erases it", async () => {
+  const [first, repeat] = keyedRecords();
+  await begin(first);
+  const erased = { ...repeat, eraseTime: Date.now() };
+  expect(await commit(erased)).toMatchObject({
+    written: [],
+    repeated: [{ event: erased }],
+    adopted: [first],
+  });
+  expect(await fetch(first, repeat)).toEqual([first, undefined]);
+});
+
+test("a key that was claimed for a document that was never written is free once its lease has ended", async () => {
+  const [crashed, next, last] = keyedRecords();
+  await claimKeys(suite.cluster, suite.db, [crashed]);
+  await expect(commit(next)).rejects.toThrow("must wait");
+  await suite.db.pool.query("update events.timeless_key set claimed_at = claimed_at - interval '2 min'");
+  expect((await commit(next)).written).toEqual([next]);
+  expect(await commit(crashed, last)).toMatchObject({
+    written: [],
+    repeated: [{ first: fullKeyOf(next) }, { first: fullKeyOf(next) }],
+  });
+});
+
+test("a record claims its key again if PostgreSQL was restored to before its document", async () => {
+  const [first, repeat] = keyedRecords();
+  await begin(first);
+  await suite.db.pool.query("delete from events.timeless_key");
+  expect((await commit(first)).written).toEqual([first]);
+  expect((await commit(repeat)).written).toEqual([]);
 });
 
 test("an event that is offered in its erased form erases a document that has its content", async () => {

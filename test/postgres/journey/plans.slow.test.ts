@@ -47,6 +47,8 @@ beforeAll(async () => {
     select to_timestamp(0), now() + n * interval '1 s', n, n % 12, false, 'events', '/a', 'often' from generate_series(1, 5000) as n;
     insert into events.duplicate (occurred_at, "offset", partition, differs, topic, source, id)
     select now(), n, 12, false, 'events', '/a', 'other' || n from generate_series(1, 20000) as n;
+    insert into events.duplicate (occurred_at, "offset", partition, differs, topic, source, id, first_id, first_occurred_at)
+    select now(), n, 13, false, 'events', '/a', 'keyed' || n, 'first' || n, now() from generate_series(1, 5000) as n;
     insert into consumer.dead_letter (time, record_time, "offset", partition, attempt, group_id, topic, letter_topic, reason, detail, source, id)
     select now(), now(), n, n % 12, 0, 'g', 'events', 'dlq', 'UNPERSISTABLE', '', '/a', 'bad' || n % 10000 from generate_series(1, 20000) as n;
     insert into consumer.replay ("offset", to_offset, partition, to_partition, attempt, group_id, topic, to_topic, principal, cause)

@@ -92,6 +92,22 @@ test("a small batch of new events, with or without a time, is stored in two roun
   expect(await writer.persist(claim!, { ...batch, events: [retry], nextOffset: 3n })).toEqual(stored(0, 1));
 });
 
+test("a small batch claims its idempotency keys", async () => {
+  const claims = await takePartitions(3);
+  const writer = createBatchWriter(suite.db, createEventStore(suite.db));
+  function persist(claim: Claim, ...keys: string[]): Promise<PersistResult> {
+    const batch = batchOf(claim);
+    const events = batch.events.map((each, index) => ({
+      ...each,
+      event: { ...each.event, extensions: new Map([["weiridempotencykey", keys[index]!]]) },
+    }));
+    return writer.persist(claim, { ...batch, events });
+  }
+  expect(await persist(claims[0]!, "a", "b")).toEqual(stored(2));
+  expect(await persist(claims[1]!, "c", "a")).toEqual(stored(1, 1));
+  expect(await persist(claims[2]!, "d", "d")).toEqual(stored(1, 1));
+});
+
 test("a batch that follows one transaction at once joins the batches that waited for it", async () => {
   const [first, waiting, following] = await takePartitions(3);
   const writer = createBatchWriter(suite.db, createEventStore(suite.db));

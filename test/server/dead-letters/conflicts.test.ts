@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { runInProcess } from "../../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
-import { erase } from "../../erasures/fixture.ts";
+import { erase, rewind } from "../../erasures/fixture.ts";
 import { expectConflictReplayed, expectConflictsErased, send } from "./conflict-cases.ts";
 
 let fixture: DeliveryFixture;
@@ -27,6 +27,38 @@ test("a conflict without a time is in the first event's journey, and is erased w
     [],
   ]);
   expect((await erase(clients, "ext.state = firing")).counts).toMatchObject({ deadLetters: 1n });
+});
+
+test("an idempotency key has one delivery even after a rewind, and its conflicts are replayed or erased with its event", async () => {
+  const { clients } = fixture;
+  const filter = 'source = "/keyed"';
+  const { subscription } = await clients.subscriptions.createSubscription({
+    subscriptionId: "keyed",
+    subscription: { filter, destination: { case: "pull", value: {} } },
+  });
+  const deliveries = async () =>
+    (await clients.deliveries.listDeliveries({ parent: subscription!.name })).deliveries;
+  const keyed = (id: string, state: string) => ({ id, state, data: state, weiridempotencykey: "k" });
+  const [first, repeat, replayed] = await send(
+    clients,
+    "/keyed",
+    keyed("a", "paid"),
+    keyed("b", "paid"),
+    keyed("c", "void"),
+    keyed("d", "lost"),
+  );
+  expect(repeat!.name).toBe(first!.name);
+  await rewind(clients);
+  const [delivery, ...more] = await deliveries();
+  expect([delivery!.event, more]).toEqual([first!.name, []]);
+  const waited = await clients.search.waitForEvent({ name: first!.name.replace(/a$/, "b") });
+  expect(waited.deliveries).toEqual([delivery!.name]);
+  const { stations } = await clients.search.getEventJourney({ name: first!.name });
+  expect(stations.filter(({ station }) => station.case === "deadLettered")).toHaveLength(2);
+
+  await clients.deadLetters.replayDeadLetters({ names: [replayed!.deadLetter], dryRun: false });
+  await expect.poll(deliveries, { timeout: 20_000 }).toHaveLength(2);
+  expect((await erase(clients, "ext.state = paid")).counts).toMatchObject({ events: 1n, deadLetters: 2n });
 });
 
 test("a redrive without the reason sends no conflict, and the CLI says so", async () => {

@@ -2,10 +2,12 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Receipt, Stage } from "#gen/weir/v1/event_pb.ts";
 
+import { describeJourney } from "../../../cli/journey/format.ts";
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Clients, createClients, type Protocol, PROTOCOLS } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
+import { journeyOf, positionOf } from "../journey/journey.ts";
 import { sql } from "../dead-letters/poison.ts";
 
 let weir: Weir;
@@ -73,6 +75,33 @@ describe("a receipt that waits until the event is stored", () => {
         value: expect.objectContaining({ differs: true }) as object,
       }),
     );
+  });
+
+  test("names the first event with an idempotency key, and so do the repeat's journey and wait", async () => {
+    const key = { weiridempotencykey: "order-1-paid" };
+    // An event that is not stored takes no key.
+    expect((await create(sketch({ ...key, type: "rejected" })))?.stage).toBe(Stage.DEAD_LETTERED);
+    const first = sketch({ ...key, id: "first", time: new Date(Date.now() - 60_000).toISOString() });
+    const { name, position } = (await create(first))!;
+    const rerun = (await create(sketch({ ...key, id: "first" })))!;
+    const repeat = (await create(sketch({ ...key, id: "repeat", partitionkey: "elsewhere" })))!;
+    expect([rerun, repeat]).toMatchObject([rerun, repeat].map(() => ({ name, stage: Stage.STORED })));
+
+    const duplicates = [rerun, repeat].map((each) => `duplicate ${positionOf(each.position!)}`);
+    for (const request of [{ name }, { name, position: repeat.position! }]) {
+      const journey = await journeyOf(clients, request);
+      expect(journey.lines.filter((line) => !line.startsWith("accepted"))).toEqual([
+        `stored ${positionOf(position!)}`,
+        ...duplicates,
+      ]);
+      expect(journey).toMatchObject({ otherTimes: [], unknown: [] });
+    }
+    const own = name.replace(/first$/, "repeat");
+    const journey = await clients.search.getEventJourney({ name: own });
+    expect(describeJourney(journey)).toContain(
+      `duplicate; its idempotency key belongs to ${name} --time ${first.attributes["time"]!.slice(0, 19)}`,
+    );
+    expect(await clients.search.waitForEvent({ name: own })).toMatchObject({ stage: Stage.STORED });
   });
 
   test("names the dead letter if the event became one", async () => {

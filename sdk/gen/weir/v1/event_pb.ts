@@ -169,7 +169,8 @@ export const EventSchema: GenMessage<Event> = /*@__PURE__*/
  */
 export type Receipt = Message<"weir.v1.Receipt"> & {
   /**
-   * The event's resource name, "events/{source}:{id}".
+   * The event's resource name, "events/{source}:{id}". If the call waited and the event repeats an idempotency key, it is
+   * the name of the stored event that has the key.
    *
    * @generated from field: string name = 1;
    */

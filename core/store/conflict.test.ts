@@ -1,0 +1,83 @@
+import { expect, test } from "vitest";
+
+import { toErased } from "../erasures/erased.ts";
+import { type CloudEvent, type StoredEvent } from "../event.ts";
+import { isConflict } from "./conflict.ts";
+
+type Sketch = Partial<Omit<CloudEvent, "extensions">> & {
+  readonly ext?: Readonly<Record<string, string>>;
+  readonly principal?: string;
+  readonly isErased?: boolean;
+  readonly payload?: string;
+};
+
+function eventOf({ ext = {}, principal = "alice", isErased, ...attributes }: Sketch): StoredEvent {
+  const stored = {
+    event: {
+      id: "1",
+      source: "/shop",
+      type: "paid",
+      subject: "order",
+      time: undefined,
+      datacontenttype: "application/json",
+      dataschema: undefined,
+      data: undefined,
+      extensions: new Map(Object.entries(ext)),
+      ...attributes,
+    },
+    acceptTime: 0,
+    principal,
+    traceParent: undefined,
+    traceState: undefined,
+    position: { topic: "events", partition: 0, offset: 0n },
+  };
+  return isErased ? toErased(stored, 1) : stored;
+}
+
+const KEYED = { ext: { weiridempotencykey: "k" } };
+const provided = (type: string): Sketch => ({ source: "/sources/in", principal: "sources/in", type });
+const [GITHUB, STRIPE] = [provided("github.push"), provided("stripe.charge.succeeded")];
+
+test.each<[repeat: string, conflict: boolean, first: Sketch, change: Sketch]>([
+  [
+    "another trace context",
+    false,
+    { ext: { traceparent: "a" } },
+    { ext: { traceparent: "b", tracestate: "c" } },
+  ],
+  ["another extension", true, {}, { ext: { region: "eu" } }],
+  ["another idempotency key", true, KEYED, { ext: { weiridempotencykey: "other" } }],
+  [
+    "the key and other attributes",
+    false,
+    KEYED,
+    { id: "2", dataschema: "urn:a", ext: { ...KEYED.ext, a: "b" } },
+  ],
+  ["the key and another type", true, KEYED, { type: "refunded" }],
+  ["the key and another subject", true, KEYED, { subject: "invoice" }],
+  ["the key and another payload", true, KEYED, { payload: "other" }],
+  ["the key and another tenant", true, KEYED, { ext: { ...KEYED.ext, tenant: "b" } }],
+  ["the tenant of an erased event", false, { isErased: true }, { isErased: false, type: "a", payload: "b" }],
+  [
+    "another tenant than an erased event",
+    true,
+    { isErased: true, ext: { tenant: "a" } },
+    { ext: { tenant: "b" } },
+  ],
+  ["no content left", false, {}, { isErased: true, payload: "none" }],
+  [
+    "other headers from a provider",
+    false,
+    GITHUB,
+    { datacontenttype: "text/json", ext: { githubhookid: "2" } },
+  ],
+  ["another body from GitHub", true, GITHUB, { payload: "other" }],
+  ["another body from Stripe", false, STRIPE, { payload: "other" }],
+  ["another body from Paddle", false, provided("paddle.transaction.paid"), { payload: "other" }],
+  ["another type from Stripe", true, STRIPE, { type: "stripe.charge.failed" }],
+  ["another body and principal than Stripe's", true, STRIPE, { principal: "alice", payload: "other" }],
+  ["another body from a publisher of Stripe's types", true, { type: STRIPE.type! }, { payload: "other" }],
+])("a repeat with %s is a conflict: %s", (_, conflict, first, change) => {
+  const isSamePayload = change.payload === undefined;
+  expect(isConflict(eventOf(first), eventOf({ ...first, ...change }), isSamePayload)).toBe(conflict);
+});
