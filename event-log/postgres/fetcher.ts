@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { EVENT_BACK_OFF_MS, repeat } from "#runtime/periodic.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
@@ -21,6 +23,11 @@ const POLL_MS = 1_000;
 /** How much of one partition a fetch returns, unless its first batch is larger. */
 const PARTITION_BYTES = 262_144;
 const MAX_PARTITIONS = 32;
+/**
+ * The time from a fetch that finds several records to the next. Under load, fetching and storing after every append costs so
+ * much CPU that events arrive later than with this wait.
+ */
+const BUSY_INTERVAL_MS = 8;
 
 /** Runs one statement at a time, for all partitions that are due. */
 export function createFetcher(
@@ -42,13 +49,16 @@ export function createFetcher(
   }
 
   async function fetch(partitions: readonly number[]): Promise<void> {
+    const startedAt = performance.now();
     const asked = new Map(partitions.map((partition) => [partition, positions.get(partition)!]));
     for (const partition of partitions) due.delete(partition);
     const offsets = new Map(Array.from(asked, ([partition, { offset }]) => [partition, offset]));
     const results = await request(connections, `Fetching from topic ${topic}`, () =>
       fetchRecords(connections.requests, topic, offsets, PARTITION_BYTES),
     );
+    let count = 0;
     for (const [partition, fetched] of results) {
+      count += fetched.records.length;
       const position = asked.get(partition)!;
       if (positions.get(partition) !== position) continue;
       const { from, next, start, end } = fetched;
@@ -59,6 +69,8 @@ export function createFetcher(
       if (next > from && onFetched(partition, fetched)) position.offset = next;
       if (position.offset < end) due.add(partition);
     }
+    const restMs = startedAt + BUSY_INTERVAL_MS - performance.now();
+    if (count > 1 && restMs > 0) await sleep(restMs);
   }
 
   return {
