@@ -5,13 +5,16 @@ import { encodeKafkaBinary, isEventHeader, type KafkaHeader } from "#core/cloude
 import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { IDEMPOTENCY_KEY_EXTENSION, idempotencyKeyOf } from "#core/idempotency-key.ts";
+import {
+  IDEMPOTENCY_KEY_EXTENSION,
+  idempotencyKeyOf,
+  MAX_IDEMPOTENCY_KEY_BYTES,
+} from "#core/idempotency-key.ts";
 import { SOURCE_PREFIX } from "#core/sources/name.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { decodeRecord } from "../record.ts";
 
-const MAX_KEY_BYTES = 256;
 const HASH_DIGITS = 16;
 
 /**
@@ -35,7 +38,8 @@ export function withNewIdentity(conflict: StoredEvent): StoredEvent {
   const rest = [time?.nanos, datacontenttype, dataschema, data?.protoType, comparedExtensions(conflict)];
   const key = idempotencyKeyOf(event);
   const extensions = new Map(event.extensions);
-  if (key !== undefined) extensions.set(IDEMPOTENCY_KEY_EXTENSION, derive(key, MAX_KEY_BYTES, []));
+  if (key !== undefined)
+    extensions.set(IDEMPOTENCY_KEY_EXTENSION, derive(key, MAX_IDEMPOTENCY_KEY_BYTES, []));
   return { ...conflict, event: { ...event, id: derive(event.id, DEFAULT_LIMITS.idBytes, rest), extensions } };
 }
 
