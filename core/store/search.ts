@@ -13,7 +13,7 @@ import { type AllEvents, type Visibility } from "../tenants/visibility.ts";
 export interface EventSearch {
   /**
    * Returns up to `size` matches without payloads. If the budget runs out, the page has fewer events, perhaps none, but
-   * always continues past the query's cursor.
+   * always continues past the query's cursor. No page or batch ends between events at one cursor ({@link cutAt}).
    */
   page(query: ScanQuery & { readonly size: number }, signal?: AbortSignal): Promise<Page<EventSummary>>;
   /** Returns the first `bytes` of each event's payload; undefined if it has none, or is no longer stored. */
@@ -74,6 +74,31 @@ export interface Cursor {
 export function cursorOf(event: EventSummary | StoredEvent): Cursor {
   const { partition, offset } = event.position;
   return { occurredAt: occurredAt(event), partition, offset };
+}
+
+type Ordered = Cursor | EventSummary | StoredEvent;
+
+/**
+ * Whether no cursor lies between two events. Offsets repeat after `weir log move` and in a recreated topic, so each of
+ * those logs can have an event with the same time, partition and offset.
+ */
+export function isSameCursor(first: Ordered, second: Ordered): boolean {
+  const [a, b] = [first, second].map((each) => ("position" in each ? cursorOf(each) : each));
+  return a!.offset === b!.offset && a!.partition === b!.partition && a!.occurredAt === b!.occurredAt;
+}
+
+/**
+ * How many of these ordered events to take instead of `count`, so that continuing after the last one skips none. It is
+ * more than `count` only if more than that many share the first cursor.
+ */
+export function cutAt(events: readonly Ordered[], count: number): number {
+  const splits = (at: number): boolean =>
+    at > 0 && at < events.length && isSameCursor(events[at - 1]!, events[at]!);
+  let end = Math.min(count, events.length);
+  while (splits(end)) end -= 1;
+  if (end > 0) return end;
+  for (end = Math.min(count, events.length); splits(end);) end += 1;
+  return end;
 }
 
 /** Selects the matches after a cursor. */

@@ -1,5 +1,5 @@
 import { type Filter } from "#core/filter/tree.ts";
-import { cursorOf } from "#core/store/search.ts";
+import { cursorOf, cutAt } from "#core/store/search.ts";
 import { withinStep } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { type ListedKey } from "#core/store/writer.ts";
@@ -61,7 +61,7 @@ export async function listTenantEvents(
     budgetMs: SEARCH_BUDGET_MS,
   } as const;
   const { events, next } = await store.page(query);
-  const step = withinStep(events);
+  const step = events.slice(0, cutAt(events, withinStep(events).length));
   const last = step.length < events.length ? cursorOf(step.at(-1)!) : next?.after;
 
   // A search does not say when an event was stored.

@@ -1025,7 +1025,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.SearchEventsRequest": "Request for SearchEvents.",
   "weir.v1.SearchEventsRequest.filter": "An AIP-160 filter; see docs/filter.md. An empty filter matches all events.",
   "weir.v1.SearchEventsRequest.order_by": "\"time desc\" (newest first, the default) or \"time\". Ties are ordered by partition and offset.",
-  "weir.v1.SearchEventsRequest.page_size": "The maximum number of events to return. 0 means 50, values above 500 are treated as 500, and negative values are\nrejected.",
+  "weir.v1.SearchEventsRequest.page_size": "The maximum number of events to return. 0 means 50, values above 500 are treated as 500, and negative values are\nrejected. Events of different logs with the same time, partition and offset are on one page, even if it is too small.",
   "weir.v1.SearchEventsRequest.page_token": "The next_page_token of the previous page. The filter and order_by must be unchanged.",
   "weir.v1.SearchEventsRequest.summaries": "The summaries to compute. If empty, the first page has all of them, and later pages have none and take a single\nquery.",
   "weir.v1.SearchEventsRequest.allow_partial": "Returns what was found within a short time budget (WEIR_SEARCH_PARTIAL_BUDGET, 500 ms by default) instead of timing\nout. A page may then have fewer events than page_size, or none, and still have a next_page_token. Every call makes\nprogress, and following the tokens gives exactly the full result.",

@@ -6,6 +6,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import {
   type Continuation,
   cursorOf,
+  isSameCursor,
   type EventOrder,
   type EventSearch,
   type ScanQuery,
@@ -98,7 +99,7 @@ export async function checkEvents(
   )) {
     const payloads = events.map(({ event }) => payloadOf(event));
     for (let done = 0; done < events.length;) {
-      const batch = payloads.slice(done, done + MAX_CHECKED - result.checked);
+      const batch = payloads.slice(done, done + Math.max(1, MAX_CHECKED - result.checked));
       for (const mismatches of valueOf(await runner.check(schema, batch, signal))) {
         const { event, eraseTime } = events[done++]!;
         if (eraseTime !== undefined) {
@@ -112,7 +113,7 @@ export async function checkEvents(
         if (result.examples.length < MAX_EXAMPLES)
           result.examples.push({ event: formatEventName(event.source, event.id), errors });
       }
-      if (done < events.length && isSpent())
+      if (done < events.length && isSpent() && !isSameCursor(events[done - 1]!, events[done]!))
         return stopAt({ after: cursorOf(events[done - 1]!), isPartial: false });
     }
     if (next !== undefined && isSpent()) return stopAt(next);

@@ -67,6 +67,14 @@ describe("export messages", () => {
     ]);
   });
 
+  test("keep events at one cursor together, because no token resumes between them", async () => {
+    const messages = await messagesOf([0, 0, 1].map((offset) => exported(offset, 600_000)));
+    expect(messages.map(({ events, nextPageToken }) => [events.length, nextPageToken])).toEqual([
+      [2, "after 0"],
+      [1, "after 1"],
+    ]);
+  });
+
   test("follow a change of the public types, even within a batch that was already read", async () => {
     const stored = ["old", "new", "old", "old", "new"].map((type, offset) => {
       const each = exported(offset, 600_000, [["tenant", "acme"]]);

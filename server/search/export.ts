@@ -1,6 +1,6 @@
 import { type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { type StoredEvent } from "#core/event.ts";
-import { type Continuation, cursorOf, type Page, type ScanQuery } from "#core/store/search.ts";
+import { type Continuation, cursorOf, isSameCursor, type Page, type ScanQuery } from "#core/store/search.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { type ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { shownTo, toEventMessage, viewOf } from "../rpc/mappers.ts";
@@ -45,8 +45,8 @@ export async function* exportMessages(
 }
 
 /**
- * Packs each batch of events into as few messages as possible. Only a message with a single event can exceed
- * {@link MESSAGE_BYTES}, and only one that reports a scan's progress can be empty.
+ * Packs each batch of events into as few messages as possible. A message exceeds {@link MESSAGE_BYTES} only for a
+ * single event or to keep those at one cursor together. Only one that reports a scan's progress can be empty.
  */
 async function* partsOf(batches: AsyncIterable<Page<StoredEvent>>, json: boolean): AsyncGenerator<Part> {
   const continueAfter = (event: StoredEvent) => ({ after: cursorOf(event), isPartial: false });
@@ -57,7 +57,8 @@ async function* partsOf(batches: AsyncIterable<Page<StoredEvent>>, json: boolean
     for (const event of batch.events) {
       const message = toEventMessage(viewOf(event), json);
       const size = toBinary(EventSchema, message).byteLength;
-      if (last !== undefined && (bytes + size > MESSAGE_BYTES || events.length === MESSAGE_EVENTS)) {
+      const isFull = bytes + size > MESSAGE_BYTES || events.length >= MESSAGE_EVENTS;
+      if (last !== undefined && isFull && !isSameCursor(last, event)) {
         yield { events, next: continueAfter(last) };
         [events, bytes] = [[], 0];
       }

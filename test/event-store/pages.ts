@@ -3,7 +3,13 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
 import { type EventSummary, type StoredEvent } from "#core/event.ts";
-import { type Continuation, type Cursor, type EventOrder, type ScanQuery } from "#core/store/search.ts";
+import {
+  type Continuation,
+  type Cursor,
+  type EventOrder,
+  EXPORT_BATCH,
+  type ScanQuery,
+} from "#core/store/search.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
@@ -77,6 +83,56 @@ export function testPages(subject: StoreUnderTest): void {
         }
       }),
       { numRuns: runs(subject, 30) },
+    );
+  });
+
+  describe.each<EventOrder>(["time", "time desc"])("where several logs repeat a position (%s)", (order) => {
+    /** Writes events of one time: as many at each offset as `counts` says, each from another topic. */
+    async function repeat(counts: readonly number[], bytes = 0): Promise<string[]> {
+      await subject.clear();
+      const shared = { time: "2026-11-30T10:00:00Z", data: new Uint8Array(bytes) };
+      const events = counts.flatMap((length, at) =>
+        Array.from({ length }, (_, log) =>
+          sketchEvent({ ...shared, offset: BigInt(at), topic: `log-${log}` }),
+        ),
+      );
+      await insert(events);
+      return idsOf(events).toSorted();
+    }
+
+    test("pages have each event once, and exceed their size only for those at one cursor", async () => {
+      const ids = await repeat([1, 2, 3, 2, 1]);
+      for (const size of [1, 2, 4]) {
+        const pages: string[][] = [];
+        let after: Cursor | undefined;
+        do {
+          const { events, next } = await subject.store.page({ ...ALL, order, after, size });
+          expect(events.length <= size || new Set(offsetsOf(events)).size === 1).toBe(true);
+          pages.push(idsOf(events));
+          after = next?.after;
+        } while (after !== undefined);
+        expect(pages.flat().toSorted()).toEqual(ids);
+      }
+    });
+
+    test.each([
+      ["events", Array.from({ length: 90 }, () => 3), 0],
+      ["bytes", [3, 3, 3], EXPORT_BATCH.bytes / 4],
+    ])(
+      "an export that is resumed after each full batch of %s has each event once",
+      async (_, counts, bytes) => {
+        const ids = await repeat(counts, bytes);
+        const found: string[] = [];
+        let after: Cursor | undefined;
+        do {
+          for await (const { events, next } of subject.store.export({ ...ALL, order, after })) {
+            found.push(...idsOf(events));
+            after = next?.after;
+            break;
+          }
+        } while (after !== undefined);
+        expect(found.toSorted()).toEqual(ids);
+      },
     );
   });
 

@@ -1,5 +1,6 @@
+import { type EventSummary } from "#core/event.ts";
 import { EVENT_OVERHEAD } from "#core/store/log.ts";
-import { type Cursor, type EventOrder, EXPORT_BATCH } from "#core/store/search.ts";
+import { type Cursor, cutAt, type EventOrder, EXPORT_BATCH } from "#core/store/search.ts";
 import { type FullKey } from "#core/store/writer.ts";
 
 import { documentId, type Source } from "../document.ts";
@@ -131,12 +132,14 @@ export async function loadSources(
   return sources;
 }
 
-/** Splits events into batches whose payloads can be loaded at once. */
-export function* inBatches<Event extends { readonly dataSize: number }>(
+/** Splits events into batches whose payloads can be loaded at once, and after each of which a cursor can point. */
+export function* inBatches<Event extends Hit | EventSummary>(
   events: readonly Event[],
 ): Generator<readonly Event[]> {
   for (let from = 0; from < events.length;) {
-    const batch = firstBytes(events.slice(from, from + EXPORT_BATCH.events), EXPORT_BATCH.bytes);
+    const rest = events.slice(from);
+    const { length } = firstBytes(rest.slice(0, EXPORT_BATCH.events), EXPORT_BATCH.bytes);
+    const batch = rest.slice(0, cutAt(rest, length));
     from += batch.length;
     yield batch;
   }

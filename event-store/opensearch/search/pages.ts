@@ -1,7 +1,7 @@
 import { type EventSummary, type StoredEvent } from "#core/event.ts";
 import { restrictFilter } from "#core/filter/restrict.ts";
 import { timeBounds, type TimeBounds } from "#core/filter/time-bounds.ts";
-import { type Continuation, type Page, type ScanQuery, type SearchQuery } from "#core/store/search.ts";
+import { type Continuation, cutAt, type Page, type ScanQuery, type SearchQuery } from "#core/store/search.ts";
 import { fullKeyOf } from "#core/store/writer.ts";
 
 import { type IndexRow } from "../catalog/indices.ts";
@@ -96,8 +96,10 @@ async function findMatches(view: View, query: PageQuery, size: number): Promise<
       after,
       sizes,
     })) {
-      if (events.push(...matches) > size)
-        return { events: events.slice(0, size), next: continueAfter(events[size - 1]!, false) };
+      if (events.push(...matches) > size) {
+        events.length = cutAt(events, size);
+        return { events, next: continueAfter(events.at(-1)!, false) };
+      }
       if (through === undefined) break;
       if (performance.now() >= deadline) return endAt(through);
       checkTime?.();

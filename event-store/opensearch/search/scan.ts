@@ -1,12 +1,21 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
-import { type Cursor, type SearchQuery } from "#core/store/search.ts";
+import { type Cursor, cutAt, type SearchQuery } from "#core/store/search.ts";
 import { StoreTimeoutError } from "#core/store/store.ts";
 
 import { toStoredEvent } from "../document.ts";
 import { compileFilter } from "../filter/compile.ts";
 import { ALL, and, NONE, or, type Query } from "../filter/query.ts";
-import { type Hit, inBatches, listHits, loadSources, type Order, ORDERS, withKeys } from "./hits.ts";
+import {
+  type Hit,
+  inBatches,
+  listHits,
+  type Listing,
+  loadSources,
+  type Order,
+  ORDERS,
+  withKeys,
+} from "./hits.ts";
 import { type View } from "./view.ts";
 
 /** How many hits a scan lists at a time. Re-checking them takes about a tenth of a second. */
@@ -37,20 +46,28 @@ export async function* scan(view: View, request: Scan): AsyncGenerator<Step> {
   const query = and(possible, within);
   if (query === NONE) return;
   for (let [after, size] = [request.after, sizes[0]]; ; size = sizes[1]) {
-    const hits = await listHits(view, [{ query, doubtful, order, after, size }]);
+    const { hits, isEnd } = await listWhole(view, { query, doubtful, order, after, size });
     for (const batch of hits.some(({ isDoubtful }) => isDoubtful) ? inBatches(hits) : [hits]) {
       const unsure = batch.filter(({ isDoubtful }) => isDoubtful);
       const sources = await loadSources(view, unsure, "payload");
       const passed = new Set(
         unsure.filter((_, at) => sources[at] && evaluate(examine(toStoredEvent(sources[at])), now)),
       );
-      const isLast = hits.length < size && batch.at(-1) === hits.at(-1);
+      const isLast = isEnd && batch.at(-1) === hits.at(-1);
       const matches = batch.filter((hit) => !hit.isDoubtful || passed.has(hit));
       yield { matches, through: isLast ? undefined : batch.at(-1) };
     }
-    if (hits.length < size) return;
+    if (isEnd) return;
     after = hits.at(-1);
   }
+}
+
+/** Lists about `size` hits, without ending between two at one cursor. */
+async function listWhole(view: View, listing: Listing): Promise<{ hits: readonly Hit[]; isEnd: boolean }> {
+  const listed = await listHits(view, [{ ...listing, size: listing.size + 1 }]);
+  const size = cutAt(listed, listing.size);
+  if (size > listing.size) return listWhole(view, { ...listing, size });
+  return { hits: listed.slice(0, size), isEnd: listed.length < listing.size };
 }
 
 /** Returns a function that throws StoreTimeoutError once a scan has taken longer than a read may. */

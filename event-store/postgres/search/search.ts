@@ -1,5 +1,5 @@
 import { type EventSummary, type StoredEvent } from "#core/event.ts";
-import { type Continuation, cursorOf, EXPORT_BATCH, type Page } from "#core/store/search.ts";
+import { type Continuation, cursorOf, cutAt, EXPORT_BATCH, type Page } from "#core/store/search.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
@@ -71,7 +71,11 @@ export async function searchPage(
   };
   let next: Continuation | undefined;
   for await (const result of readSlices(db, query, budget, readSlice, signal)) {
-    events.push(...result.found.matches.slice(0, query.size - events.length));
+    events.push(...result.found.matches);
+    const size = cutAt(events, query.size);
+    // Even the extra row has the first one's cursor, so more may have it.
+    if (size > query.size) return searchPage(db, { ...query, size }, budget, signal);
+    events.length = size;
     next = continuationOf(result, events);
   }
   return { events, next };
@@ -111,14 +115,17 @@ export async function* exportEvents(
 }
 
 async function readBatch(db: Database, slice: Slice, signal: AbortSignal | undefined) {
-  const query = { ...slice, limit: EXPORT_BATCH.events };
+  const query = { ...slice, limit: EXPORT_BATCH.events + 1 };
   const parameters = createParameters();
   const plan = planSearch(query, await storeStatistics(db));
   const selected = selectEvents("*", query, plan, parameters);
   const order = orderBy(query.order);
-  const withTotals = `select *, sum(data_size::int8) over (order by ${order}) as total from (${selected}) as selected`;
-  const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as running where total - data_size < ${parameters.bind(EXPORT_BATCH.bytes, "int8")} order by ${order}`;
+  // Events at one cursor have the same sums, so the limit on bytes keeps them together.
+  const earlier = `sum(data_size::int8) over (order by ${order} groups between unbounded preceding and 1 preceding)`;
+  const withTotals = `select *, sum(data_size::int8) over (order by ${order}) as total, ${earlier} as earlier from (${selected}) as selected`;
+  const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as running where coalesce(earlier, 0) < ${parameters.bind(EXPORT_BATCH.bytes, "int8")} order by ${order}`;
   const rows = await read<EventRow & { readonly total: string }>(db, parameters.statement(text), signal);
-  const isFull = rows.length === EXPORT_BATCH.events || Number(rows.at(-1)?.total ?? 0) >= EXPORT_BATCH.bytes;
-  return { events: rows.map(toStoredEvent), isFull };
+  const isFull = rows.length === query.limit || Number(rows.at(-1)?.total ?? 0) >= EXPORT_BATCH.bytes;
+  const events = rows.map(toStoredEvent);
+  return { events: events.slice(0, cutAt(events, EXPORT_BATCH.events)), isFull };
 }

@@ -41,7 +41,7 @@ export type SearchEventsRequest = Message<"weir.v1.SearchEventsRequest"> & {
 
   /**
    * The maximum number of events to return. 0 means 50, values above 500 are treated as 500, and negative values are
-   * rejected.
+   * rejected. Events of different logs with the same time, partition and offset are on one page, even if it is too small.
    *
    * @generated from field: int32 page_size = 3;
    */
