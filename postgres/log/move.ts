@@ -49,11 +49,13 @@ export async function pointAtCopies(tx: Tx, copied: readonly CopiedDeadLetter[])
 }
 
 // The checkpoints stay: summaries, tails and retention find the events of this log through them. Truncating the
-// partitions would deadlock with an append that waits for their rows.
+// partitions would deadlock with an append that waits for their rows. A topic that was restored stays too, without
+// partitions, because the time of the restore tells which tail cursors have offsets that were reused.
 const SWITCH = `
 update admin.event_log set kind = 'kafka', is_used = true;
 truncate event_log.batch;
-delete from event_log.topic;
+delete from event_log.partition;
+delete from event_log.topic where restored_at is null;
 delete from event_log.member;
 delete from event_log.assignment;
 delete from consumer.foreign_letter where topic = '${POSTGRES_TOPICS.deadLetters}';

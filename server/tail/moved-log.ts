@@ -5,7 +5,7 @@ import { type CatchUpOptions, createCatchUp } from "./catch-up.ts";
 import { createCursorOf } from "./cursors.ts";
 import { cursorExpired } from "./errors.ts";
 import { type TailMessage, tailMessages, type TailMessagesOptions } from "./messages.ts";
-import { distance, hasReached } from "./offsets.ts";
+import { distance, hasReached, validOffsets } from "./offsets.ts";
 import { MOVED_TOPIC, type TailQuery } from "./request.ts";
 import { createRing } from "./ring.ts";
 import { type Form } from "./chunk.ts";
@@ -43,13 +43,14 @@ export function createOpenTail(shared: CatchUpOptions): OpenTail {
     const opening = { cursor: options.cursorOf(from), earlier: [], from };
     const mayBeEarlier = start.at === "time" || start.at === "moved" || lacking > 0;
     if (options.topic === topic || !mayBeEarlier) return opening;
-    const { passed: end } = await shared.store.logProgress({ group: shared.group, topic });
+    const { passed: end, began, since } = await shared.store.logProgress({ group: shared.group, topic });
     const cursorOf = (position: TailPosition): string => viewer.encrypt(plainCursorOf(position));
 
     if (start.at === "moved" && start.expiredCursor !== undefined) {
-      const fromCursor = cursorOf({ offsets: start.position.offsets, since: 0 });
+      const offsets = validOffsets(start.position, began);
+      const fromCursor = cursorOf({ offsets, since });
       if (!query.skips) throw cursorExpired(fromCursor, "MOVED");
-      const missed = viewer.visibility.tenant === undefined ? distance(start.position.offsets, end) : 0n;
+      const missed = viewer.visibility.tenant === undefined ? distance(offsets, end) : 0n;
       const value = { missed, reason: "EXPIRED", fromCursor, cursor: opening.cursor };
       options.telemetry.count("weir.tail.gaps", { reason: "EXPIRED" });
       return { cursor: start.expiredCursor, earlier: [{ message: { case: "gap", value } }], from };
@@ -62,17 +63,18 @@ export function createOpenTail(shared: CatchUpOptions): OpenTail {
       ...options,
       topic,
       catchUp,
-      reader: { ring, logs: { began: new Map<number, number>(), since: 0 } },
+      reader: { ring, logs: { began, since } },
       cursorOf,
     };
     const before: TailQuery["start"] =
       start.at === "moved"
-        ? { at: "cursor", position: start.position }
+        ? // Weir 0.4 issued these cursors without a time.
+          { at: "cursor", position: { ...start.position, since: start.position.since || since } }
         : start.at === "last"
           ? { at: "last", count: lacking }
           : start;
     const first = await findStart(ended, { ...query, start: before }, signal);
-    if (hasReached(first.offsets, end)) return opening;
+    if (hasReached(validOffsets(first, began), end)) return opening;
     const until = { offsets: end, nextCursor: opening.cursor };
     const earlier = tailMessages(ended, { ...query, start: before, from: first, until }, signal);
     return { cursor: cursorOf(first), earlier, from };

@@ -14,7 +14,7 @@ import { offsetsOf, runs, type StoreUnderTest } from "./fixture.ts";
 
 /** Stores events of one partition with their checkpoint, as a worker does. */
 export async function commit(
-  { db, store }: StoreUnderTest,
+  { db, store }: Pick<StoreUnderTest, "db" | "store">,
   sketches: readonly EventSketch[],
 ): Promise<readonly StoredEvent[]> {
   const events = sketches.map(sketchEvent);
