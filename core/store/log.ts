@@ -11,6 +11,11 @@ import { type SearchQuery } from "./search.ts";
 export interface StoredLog {
   /** Returns how far the log can be read. `group` is the consumer group that stores the topic. */
   logProgress(source: { readonly group: string; readonly topic: string }): Promise<LogProgress>;
+  /**
+   * Gives `read` a log whose calls all reach one database server, until it ends. Replicas behind a load balancer differ
+   * in their progress, and that of one says nothing about the events on another.
+   */
+  onOneServer<T>(read: (log: StoredLog) => Promise<T>, signal?: AbortSignal): Promise<T>;
   /** Returns how far retention has advanced. */
   logFloor(topic: string, signal?: AbortSignal): Promise<LogFloor>;
   /** Reads the first events between two sets of offsets; at least one if there are any. */

@@ -1,9 +1,10 @@
 import { type Age } from "#core/store/age.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { type Database, statementTimeoutOf } from "#postgres/db/pool.ts";
+import { onOneConnection } from "#postgres/db/read.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
-import { createEventStore } from "../postgres/index.ts";
+import { createEventStore, throwReadError } from "../postgres/index.ts";
 import { type Cluster } from "./cluster.ts";
 import { readRetained, readUsage } from "./maintenance/usage.ts";
 import { createOpenSearchReader, type ReaderOptions } from "./reader.ts";
@@ -30,6 +31,10 @@ export function createOpenSearchStore(
     ...createOpenSearchReader(cluster, db, { ...options, timeoutMs }),
     ...createOpenSearchWriter(cluster, db, options.retention),
     logProgress: (source) => postgres.logProgress(source),
+    onOneServer: (read, signal) =>
+      onOneConnection(db, (one) => read(createOpenSearchStore(cluster, one, options)), signal).catch(
+        throwReadError,
+      ),
     logFloor: (...rest) => postgres.logFloor(...rest),
     retained: async (...rest) => ({ ...(await postgres.retained(...rest)), since: await readRetained(db) }),
     async usage(signal) {

@@ -4,6 +4,7 @@ import { type EventStore, StoreUnavailableError } from "#core/store/store.ts";
 import { type Visibility } from "#core/tenants/visibility.ts";
 import { isTransientReadError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { onOneConnection } from "#postgres/db/read.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { fetchEvents, JOIN, listKeys } from "./fetch.ts";
@@ -84,6 +85,8 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     findAt: reading(findAt),
 
     logProgress: reading(logProgress),
+    onOneServer: (read, signal) =>
+      onOneConnection(db, (one) => read(createEventStore(one, minRows)), signal).catch(throwReadError),
     logFloor: reading(logFloor),
     readLog: reading(readLog),
     offsetsSince: reading(offsetsSince),
@@ -113,7 +116,8 @@ function restricted<Query extends SearchQuery & { readonly visibility: Visibilit
   return { ...query, filter: restrictFilter(query.filter, query.visibility) };
 }
 
-function throwReadError(error: unknown): never {
+/** Throws StoreUnavailableError if a read may succeed later, and otherwise the error itself. */
+export function throwReadError(error: unknown): never {
   const isTransient = error instanceof Error && isTransientReadError(error);
   throw isTransient ? new StoreUnavailableError(error.message, { cause: error }) : error;
 }

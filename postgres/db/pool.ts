@@ -34,6 +34,8 @@ export interface Database extends AsyncDisposable {
   readonly dropConnections: () => void;
   /** Present if this is a share of another database's pool. See {@link sharePool}. */
   readonly share?: Share;
+  /** The connection that every `read` uses, within `onOneConnection`. */
+  readonly held?: { readonly client: pg.PoolClient; shouldClose: boolean };
   /** Starts a transaction's span if it is sampled. Absent if tracing is off. */
   readonly startSpan?: () => Span<"transaction"> | undefined;
 }

@@ -35,23 +35,57 @@ const prepared = new WeakMap<pg.PoolClient, PreparedStatements>();
  * @param signal aborting it cancels the statement and rejects with the signal's reason.
  * @throws QueryTimeoutError if the statement exceeds the statement timeout of the pool or share.
  */
-export async function read<R extends pg.QueryResultRow>(
+export function read<R extends pg.QueryResultRow>(
   db: Database,
   statement: pg.QueryConfig,
   signal?: AbortSignal,
 ): Promise<readonly R[]> {
+  return onOneConnection(db, (one) => runStatement<R>(one, statement, signal), signal);
+}
+
+/**
+ * Gives `work` a database whose reads all use one connection, until it ends. They therefore reach one server, even if
+ * the URL leads to a load balancer.
+ */
+export async function onOneConnection<T>(
+  db: Database,
+  work: (db: Database) => Promise<T>,
+  signal?: AbortSignal,
+): Promise<T> {
   signal?.throwIfAborted();
+  if (db.held !== undefined) return work(db);
   const { share } = db;
   using _turn = share && loanOf(db.pool) && (await takeTurn(share, signal));
   const client = await (share === undefined ? db.pool.connect() : borrow(db, share));
+  const held = { client, shouldClose: true };
+  try {
+    if (share !== undefined)
+      await applyLimits(client, share.own).catch((error: unknown) => rethrow(error, signal));
+    held.shouldClose = false;
+    return await work({ ...db, held });
+  } finally {
+    if (share !== undefined) {
+      if (!held.shouldClose) await applyLimits(client, share.pool).catch(() => (held.shouldClose = true));
+      share.connections.used -= 1;
+    }
+    client.release(held.shouldClose || (prepared.get(client)?.length ?? 0) > MAX_PREPARED_CHARS);
+  }
+}
+
+async function runStatement<R extends pg.QueryResultRow>(
+  db: Database,
+  statement: pg.QueryConfig,
+  signal: AbortSignal | undefined,
+): Promise<readonly R[]> {
+  const { share } = db;
+  const held = db.held!;
+  const { client } = held;
   const timeout = share && { query_timeout: share.own.statementTimeoutMs + CLIENT_GRACE_MS };
   let cancelled: Promise<unknown> | undefined;
   const cancel = (): void => {
     cancelled = db.probes.query("select pg_cancel_backend($1)", [backendPidOf(client)]).catch(() => {});
   };
-  let shouldClose = false;
   try {
-    if (share !== undefined) await applyLimits(client, share.own);
     signal?.throwIfAborted();
     signal?.addEventListener("abort", cancel);
     try {
@@ -62,24 +96,23 @@ export async function read<R extends pg.QueryResultRow>(
       if (!isLockTimeout(error)) throw error;
     }
     // The changed session settings make the connection unfit for reuse.
-    shouldClose = true;
+    held.shouldClose = true;
     await client.query(USE_CUSTOM_PLANS);
     signal?.throwIfAborted();
     return (await client.query<R>({ ...withoutName(statement), ...timeout })).rows;
   } catch (error) {
-    shouldClose ||= !(error instanceof pg.DatabaseError);
-    signal?.throwIfAborted();
-    throw isQueryTimeout(error) || isLockTimeout(error) ? new QueryTimeoutError(error) : error;
+    held.shouldClose ||= !(error instanceof pg.DatabaseError);
+    return rethrow(error, signal);
   } finally {
     signal?.removeEventListener("abort", cancel);
     // A late cancel request would hit the connection's next user.
     await cancelled;
-    if (share !== undefined) {
-      if (!shouldClose) await applyLimits(client, share.pool).catch(() => (shouldClose = true));
-      share.connections.used -= 1;
-    }
-    client.release(shouldClose || (prepared.get(client)?.length ?? 0) > MAX_PREPARED_CHARS);
   }
+}
+
+function rethrow(error: unknown, signal: AbortSignal | undefined): never {
+  signal?.throwIfAborted();
+  throw isQueryTimeout(error) || isLockTimeout(error) ? new QueryTimeoutError(error) : error;
 }
 
 async function takeTurn({ turns }: Share, signal = new AbortController().signal): Promise<Disposable> {

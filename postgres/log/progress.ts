@@ -22,7 +22,7 @@ export interface Progress extends Service {
 
 /** Options of {@link createProgress}. */
 export interface ProgressOptions {
-  /** Must read from the same place as the followers do. */
+  /** Must read from the same URL as the followers do. */
   readonly store: StoredLog;
   /** Of the primary. */
   readonly listener: Listener;

@@ -20,6 +20,10 @@ export function ingestFeature(context: ServerContext): FeatureParts {
     ...context.persist,
     database: context.progressDatabase,
     store: context.storeOn(context.progressDatabase),
+    primary:
+      config.search.databaseUrl === undefined
+        ? undefined
+        : { database: context.adminDatabase, store: context.storeOn(context.adminDatabase) },
     progress: context.progress,
     capacity: config.progress.waits,
     telemetry,

@@ -12,6 +12,8 @@ export interface StoredWatchOptions {
   /** Where dead letters and skips are looked up. */
   readonly database: Database;
   readonly store: StoredLog;
+  /** If `database` is a replica: its primary. */
+  readonly primary?: Pick<StoredWatchOptions, "database" | "store"> | undefined;
   readonly progress: Pick<Progress, "follow">;
   /** The consumer group that stores events, and the topic that it consumes. */
   readonly group: string;
@@ -25,11 +27,14 @@ export interface StoredWatchOptions {
 
 /** Waits until events are stored or dead-lettered. */
 export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reached> {
-  const { database, store, group, topic } = options;
+  const { database, store, primary, group, topic } = options;
   return createStageWatch<Reached>({
     ...options,
     async lookUp(positions) {
-      const outcomes = await outcomesOf(database, store, { group, topic }, positions);
+      let outcomes = await outcomesOf(database, store, { group, topic }, positions);
+      // A replica that is behind the one that reported the progress has no trace of the record either.
+      if (primary !== undefined && outcomes.includes("skipped"))
+        outcomes = await outcomesOf(primary.database, primary.store, { group, topic }, positions);
       return positions.map((position, index) => {
         const outcome = outcomes[index];
         if (typeof outcome === "object") return { stage: "stored", ...outcome };

@@ -4,16 +4,13 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
 import { timeRead, type WorkMeter } from "../tenants/work.ts";
-import { atMost, furthest, hasReached } from "./offsets.ts";
+import { furthest, hasReached } from "./offsets.ts";
 import { createChunk, type Chunk } from "./chunk.ts";
 import { type TailReader } from "./reader.ts";
+import { readStored, type StoredTopic } from "./stored.ts";
 
 /** Dependencies of {@link createCatchUp}. */
-export interface CatchUpOptions {
-  readonly store: StoredLog;
-  /** The consumer group that stores the topic. */
-  readonly group: string;
-  readonly topic: string;
+export interface CatchUpOptions extends StoredTopic {
   readonly reader: Pick<TailReader, "erasureVersion">;
   /** Limits concurrent reads. */
   readonly semaphore: SharedSemaphore;
@@ -25,7 +22,7 @@ export type CatchUpRead =
   | { readonly outcome: "chunk"; readonly chunk: Chunk }
   /** Retention has removed some of the requested events. Nothing is missing from `oldest` onwards. */
   | { readonly outcome: "expired"; readonly oldest: LogOffsets }
-  /** The database lost the next events in a failover, and has not stored them again yet. Try again later. */
+  /** The replica does not have the next events yet, or a failover lost them and they are not stored again. Try again later. */
   | { readonly outcome: "pending" }
   /** No permit was available. Try again. */
   | { readonly outcome: "busy" };
@@ -58,7 +55,7 @@ const FLOOR_MS = 5_000;
 
 /** Creates the catch-up reader, which limits both concurrent reads and the memory cached for all tails. */
 export function createCatchUp(options: CatchUpOptions): CatchUp {
-  const { store, group, topic, semaphore, telemetry } = options;
+  const { store, topic, semaphore, telemetry } = options;
   /** Least recently used first. */
   const cache = new Map<
     object,
@@ -97,21 +94,24 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       using permit = await semaphore.shareOf(tail.tenant).acquire(signal);
       if (permit === undefined) return { outcome: "busy" };
       using _ = tail.work && timeRead(tail.work);
-      const stored = atMost(to, (await store.logProgress({ group, topic })).passed);
-      if (hasReached(from, stored) && !hasReached(from, to)) return { outcome: "pending" };
-      const canCache = makeRoom();
-      const read = await store.readLog(
-        topic,
-        { visibility: ALL_EVENTS, from, to: stored, bytes: canCache ? READ_BYTES : MESSAGE_BYTES },
-        signal,
-      );
-      telemetry.count("weir.tail.reads", { by: "catch_up" });
-      // Check after the read, to detect anything that retention removed before it.
-      const { offsets: first } = await store.logFloor(topic, signal);
-      if (!hasReached(from, first)) return { outcome: "expired", oldest: furthest(from, first) };
-      const chunk = createChunk(from, read);
-      if (canCache && chunk.events.length > 0) cache.set(tail, { chunk, usedAt: performance.now(), version });
-      return { outcome: "chunk", chunk };
+      const readChunk = async (log: StoredLog, stored: LogOffsets): Promise<CatchUpRead> => {
+        if (hasReached(from, stored) && !hasReached(from, to)) return { outcome: "pending" };
+        const canCache = makeRoom();
+        const read = await log.readLog(
+          topic,
+          { visibility: ALL_EVENTS, from, to: stored, bytes: canCache ? READ_BYTES : MESSAGE_BYTES },
+          signal,
+        );
+        telemetry.count("weir.tail.reads", { by: "catch_up" });
+        // Check after the read, to detect anything that retention removed before it.
+        const { offsets: first } = await log.logFloor(topic, signal);
+        if (!hasReached(from, first)) return { outcome: "expired", oldest: furthest(from, first) };
+        const chunk = createChunk(from, read);
+        if (canCache && chunk.events.length > 0)
+          cache.set(tail, { chunk, usedAt: performance.now(), version });
+        return { outcome: "chunk", chunk };
+      };
+      return await readStored(options, to, readChunk, signal);
     },
   };
 }

@@ -4,14 +4,17 @@ import { type ServerContext, shareReadPool } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createTailReader } from "./reader.ts";
 import { createTailService } from "./service.ts";
+import { readingReplicas } from "./stored.ts";
 
 /** Streams events to clients as they are stored. */
 export function tailFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, resources, schema } = context;
   const topic = context.eventsTopic.name;
   const store = context.storeOn(shareReadPool(context, "tail", config.tail.statementTimeoutMs));
+  const live = context.storeOn(context.progressDatabase);
+  const hasReplica = config.search.databaseUrl !== undefined;
   const reader = createTailReader({
-    store: context.storeOn(context.progressDatabase),
+    store: hasReplica ? readingReplicas({ ...context.persist, store: live }) : live,
     progress: context.progress,
     topic,
     readErasureVersion: () => erasureVersion(context.progressDatabase),

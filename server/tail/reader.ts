@@ -28,7 +28,7 @@ export interface TailReader {
 
 /** Dependencies of the reader. */
 export interface TailReaderOptions {
-  readonly store: StoredLog;
+  readonly store: Pick<StoredLog, "readLog">;
   readonly progress: Pick<Progress, "follow">;
   readonly topic: string;
   /** Returns a value that changes with every erasure, from the same database as the store reads. */
@@ -92,6 +92,8 @@ export function createTailReader(options: TailReaderOptions): TailReader {
         telemetry.count("weir.tail.reads", { by: "reader" });
         if (isFailing) log.info("Reading new events for tails has recovered");
         isFailing = false;
+        // The replica is behind the one that reported the target. The next progress update tries again.
+        if (hasReached(from, chunk.next)) break;
         // Discard the result if the ring was cleared or reset during the read.
         if (following === subscription && ring.end === from) ring.push(createChunk(from, chunk));
       }

@@ -1,5 +1,4 @@
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
-import { type StoredLog } from "#core/store/log.ts";
 import { type SharedSemaphore } from "../tenants/shares.ts";
 import { timeRead, type WorkMeter } from "../tenants/work.ts";
 import { type CursorOf } from "./cursors.ts";
@@ -9,12 +8,11 @@ import { type TailReader } from "./reader.ts";
 import { type Ahead, cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from "./errors.ts";
 import { type TailQuery } from "./request.ts";
 import { type CatchUp } from "./catch-up.ts";
+import { readStored, type StoredTopic } from "./stored.ts";
 
 /** Dependencies of {@link findStart}. */
-export interface TailStartOptions {
-  readonly store: StoredLog;
+export interface TailStartOptions extends StoredTopic {
   readonly schema: ReadSource;
-  readonly topic: string;
   readonly reader: Pick<TailReader, "ring" | "logs">;
   readonly catchUp: CatchUp;
   /** Limits database reads by tails to `reads` at once. */
@@ -108,23 +106,31 @@ async function untilReached(
 }
 
 async function search(
-  { store, topic, semaphore, reads, work }: TailStartOptions,
+  options: TailStartOptions,
   { filter, start, viewer: { visibility } }: TailQuery,
-  to: LogOffsets,
+  end: LogOffsets,
   now: number,
   signal: AbortSignal,
 ): Promise<Omit<Start, "since">> {
   if (start.at !== "time" && start.at !== "last") return { offsets: new Map() };
+  const { topic, semaphore, reads, work } = options;
   using permit = await semaphore.shareOf(visibility.tenant).acquire(signal);
   if (permit === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
   using _ = timeRead(work);
-  if (start.at === "time")
-    return { offsets: await store.offsetsSince(topic, { time: start.time, to }, signal) };
-  const { offsets, count } = await store.offsetsOfNewest(
-    topic,
-    { filter, visibility, now, count: start.count, to, lookBack: LOOK_BACK },
+  return await readStored(
+    options,
+    end,
+    async (log, to) => {
+      if (start.at === "time")
+        return { offsets: await log.offsetsSince(topic, { time: start.time, to }, signal) };
+      const { offsets, count } = await log.offsetsOfNewest(
+        topic,
+        { filter, visibility, now, count: start.count, to, lookBack: LOOK_BACK },
+        signal,
+      );
+      const isWhole = [...to.values()].every((offset) => offset <= LOOK_BACK);
+      return { offsets, lacking: isWhole ? start.count - count : 0 };
+    },
     signal,
   );
-  const isWhole = [...to.values()].every((end) => end <= LOOK_BACK);
-  return { offsets, lacking: isWhole ? start.count - count : 0 };
 }

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import fc from "fast-check";
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test, vi } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
@@ -95,6 +95,16 @@ export function testLog(subject: StoreUnderTest): void {
     });
     expect(offsetsOf(chunk.events.map(({ stored }) => stored))).toEqual([1n, 3n]);
     expect(chunk.next).toEqual(offsets(5n, 3n));
+  });
+
+  test("reads on one server take no other connection", async () => {
+    const query = { visibility: ALL_EVENTS, from: offsets(), to: end, bytes: 1e6 };
+    await subject.store.onOneServer(async (log) => {
+      using connect = vi.spyOn(subject.db.pool, "connect");
+      expect((await log.logProgress({ group: "g", topic })).passed).toEqual(end);
+      expect((await log.readLog(topic, query)).events).toHaveLength(events.flat().length);
+      expect(connect).not.toHaveBeenCalled();
+    });
   });
 
   test("an accept time gives the offsets of the first events since then, or the end", async () => {
