@@ -1,4 +1,4 @@
-import { classify } from "#postgres/db/errors.ts";
+import { classify, isUndefinedObject } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Config } from "#runtime/config.ts";
 import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
@@ -13,7 +13,7 @@ import { openCluster } from "./opensearch/cluster.ts";
 import { assertOwn, readClusterIndices } from "./opensearch/marks.ts";
 
 const CHECK_INTERVAL_MS = 5_000;
-/** Short, because a server on the wrong log accepts events until it can read the choice. */
+/** Short, because until then a server on Kafka may wait to create its topics, or accept events into the wrong ones. */
 const FIRST_CHECK_RETRY_MS = 1_000;
 const CLUSTER_TIMEOUT_MS = 2_000;
 
@@ -28,6 +28,12 @@ export interface ChoiceWatchOptions {
   readonly onMoved?: (mismatch: string) => void;
 }
 
+/** Compares a process's event log and store with the installation's. */
+export interface ChoiceWatch extends Service {
+  /** True while the process has brokers, and the database has not yet shown that the log is not in PostgreSQL. */
+  readonly isLogInDoubt: boolean;
+}
+
 /**
  * Ends the process if its event log or event store is not the installation's, at the start or later, or if it starts on
  * indices with another installation's mark. It does not wait for a cluster that is unavailable.
@@ -36,16 +42,22 @@ export function createChoiceWatch(
   db: Database,
   config: Pick<Config, "kafka" | "opensearch">,
   { startsUnchecked = false, onMoved }: ChoiceWatchOptions = {},
-): Service {
+): ChoiceWatch {
   const ready = Promise.withResolvers<void>();
   const [log, configured] = [eventLogKind(config), config.opensearch.cluster];
   let [hasStarted, hasReadLog, hasMatched, hasMoved] = [false, false, false, false];
+  let isLogInDoubt = log === "kafka";
   async function findLogMismatch(): Promise<string | undefined> {
-    let installed = await readLogChoice(db.probes);
+    let installed = await readLogChoice(db.probes).catch((error: unknown) => {
+      // A database without the table has no log either.
+      if (isUndefinedObject(error)) isLogInDoubt = false;
+      throw error;
+    });
     hasReadLog = true;
     if (log === "kafka" && installed?.isUsed !== true)
       installed = await useKafka(db.probes).catch(() => installed);
     const mismatch = describeLogMismatch(installed, log);
+    isLogInDoubt &&= mismatch !== undefined;
     return mismatch !== undefined && hasStarted && log === "kafka" ? `${mismatch} ${STRANDED}` : mismatch;
   }
   async function findStoreMismatch(): Promise<string | undefined> {
@@ -62,6 +74,9 @@ export function createChoiceWatch(
   return {
     name: "event log and store",
     ready: ready.promise,
+    get isLogInDoubt() {
+      return isLogInDoubt;
+    },
     async run(signal) {
       let unchecked = configured;
       // Once the log has left PostgreSQL, the process can neither append nor read, so nothing is lost by noticing that late.

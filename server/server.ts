@@ -40,7 +40,20 @@ export async function createServer(process: ServerProcess, features: readonly Fe
     : context.apiKeys.authenticateOr(jwt && keys && createJwtAuthenticate({ ...jwt, keys }));
   const authorize = createAuthorize(context.tenantTokens.authenticateOr(operators));
   const tenantLimiter = createTenantLimiter(config.search.queueWaitMs);
-  const topics = createTopicSetup({ eventLog: context.eventLog, log: log.scope("topics") });
+  const choice = createChoiceWatch(context.adminDatabase, config, {
+    startsUnchecked: true,
+    onMoved: (reason) =>
+      context.log.error("The events have moved. This server accepts new ones, but cannot read any", {
+        reason,
+      }),
+  });
+  const { eventLog, eventsTopic } = context;
+  const topics = createTopicSetup({
+    eventLog,
+    // Weir creates the topic only for an installation on Kafka, so it can stand in for the database's answer.
+    isOwnLog: async () => !choice.isLogInDoubt || (await eventLog.admin.hasTopic(eventsTopic.name)),
+    log: log.scope("topics"),
+  });
   const parts = features.map((feature) => feature(context));
   const rpcServices = parts.flatMap((part) => part.rpcServices ?? []);
   const notes = () => parts.flatMap((part) => part.note?.() ?? []);
@@ -137,13 +150,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
   );
 
   return [
-    createChoiceWatch(context.adminDatabase, config, {
-      startsUnchecked: true,
-      onMoved: (reason) =>
-        context.log.error("The events have moved. This server accepts new ones, but cannot read any", {
-          reason,
-        }),
-    }),
+    choice,
     topics,
     health.readiness,
     context.progress,

@@ -12,7 +12,7 @@ test("it is ready after setting the topics up once, and then only inspects them"
   };
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const setup = createTopicSetup({ eventLog, log });
+  const setup = createTopicSetup({ eventLog, isOwnLog: async () => true, log });
   const stop = new AbortController();
   const running = setup.run(stop.signal);
   await setup.ready;

@@ -18,6 +18,9 @@ export interface TopicSetup extends Service {
 
 const RETRY_MS = 1_000;
 const NOT_CHECKED = "the topics have not been checked yet";
+const NOT_OWN =
+  "the events topic does not exist, and PostgreSQL has not confirmed that Kafka is this installation's event log. " +
+  "Make PostgreSQL available, or unset WEIR_KAFKA_BROKERS if the log is in PostgreSQL";
 /** How long startup waits for an unresponsive log. */
 const FIRST_CHECK_MS = 3_000;
 /** How often the topics are inspected. Replicas may still be starting, or an operator may change a topic. */
@@ -26,6 +29,8 @@ const CHECK_INTERVAL_MS = 60_000;
 /** Options of {@link createTopicSetup}. */
 export interface TopicSetupOptions {
   readonly eventLog: Pick<EventLog, "ensureTopics" | "inspectTopics">;
+  /** Whether the log is known to be the installation's. Until it is, no topic is created. */
+  readonly isOwnLog: () => Promise<boolean>;
   readonly log: Logger;
 }
 
@@ -35,7 +40,7 @@ export interface TopicSetupOptions {
  * `ready` resolves after the first attempt, whatever its result, or after FIRST_CHECK_MS: a server without its log
  * starts and reports that it is not ready.
  */
-export function createTopicSetup({ eventLog, log }: TopicSetupOptions): TopicSetup {
+export function createTopicSetup({ eventLog, isOwnLog, log }: TopicSetupOptions): TopicSetup {
   let unhealthyReason: string | undefined = NOT_CHECKED;
   let warnings: readonly string[] = [];
   const checked = Promise.withResolvers<void>();
@@ -48,6 +53,7 @@ export function createTopicSetup({ eventLog, log }: TopicSetupOptions): TopicSet
       signal.addEventListener("abort", () => clearTimeout(timer), { once: true });
       while (unhealthyReason !== undefined && !signal.aborted) {
         try {
+          if (!(await isOwnLog())) throw new EventLogError(NOT_OWN);
           warnings = await eventLog.ensureTopics(log);
           unhealthyReason = undefined;
           checked.resolve();

@@ -34,7 +34,7 @@ const RETRY_MS = 500;
 
 /**
  * Migrates the database, records the event log, prepares the event store and creates missing topics. The database and
- * the log are handled concurrently, and each is waited for. Safe to run again, and from several processes at once.
+ * then the log are each waited for. Safe to run again, and from several processes at once.
  *
  * Returns one error message for each service that failed.
  */
@@ -42,11 +42,11 @@ export async function prepare(options: PrepareOptions): Promise<readonly string[
   const { logKind = "kafka", opensearch } = options;
   const conflict = describeConflict(logKind, opensearch);
   if (conflict !== undefined) return [conflict];
-  const errors =
-    logKind === "kafka"
-      ? await Promise.all([prepareDatabase(options, logKind), prepareTopics(options)])
-      : [(await prepareDatabase(options, logKind)) ?? (await prepareTopics(options))];
-  return errors.filter((error) => error !== undefined);
+  const failure = await prepareDatabase(options, logKind);
+  if (failure !== undefined && logKind === "postgres") return [failure];
+  return [failure, await prepareTopics(options, failure === undefined)].filter(
+    (error) => error !== undefined,
+  );
 }
 
 async function prepareDatabase(
@@ -77,7 +77,11 @@ async function prepareDatabase(
   );
 }
 
-function prepareTopics({ eventLog, waitMs, log }: PrepareOptions): Promise<string | undefined> {
+/** A server takes the events topic as proof that Kafka is the log, so it is not created before the database has agreed. */
+function prepareTopics(
+  { eventLog, waitMs, log }: PrepareOptions,
+  isChosen: boolean,
+): Promise<string | undefined> {
   return withRetries(
     eventLog.name,
     {
@@ -85,7 +89,10 @@ function prepareTopics({ eventLog, waitMs, log }: PrepareOptions): Promise<strin
       log,
       isTransient: (error) => !(error instanceof TopicMismatchError || error instanceof RequestRefusedError),
     },
-    () => eventLog.ensureTopics(log, { isVerbose: true }),
+    async () => {
+      if (isChosen || (await eventLog.admin.hasTopic(eventLog.topics[0].name)))
+        await eventLog.ensureTopics(log, { isVerbose: true });
+    },
   );
 }
 

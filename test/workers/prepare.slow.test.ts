@@ -13,7 +13,7 @@ import { prepare } from "../../workers/prepare.ts";
 import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../kafka/broker.ts";
 import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
-import { createEmptyDatabase } from "../support/database.ts";
+import { createEmptyDatabase, createTestDatabase } from "../support/database.ts";
 import { openBench } from "./bench.ts";
 
 let broker: Broker;
@@ -92,6 +92,21 @@ test("gives up after the time limit, with one error per unavailable service", as
     expect.stringMatching(/^PostgreSQL did not become available within 0\.6 s: .*ECONNREFUSED/),
     expect.stringMatching(`^Kafka did not become available within 0\\.6 s: .*${CLOSED_ADDRESS}`),
   ]);
+});
+
+test("creates no topic if the log is in PostgreSQL, or the database cannot say", async () => {
+  await using database = await createTestDatabase();
+  await using db = openDatabase(database.url);
+  await db.pool.query("select admin.use_event_log('postgres')");
+  const topics = topicSettings();
+  const options = { eventLog: await broker.openLog({ topics }), waitMs: 0, log: createRecordingLogger() };
+  expect(await prepare({ ...options, databaseUrl: database.url })).toEqual([
+    expect.stringContaining("event log is in PostgreSQL"),
+  ]);
+  expect(await prepare({ ...options, databaseUrl: `postgres://weir@${CLOSED_ADDRESS}/weir` })).toEqual([
+    expect.stringContaining("PostgreSQL did not become available"),
+  ]);
+  expect(await broker.admin.hasTopic(topics.events)).toBe(false);
 });
 
 test("says that topics are missing, and not that Kafka is unavailable, if it may not create them", async () => {

@@ -87,7 +87,10 @@ test.concurrent("startup does not wait for PostgreSQL, and events are accepted w
   expect,
 }) => {
   const databaseUrl = `postgres://weir:weir@127.0.0.1:${await freePort()}/weir`;
-  await using weir = await startWeir({ databaseUrl, until: "listening" });
+  // All that `weir migrate` of any release leaves in Kafka is the topics.
+  await using broker = await openBroker();
+  const env = { WEIR_TOPIC_EVENTS: await broker.topic(3) };
+  await using weir = await startWeir({ databaseUrl, env, until: "listening" });
   const readyz = async () => {
     const response = await fetch(`${weir.baseUrl}/readyz`);
     return { status: response.status, report: (await response.json()) as unknown };
@@ -107,6 +110,26 @@ test.concurrent("startup does not wait for PostgreSQL, and events are accepted w
   });
   const { ingest } = createClients(weir.baseUrl, await weir.token());
   expect((await ingest.createEvent({ event: toMessage(sketch()) })).receipt?.position?.offset).toBe(0n);
+});
+
+test.concurrent("a server that cannot tell whether Kafka is the log creates no topic and accepts nothing, until it can", async ({
+  expect,
+}) => {
+  await using database = await createTestDatabase();
+  await using proxy = await createProxy(database.url);
+  await proxy.cut();
+  await using broker = await openBroker();
+  const env = { WEIR_PUBLISH_TIMEOUT: "2s" };
+  await using weir = await startWeir({ databaseUrl: proxy.url, env, until: "listening" });
+  const readyz = async () => (await fetch(`${weir.baseUrl}/readyz?service=weir.v1.IngestService`)).text();
+  const { ingest } = createClients(weir.baseUrl, await weir.token());
+  const publish = () => ingest.createEvent({ event: toMessage(sketch()) });
+  await expect(publish()).rejects.toMatchObject({ code: Code.Unavailable });
+  await expect.poll(readyz).toContain("unset WEIR_KAFKA_BROKERS");
+  expect(await broker.admin.hasTopic(weir.topic)).toBe(false);
+
+  await proxy.restore();
+  await vi.waitFor(publish, { timeout: 30_000 });
 });
 
 test.concurrent("an unmigrated database is reported with the command to run, while events are still accepted", async ({
