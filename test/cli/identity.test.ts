@@ -4,7 +4,7 @@ import { startReceiver } from "../deliveries/receiver.ts";
 import { PROVIDER_SECRET, useSources } from "./sources.ts";
 
 const suite = useSources();
-const { weir, output } = suite;
+const { weir, output, json } = suite;
 const SOON = { timeout: 30_000, interval: 100 };
 
 /** Creates a token source with these options, and posts the bodies to it in order. */
@@ -55,8 +55,30 @@ describe.concurrent("a source", () => {
     await expect
       .poll(() => output("sources get alerts"), SOON)
       .toMatch(/^Duplicates +2, .*\nConflicts +1, /m);
+    expect(await json("dead-letters list --filter source=/sources/alerts")).toMatchObject({
+      reason: "CONFLICT",
+    });
   });
 });
+
+test.concurrent.for([
+  ["twice without an idempotency key", "", 2],
+  ["once with an idempotency key", " --idempotency-key o-1", 1],
+] as const)(
+  "weir publish, run twice with one id, stores and delivers an event %s",
+  async ([, key, count], { expect }) => {
+    const { fixture } = suite;
+    await using receiver = await startReceiver();
+    const { name, source } = await fixture.webhook({ url: receiver.url });
+    for (let run = 0; run < 2; run++)
+      await output(`publish --source ${source} --type paid --id o-1 --wait${key}`);
+
+    const { events } = await fixture.clients.search.searchEvents({ filter: `source = "${source}"` });
+    const { deliveries } = await fixture.clients.deliveries.listDeliveries({ parent: name });
+    expect([events.length, deliveries.length]).toEqual([count, count]);
+    await expect.poll(() => receiver.requests.length, SOON).toBe(count);
+  },
+);
 
 test("weir publish rejects an empty idempotency key, as from a variable that is not set", async () => {
   expect(await weir("publish --source /shop --type paid --idempotency-key=")).toMatchObject({
