@@ -118,7 +118,7 @@ async function explainNotStored(client: WeirClient, name: string, position: LogP
       at.offset === position.offset,
   );
   return isConflict
-    ? `The event will never be stored: a stored event has the same source, id and time, but different content. Use another id. For details, run: ${where}`
+    ? `The event will never be stored: a stored event has the same source, id and time, or the same idempotency key, but different content. Use another id or key. For details, run: ${where}`
     : `The event is not stored yet. To follow it, run: ${where}`;
 }
 
