@@ -92,7 +92,7 @@ export async function expectConflictReplayed({ weir, clients }: DeliveryFixture)
 export async function expectConflictsErased({ clients }: DeliveryFixture): Promise<void> {
   const source = "/erased-conflicts";
   const [ofB, ofC] = [
-    { tenant: "b", note: "bob" },
+    { tenant: "b", note: "ben" },
     { tenant: "c", note: "cat" },
   ];
   const receipts = await send(clients, source, { tenant: "a", note: "ann" }, { tenant: "a" }, ofB, ofC);
@@ -100,7 +100,7 @@ export async function expectConflictsErased({ clients }: DeliveryFixture): Promi
   const first = async () =>
     (await clients.search.getEvent({ name: formatEventName(source, "inv-7") })).event!;
 
-  expect((await erase(clients, "ext.note = bob")).counts).toMatchObject({ events: 0n, deadLetters: 1n });
+  expect((await erase(clients, "ext.note = ben")).counts).toMatchObject({ events: 0n, deadLetters: 1n });
   expect(await listed(clients, source)).toEqual([ofSameTenant!, kept!].toSorted());
   expect((await first()).eraseTime).toBeUndefined();
 
@@ -108,4 +108,13 @@ export async function expectConflictsErased({ clients }: DeliveryFixture): Promi
   expect((await erase(clients, "ext.note = ann")).counts).toMatchObject({ events: 1n, deadLetters: 1n });
   await rewind(clients);
   expect(await listed(clients, source)).toEqual([kept]);
+
+  const [again, ofD] = await send(
+    clients,
+    source,
+    { tenant: "a", note: "ann" },
+    { tenant: "d", note: "dan" },
+  );
+  expect([again!.stage, ofD!.stage]).toEqual([Stage.STORED, Stage.DEAD_LETTERED]);
+  expect(textOf(await clients.deadLetters.getDeadLetter({ name: ofD!.deadLetter }))).toContain("dan");
 }
