@@ -196,14 +196,16 @@ describe.concurrent("a source", () => {
   const TOKEN = { provider: Provider.TOKEN, header: "Authorization", value: "Bearer ${signature}" };
   const authorization = `Bearer ${SECRET}`;
 
-  test("stores a redelivery once, and shows one that differs as a conflict", async ({ expect }) => {
+  test("stores a redelivery once, and shows another type with its id as a conflict", async ({ expect }) => {
     const source = await createSource(operator, "again", of(Provider.STRIPE));
     const first = '{"id": "evt_1", "type": "a", "data": {"object": {"id": "in_1"}}}';
     await post(source, fromStripe(first, seconds() - 60));
     await storedEvent(operator, "again", "evt_1");
     await post(source, fromStripe(first));
+    await post(source, fromStripe(first.replace('"data"', '"pending_webhooks": 0, "data"')));
     // Their subjects put these in other partitions.
-    for (const n of [2, 3, 4, 5]) await post(source, fromStripe(first.replace("in_1", `in_${n}`)));
+    const other = first.replace('"a"', '"b"');
+    for (const n of [2, 3, 4, 5]) await post(source, fromStripe(other.replace("in_1", `in_${n}`)));
 
     await vi.waitFor(async () => {
       const name = formatEventName("/sources/again", "evt_1");
@@ -211,9 +213,9 @@ describe.concurrent("a source", () => {
       const differs = stations.flatMap(({ station }) =>
         station.case === "duplicate" ? station.value.differs : [],
       );
-      expect(differs.map(Number).toSorted((a, b) => a - b)).toEqual([0, 1, 1, 1, 1]);
+      expect(differs.map(Number).toSorted((a, b) => a - b)).toEqual([0, 0, 1, 1, 1, 1]);
       const { health } = (await operator.sources.getSource({ name: source.name })).source!;
-      expect(health).toMatchObject({ acceptedCount: 6n, rejectedCount: 0n, lastAcceptTime: {} });
+      expect(health).toMatchObject({ acceptedCount: 7n, rejectedCount: 0n, lastAcceptTime: {} });
     }, PATIENT);
     const { events } = await operator.search.searchEvents({ filter: 'principal = "sources/again"' });
     expect(events).toHaveLength(1);
