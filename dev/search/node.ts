@@ -30,8 +30,8 @@ export interface OpenSearchOptions {
 
 const READY_TIMEOUT_MS = 180_000;
 
-/** A small heap, and only Java's quick compiler. Not for measuring speed. */
-const QUICK_START = ["-Xms512m", "-Xmx512m", "-XX:TieredStopAtLevel=1"];
+/** A small heap, and only Java's quick compiler. Not for measuring speed. With half as much, the circuit breaker trips on garbage. */
+const QUICK_START = ["-Xms512m", "-Xmx1g", "-XX:TieredStopAtLevel=1"];
 
 const LOG4J = `status = error
 appender.console.type = Console
