@@ -13,7 +13,7 @@ import { repeated, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { Code, hasCode, reportFailure } from "../command/failure.ts";
-import { formatPosition } from "../command/layout.ts";
+import { formatPosition, nameOf } from "../command/layout.ts";
 import { formatTimestamp, type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { jsonLine } from "../command/json.ts";
@@ -78,10 +78,20 @@ async function publish(options: Options): Promise<number> {
       { event, ...(options.wait && { waitFor: Stage.STORED }) },
       { timeoutMs: PUBLISH_TIMEOUT_MS },
     );
-    const { name, position, stage, deadLetter } = receipt!;
+    const { name, position, stage, deadLetter, firstEventTime } = receipt!;
     const { topic, partition, offset } = position!;
-    const json = { name, time, position: { topic, partition, offset: String(offset) } };
+    const json = {
+      name,
+      time: firstEventTime === undefined ? time : formatTimestamp(firstEventTime),
+      position: { topic, partition, offset: String(offset) },
+      stage: `STAGE_${nameOf(Stage, stage).toUpperCase().replaceAll("-", "_")}`,
+      ...(firstEventTime && { duplicate: true }),
+    };
     await openOutput().write(options.json ? jsonLine(json) : `${name}\n`);
+    if (firstEventTime !== undefined)
+      process.stderr.write(
+        "This is a duplicate of that event, which has the same idempotency key. It is not stored again.\n",
+      );
     if (stage === Stage.DEAD_LETTERED) {
       process.stderr.write(
         `The event was not stored, and became the dead letter ${deadLetter}. To see why, run: weir where ${name}\n`,

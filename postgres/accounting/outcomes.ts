@@ -2,6 +2,7 @@ import { type LogPosition } from "#core/event.ts";
 import { type StoredLog } from "#core/store/log.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
+import { microsSql } from "../db/columns.ts";
 import { isExpired } from "../retention/expired-ranges.ts";
 import { logStartTimes } from "../log/resets.ts";
 import { type Database } from "../db/pool.ts";
@@ -14,14 +15,20 @@ import { read } from "../db/read.ts";
  * - dead_lettered: it became a dead letter.
  * - skipped: the checkpoint moved past it without reading it.
  *
- * If it repeats the idempotency key of a stored event and is no conflict, the outcome is that event's id.
+ * If it repeats the idempotency key of a stored event and is no conflict, the outcome is that event's id and time.
  */
 export type RecordOutcome =
   | "stored"
   | "conflict"
   | "dead_lettered"
   | "skipped"
-  | { readonly firstId: string };
+  | { readonly firstId: string; readonly firstTime: bigint };
+
+interface OutcomeRow {
+  readonly outcome: RecordOutcome;
+  readonly first_id: string | null;
+  readonly first_time: string | null;
+}
 
 // The checkpoint alone proves nothing, because it may predate a recreation of the topic. So look for the record's row,
 // and ignore rows written before the current log started.
@@ -32,7 +39,7 @@ select coalesce(
       where group_id = $1 and topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
     case when duplicate.differs then 'conflict' when ${isExpired({ topic: "$2", partition: "wanted.partition", offset: 'wanted."offset"', logSince: "log.log_since" })}
       then 'stored' else 'skipped' end) as outcome,
-  case when not duplicate.differs then duplicate.first_id end as first_id
+  case when not duplicate.differs then duplicate.first_id end as first_id, ${microsSql("duplicate.first_occurred_at")} as first_time
 from unnest($3::int4[], $4::int8[]) with ordinality as wanted (partition, "offset", nth)
 left join ${logStartTimes("$2")} as log on log_partition = wanted.partition
 left join lateral (select * from events.duplicate
@@ -55,12 +62,14 @@ export async function outcomesOf(
   if (others.length === 0) return positions.map(() => "stored");
   const partitions = others.map(({ partition }) => partition);
   const offsets = others.map(({ offset }) => offset);
-  const rows = await read<{ readonly outcome: RecordOutcome; readonly first_id: string | null }>(db, {
+  const rows = await read<OutcomeRow>(db, {
     name: "outcomes.read",
     text: OUTCOMES,
     values: [group, topic, encodeArray("int4", partitions), encodeArray("int8", offsets)],
   });
-  const outcomes = rows.map(({ outcome, first_id: firstId }) => (firstId === null ? outcome : { firstId }));
+  const outcomes = rows.map(({ outcome, first_id: firstId, first_time: time }) =>
+    firstId === null ? outcome : { firstId, firstTime: BigInt(time!) },
+  );
   let next = 0;
   return isStored.map((each) => (each ? "stored" : outcomes[next++]!));
 }

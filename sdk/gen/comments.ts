@@ -884,6 +884,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.Receipt.stage": "The stage that the event had reached when the receipt was written.",
   "weir.v1.Receipt.accept_time": "When Weir accepted the event, by the server's clock, with millisecond precision.",
   "weir.v1.Receipt.dead_letter": "The name of the dead letter, if stage is STAGE_DEAD_LETTERED.",
+  "weir.v1.Receipt.first_event_time": "Set if the call waited and the event repeats the idempotency key of a stored event that has another id or time. It is\nthat event's time, to the microsecond, and selects it together with name.",
   "weir.v1.Severity": "The severity of an event, in OpenTelemetry's ranges. It comes from the CloudEvents severity extension: severitynumber\n(1 to 24), or else severitytext.",
   "weir.v1.Severity.SEVERITY_UNSPECIFIED": "The event has no severity, or an unrecognised one.",
   "weir.v1.Severity.SEVERITY_TRACE": "1 to 4.",

@@ -206,7 +206,7 @@ export interface Acceptance {
 
 /** The outcome of an accepted event: stored, perhaps as the earlier event with its idempotency key, or dead-lettered. */
 export type Reached =
-  | { readonly stage: "stored"; readonly firstId?: string }
+  | { readonly stage: "stored"; readonly firstId?: string; readonly firstTime?: bigint }
   | { readonly stage: "dead_lettered"; readonly deadLetter: string };
 
 const STAGES: Readonly<Record<Reached["stage"], Stage>> = {
@@ -227,6 +227,8 @@ export function toReceipt({ event, partitionKey, position, acceptTime, reached }
     stage: reached === undefined ? Stage.ACCEPTED : STAGES[reached.stage],
     acceptTime: fromMillis(acceptTime),
     deadLetter: reached?.stage === "dead_lettered" ? reached.deadLetter : "",
+    ...(reached?.stage === "stored" &&
+      reached.firstTime !== undefined && { firstEventTime: fromMicros(reached.firstTime) }),
   };
 }
 

@@ -43,6 +43,11 @@ describe.concurrent("a source", () => {
     await expect
       .poll(() => output("sources get typo"), SOON)
       .toMatch(/^Id not found +2, .*\nType not found +1, /m);
+
+    await receive("never", "--id-from body:evnet_id", bodies[0]!);
+    const status = async () => (await weir("status")).stdout;
+    await expect.poll(status, SOON).toMatch(/^sources\/never +note +has never found an id/m);
+    expect(await status()).not.toContain("sources/typo");
   });
 
   test("counts a redelivery as a duplicate, and a different event with its id as a conflict", async ({
@@ -70,8 +75,19 @@ test.concurrent.for([
     const { fixture } = suite;
     await using receiver = await startReceiver();
     const { name, source } = await fixture.webhook({ url: receiver.url });
-    for (let run = 0; run < 2; run++)
-      await output(`publish --source ${source} --type paid --id o-1 --wait${key}`);
+    const publish = () =>
+      json<{ name: string; time: string; duplicate?: true }>(
+        `publish --source ${source} --type paid --id o-1 --wait${key}`,
+      );
+    const [first, second] = [await publish(), await publish()];
+    const isRepeat = count === 1;
+    expect(second).toMatchObject({ name: first.name, stage: "STAGE_STORED" });
+    expect([first.duplicate, second.duplicate ?? false, second.time === first.time]).toEqual([
+      undefined,
+      isRepeat,
+      isRepeat,
+    ]);
+    await output(`get ${second.name} --time ${second.time}`);
 
     const { events } = await fixture.clients.search.searchEvents({ filter: `source = "${source}"` });
     const { deliveries } = await fixture.clients.deliveries.listDeliveries({ parent: name });
