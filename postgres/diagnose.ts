@@ -4,7 +4,7 @@ import { type Finding } from "#runtime/finding.ts";
 import { silentLogger } from "#runtime/log.ts";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
-import { certificateRemedy, isOutOfSlots, isPermissionDenied } from "./db/errors.ts";
+import { certificateRemedy, isOutOfSlots, isPermissionDenied, NO_SLOTS } from "./db/errors.ts";
 import { createDatabase, type Database } from "./db/pool.ts";
 import { maxConnections, type PoolSettings } from "./db/pools.ts";
 import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
@@ -131,7 +131,8 @@ async function diagnose(subject: string, variable: string, url: string, checks: 
     }
     await client.end();
   } catch (error) {
-    report(current, problem(`${messageOf(error)}.`, connectionRemedy(error, variable)));
+    const cause = isOutOfSlots(error) ? `PostgreSQL ${NO_SLOTS}: ` : "";
+    report(current, problem(`${cause}${messageOf(error)}.`, connectionRemedy(error, variable)));
   } finally {
     clearTimeout(timer);
     close();

@@ -6,7 +6,7 @@ import { RequestRefusedError, TopicMismatchError, TopicsMissingError } from "#ev
 import { type EventLog } from "#event-log/log.ts";
 import { describeConflict } from "#event-store/log-choice.ts";
 import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
-import { certificateRemedy, classify } from "#postgres/db/errors.ts";
+import { certificateRemedy, classify, isOutOfSlots } from "#postgres/db/errors.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
@@ -136,7 +136,8 @@ async function withRetries(
         return lacksTopics
           ? message
           : `${service} did not become available within ${waitMs / 1000} s: ${message}`;
-      const subject = lacksTopics ? "the topics to be created" : service;
+      const lacking = isOutOfSlots(error) ? `a free connection slot in ${service}` : service;
+      const subject = lacksTopics ? "the topics to be created" : lacking;
       if (subject !== awaited) log.info(`Waiting for ${subject}`, { reason: message });
       awaited = subject;
       await sleep(RETRY_MS);

@@ -60,9 +60,11 @@ export function needsPostgres(name: string): Check {
   return { name, status: "skipped", detail: "needs PostgreSQL" };
 }
 
-/** Whether the server cannot reach the primary database at all. */
+/** Whether the server cannot connect to the primary database, because it is unavailable or has no free slots. */
 export function isPostgresDown({ dependencies }: Readiness): boolean {
-  return dependencies["postgresql"]?.reason?.startsWith("PostgreSQL is unavailable") === true;
+  return /^PostgreSQL (is unavailable|has no free connection slots)/.test(
+    dependencies["postgresql"]?.reason ?? "",
+  );
 }
 
 /** Shows the server's judgement of whether work has stopped. */
@@ -175,11 +177,15 @@ export function checkOutboxes(outboxes: readonly Outbox[]): Check[] {
   });
 }
 
-/** Notes each source that only rejects, and counts the others. Anyone can cause a rejection, so none is a problem. */
+/** Notes each source that only rejects or has never found an id, and counts the others. Anyone can cause a rejection, so none is a problem. */
 export function checkSources(sources: readonly Source[]): Check[] {
   const notes = sources.flatMap((source): Check[] => {
-    if (!onlyRejects(source)) return [];
     const { name, health } = source;
+    if (!onlyRejects(source)) {
+      if (!health?.missingIdCount || health.missingIdCount < health.acceptedCount) return [];
+      const detail = `has never found an id in a request, so equal bodies are one event. To see where it looks, run: weir sources get ${name}`;
+      return [{ name, status: "note", detail }];
+    }
     const { reason = "", likelyCause = "" } = health?.lastRejection ?? {};
     const detail = `only rejects requests, the latest for ${reason}. ${likelyCause} To see them, run: weir sources rejections ${name}`;
     return [{ name, status: "note", detail }];

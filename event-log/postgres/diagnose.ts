@@ -1,4 +1,4 @@
-import { isUndefinedObject } from "#postgres/db/errors.ts";
+import { isOutOfSlots, isUndefinedObject, NO_SLOTS } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { openDoctorPool } from "#postgres/diagnose.ts";
 import { type Config } from "#runtime/config.ts";
@@ -34,7 +34,10 @@ export async function diagnosePostgresLog(settings: Settings): Promise<readonly 
       ? (["note", "The database has no event log yet.", `Run \`${weirCommand("migrate")}\`.`] as const)
       : ([
           "problem",
-          `Cannot read the event log, so no event can be accepted: ${errorText(error)}.`,
+          // A running server may still be appending on the connections that it has.
+          isOutOfSlots(error)
+            ? `Cannot check the event log, because PostgreSQL ${NO_SLOTS}.`
+            : `Cannot read the event log, so no event can be accepted: ${errorText(error)}.`,
           "Fix the problems with PostgreSQL first.",
         ] as const);
     findings.push({ check: "Event log topics", status, message, remedy });

@@ -139,7 +139,14 @@ test("when the slots run out, the status, the doctor and errors all say so", asy
   );
   await expect
     .poll(async () => (await readStatus(weir)).problems)
-    .toMatchObject({ postgresql: said, "event log": said });
+    .toMatchObject({ postgresql: said, "event log": "in PostgreSQL, so new events are refused" });
+  const naming = Object.entries((await readStatus(weir)).problems).filter(([, text]) =>
+    text.includes("slots"),
+  );
+  expect(naming).toEqual([["postgresql", said]]);
+  const findings = await runDoctor();
+  expect(findings).toContainEqual(expect.objectContaining({ message: said, remedy }));
+  expect(findings).toContainEqual(expect.objectContaining({ check: "Event log topics", message: said }));
   expect((await readStatus(weir)).problems).toSatisfy(
     (all: object) => !JSON.stringify(all).includes("PostgreSQL is unavailable"),
   );
@@ -150,6 +157,15 @@ test("when the slots run out, the status, the doctor and errors all say so", asy
     rejectionOf(clients.ingest.createEvent({ event: toMessage(sketch({})) })),
   ]);
   expect(rejections.map(({ message }) => message)).toEqual([said, said, said, said]);
+  const migration = startCommand(["migrate"], {
+    cwd: tmpdir(),
+    env: { ...env, WEIR_DATABASE_URL: database.url },
+  });
+  await expect
+    .poll(() => migration.written, { timeout: 20_000 })
+    .toContain("Waiting for a free connection slot");
+  migration.kill("SIGKILL");
+  await migration.ended;
 
   await limitTo(LIMIT);
   await expect.poll(() => clients.search.searchEvents({})).toBeDefined();
