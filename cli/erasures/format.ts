@@ -36,6 +36,7 @@ export function describeErasure(erasure: Erasure): string {
         ? "never expires, because the topic has no retention limit"
         : `expires ${time(kafkaExpireTime)}, and is deleted with its part of the event log`,
     ],
+    ["conflicts", dryRun && Boolean(counts?.events) && UNCOUNTED_CONFLICTS],
   ]);
   return [
     summary,
@@ -45,6 +46,8 @@ export function describeErasure(erasure: Erasure): string {
   ].join("");
 }
 
+const UNCOUNTED_CONFLICTS =
+  "erased with their events, even if not counted above. The log keeps their copies for WEIR_TOPIC_DEAD_LETTERS_RETENTION (30 days by default)";
 const LEFT_ALONE = "They are left alone, so check them with weir get:";
 
 function listNames(heading: string, names: readonly string[]): string {

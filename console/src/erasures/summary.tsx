@@ -27,6 +27,12 @@ export function ErasureSummary({ erasure }: { readonly erasure: Erasure }) {
           ["Cancelled deliveries", dryRun ? undefined : <Count value={counts?.cancelledDeliveries} />],
           ["Outbox entries", dryRun ? undefined : <Count value={counts?.outboxEntries} />],
           ["The event log's copy expires", kafkaExpireTime ? <Time value={kafkaExpireTime} /> : "Never"],
+          [
+            "Conflicts",
+            dryRun && counts?.events
+              ? "Erased with their events, even if not counted above. The log keeps their copies as long as any dead letter (30 days by default)."
+              : undefined,
+          ],
         ]}
       />
       {Boolean(counts?.unstoredRecords) && (
