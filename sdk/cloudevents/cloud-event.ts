@@ -102,6 +102,10 @@ export function cloudEvent(init: CloudEventInit): CloudEvent {
   }
   if (init.idempotencyKey !== undefined) {
     if (typeof init.idempotencyKey !== "string") throw new TypeError("idempotencyKey must be a string");
+    if ((init.extensions?.[IDEMPOTENCY_KEY_EXTENSION] ?? init.idempotencyKey) !== init.idempotencyKey)
+      throw new TypeError(
+        `The idempotency key and the extension ${IDEMPOTENCY_KEY_EXTENSION} differ: set only one of them`,
+      );
     attributes.push([
       IDEMPOTENCY_KEY_EXTENSION,
       { attr: textAttribute("idempotencyKey", init.idempotencyKey) },

@@ -60,6 +60,7 @@ test.each([
   [{ type: "t" }, "source must be a string"],
   [{ ...BASE, id: 17 }, "id must be a string"],
   [{ ...BASE, idempotencyKey: 17 }, "idempotencyKey must be a string"],
+  [{ ...BASE, idempotencyKey: "a", extensions: { weiridempotencykey: "b" } }, "set only one of them"],
   [{ ...BASE, data: new Map() }, "data must be a string, bytes or a JSON value"],
   [{ ...BASE, data: {}, datacontenttype: "text/csv" }, "not a JSON media type"],
 ])("rejects %j", (event, message) => {

@@ -53,6 +53,7 @@ CYCLE.append(CYCLE)
         ({"extensions": {"n": date(2026, 1, 1)}}, "not date"),
         ({"extensions": {"n": NAIVE}}, "extensions['n'] has no time zone"),
         ({"extensions": {"time": "a"}}, "time cannot be the name of an extension"),
+        ({"idempotency_key": "a", "extensions": {"weiridempotencykey": "b"}}, "Set only one of them"),
     ],
 )
 def test_a_value_that_would_be_misread_is_an_error(client: weir.Client, change: dict[str, Any], message: str) -> None:

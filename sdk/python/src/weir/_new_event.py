@@ -84,6 +84,8 @@ def to_message(event: NewEvent) -> CloudEvent:
         if value is not None:
             message.attributes[text("The name of an extension", name)] = extension(f"extensions[{name!r}]", value)
     if (idempotency_key := event.get("idempotency_key")) is not None:
+        if extensions.get("weiridempotencykey") not in (None, idempotency_key):
+            raise ValueError("idempotency_key and the extension weiridempotencykey differ. Set only one of them.")
         message.attributes["weiridempotencykey"] = attribute("ce_string", text("idempotency_key", idempotency_key))
     return message
 
