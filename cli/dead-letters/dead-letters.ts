@@ -33,11 +33,11 @@ export function define(command: WeirCommand): void {
           (text) => text.toUpperCase().replaceAll("-", "_"),
         ),
       );
-  const addAction = (name: string, description: string): WeirCommand =>
+  const addAction = (name: string, description: string, exception = ""): WeirCommand =>
     withPlanOptions(
       addSelecting(name, description)
         .argument("[names...]", "up to 200 dead letters, instead of --filter, --reason or --all")
-        .option("--all", "select every unresolved dead letter"),
+        .option("--all", `select every unresolved dead letter${exception}`),
     );
 
   handle(
@@ -56,7 +56,11 @@ export function define(command: WeirCommand): void {
     },
   );
   handle(
-    addAction("replay", "Publish up to 200 records again, after showing the plan"),
+    addAction(
+      "replay",
+      "Publish up to 200 records again, after showing the plan",
+      " except conflicts, which need --reason CONFLICT or their names",
+    ),
     WRITE_SCOPE,
     replay,
     {

@@ -1,5 +1,5 @@
 import { type StoredEvent } from "#core/event.ts";
-import { type EventWriter, type Written } from "#core/store/writer.ts";
+import { type Duplicate, type EventWriter, type Written } from "#core/store/writer.ts";
 
 import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers/skips.ts";
 import { encodeArray } from "../db/binary-format.ts";
@@ -69,10 +69,10 @@ export interface StoredCounts {
 /** Nothing was committed, because the checkpoint must not pass a conflict before its dead letter is durable (invariant 6). */
 export class NewConflictsError extends RollbackError {
   override readonly name = "NewConflictsError";
-  readonly offsets: ReadonlySet<bigint>;
-  constructor(offsets: ReadonlySet<bigint>) {
+  readonly byOffset: ReadonlyMap<bigint, Duplicate>;
+  constructor(conflicts: readonly Duplicate[]) {
     super("The batch has conflicts without a dead letter.");
-    this.offsets = offsets;
+    this.byOffset = new Map(conflicts.map((each) => [each.event.position.offset, each]));
   }
 }
 
@@ -249,10 +249,10 @@ async function accountForRest(
   { written, repeated }: Written,
   past: PastOutcomes,
 ): Promise<StoredCounts> {
-  const unexpected = repeated.flatMap(({ event: { position }, differs }) =>
-    differs && batch.conflicts?.has(position.offset) === false ? position.offset : [],
+  const unexpected = repeated.filter(
+    ({ event: { position }, differs }) => differs && batch.conflicts?.has(position.offset) === false,
   );
-  if (unexpected.length > 0) throw new NewConflictsError(new Set(unexpected));
+  if (unexpected.length > 0) throw new NewConflictsError(unexpected);
   await insertDuplicates(tx, repeated, claim.logSince);
   // A dead letter that is in its topic gets its row even if the conflict has gone meanwhile, so that an erasure finds it.
   const ofConflicts = [...(batch.conflicts?.values() ?? [])].filter((each) => each !== undefined);

@@ -167,9 +167,12 @@ async function describeDuplicates(
     return id === key.id && eventTime === key.time;
   });
   if (own.length === 0) return [];
-  const content = own.some(({ differs }) => differs) ? " with other content" : "";
+  if (own.some(({ differs }) => differs))
+    return [
+      "The event was sent again with other content. Such a conflict is delivered only by a replay of its dead letter, which the event's journey shows.",
+    ];
   // A provider's ids are not the user's to choose.
   const fresh = own.some(({ first }) => first !== undefined) ? "idempotency key" : "id";
   const advice = sourceIdIn(key.source) === undefined ? `Give it a new ${fresh}.` : "Use a recovery instead.";
-  return [`The event was sent again${content}, but a duplicate is never delivered. ${advice}`];
+  return [`The event was sent again, but a duplicate is never delivered. ${advice}`];
 }

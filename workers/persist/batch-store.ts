@@ -21,7 +21,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { createConflictCheck, CONFLICT_DETAIL } from "./conflicts.ts";
+import { createConflictCheck, describeConflict } from "./conflicts.ts";
 import { FencedError } from "./fenced.ts";
 import { type Rejected, toIndexEntry } from "./index-entry.ts";
 
@@ -172,12 +172,15 @@ export function createBatchStore({
         return { result, conflictLetters: [...conflicts.values()].filter(Boolean).length };
       } catch (error) {
         if (!(error instanceof NewConflictsError) || signal === undefined) throw error;
-        const found = items.filter(({ record }) => error.offsets.has(record.offset));
+        const found = items.filter(({ record }) => error.byOffset.has(record.offset));
         const isNeeded = await needDeadLetters(found.map(({ event }) => event));
-        const rejected = found.flatMap(({ record }, index): Rejected[] =>
-          isNeeded[index] ? [{ record, reason: "CONFLICT", detail: CONFLICT_DETAIL }] : [],
-        );
-        for (const offset of error.offsets) conflicts.set(offset, undefined);
+        const rejected = found.flatMap(({ record, event }, index): Rejected[] => {
+          const { first } = error.byOffset.get(record.offset)!;
+          return isNeeded[index]
+            ? [{ record, reason: "CONFLICT", detail: describeConflict(event, first) }]
+            : [];
+        });
+        for (const offset of error.byOffset.keys()) conflicts.set(offset, undefined);
         for (const letter of await deadLetterAll(claim, rejected, signal))
           conflicts.set(letter.position.offset, letter);
       }

@@ -1,13 +1,10 @@
+import { formatEventName } from "#core/event-name.ts";
 import { type StoredEvent } from "#core/event.ts";
+import { type FullKey } from "#core/store/writer.ts";
 import { withNewIdentity } from "#event-log/dead-letters/conflicts.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findOlderProcesses } from "#postgres/db/version-gate.ts";
 import { type ApplyList } from "#postgres/erasures/list.ts";
-
-/** The detail of a conflict's dead letter. */
-export const CONFLICT_DETAIL: string =
-  "A different event with the same source, id and time, or with the same idempotency key, is already stored. " +
-  "A replay stores this one under a new id.";
 
 const FEATURE = "idempotency keys, conflicts as dead letters and sources without ids";
 /** Making sure that an older process runs takes too long to do it for every batch. */
@@ -30,4 +27,18 @@ export function createConflictCheck(
       ({ eraseTime }) => eraseTime === undefined,
     );
   };
+}
+
+/**
+ * Returns the detail of a conflict's dead letter.
+ *
+ * @param first the stored event, if the conflict has its idempotency key and another id or time.
+ */
+export function describeConflict(conflict: StoredEvent, first: FullKey | undefined): string {
+  const { source, id } = conflict.event;
+  const shared = first === undefined ? "source, id and time" : "idempotency key";
+  return (
+    `A different event with the same ${shared} is already stored: ${formatEventName(source, first?.eventId ?? id)}. ` +
+    `A replay stores this one with the id ${JSON.stringify(withNewIdentity(conflict).event.id)}.`
+  );
 }

@@ -57,6 +57,9 @@ export async function expectConflictReplayed({ weir, clients }: DeliveryFixture)
     reason: "CONFLICT",
     id: "inv-7",
     principal: "alice",
+    detail: expect.stringContaining(
+      `the same source, id and time is already stored: ${first!.name}.`,
+    ) as string,
   });
 
   const filter = `source = "${source}"`;

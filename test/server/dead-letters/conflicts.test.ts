@@ -11,6 +11,9 @@ beforeAll(async () => {
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 
+const run = async (...args: readonly string[]) =>
+  runInProcess([...args, "--url", fixture.weir.baseUrl, "--token", await fixture.weir.token()]);
+
 test("of two tenants' events with one id and time, the second is a dead letter whose replay reaches its tenant once", () =>
   expectConflictReplayed(fixture));
 
@@ -26,6 +29,7 @@ test("a conflict without a time is in the first event's journey, and is erased w
     "accepted stored accepted deadLettered duplicate",
     [],
   ]);
+  expect((await run("erase", "ext.state = firing")).stdout).toMatch(/^conflicts +erased with their events/m);
   expect((await erase(clients, "ext.state = firing")).counts).toMatchObject({ deadLetters: 1n });
 });
 
@@ -58,20 +62,32 @@ test("an idempotency key has one delivery even after a rewind, and its conflicts
 
   await clients.deadLetters.replayDeadLetters({ names: [replayed!.deadLetter], dryRun: false });
   await expect.poll(deliveries, { timeout: 20_000 }).toHaveLength(2);
+  const newId = (await deliveries()).find(({ event }) => event !== first!.name)!.event.split(":")[1]!;
+  const { deadLetter } = await clients.deadLetters.getDeadLetter({ name: replayed!.deadLetter });
+  expect(deadLetter!.detail).toBe(
+    `A different event with the same idempotency key is already stored: ${first!.name}. A replay stores this one with the id "${newId}".`,
+  );
+  const later = await clients.subscriptions.createSubscription({
+    subscriptionId: "later",
+    subscription: { filter, destination: { case: "pull", value: {} } },
+  });
+  const question = { subscription: later.subscription!.name, event: first!.name };
+  expect((await clients.deliveries.explainDelivery(question)).message).toContain(
+    "a replay of its dead letter",
+  );
   expect((await erase(clients, "ext.state = paid")).counts).toMatchObject({ events: 1n, deadLetters: 2n });
 });
 
 test("a redrive without the reason sends no conflict, and the CLI says so", async () => {
-  const { weir, clients } = fixture;
+  const { clients } = fixture;
   await send(clients, "/left-out", { data: "1" }, { data: "2" });
   const filter = 'source = "/left-out"';
   const { redrive } = await clients.deadLetters.startRedrive({ filter, dryRun: false });
   const get = async () => (await clients.deadLetters.getRedrive({ name: redrive!.name })).redrive;
   await expect.poll(get, { timeout: 20_000 }).toMatchObject({ endTime: {}, counts: { replayed: 0n } });
 
-  const connection = ["--url", weir.baseUrl, "--token", await weir.token()];
   const warns = async (...args: readonly string[]) =>
-    (await runInProcess(["dead-letters", ...args, ...connection])).stderr.includes("use --reason CONFLICT");
+    (await run("dead-letters", ...args)).stderr.includes("use --reason CONFLICT");
   expect(await warns("replay", "--all")).toBe(true);
   expect(await warns("redrive", "--filter", filter)).toBe(true);
   expect(await warns("redrive", "--filter", "source = /other")).toBe(false);
