@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/delivery.proto.
  */
 export const file_weir_v1_delivery: GenFile = /*@__PURE__*/
-  fileDesc("ChZ3ZWlyL3YxL2RlbGl2ZXJ5LnByb3RvEgd3ZWlyLnYxIscDCghEZWxpdmVyeRIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEiUKBXN0YXRlGAMgASgOMhYud2Vpci52MS5EZWxpdmVyeVN0YXRlEhYKDmZhaWx1cmVfcmVhc29uGAQgASgJEhUKDWF0dGVtcHRfY291bnQYBSABKAUSNQoRbmV4dF9hdHRlbXB0X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiIKCGF0dGVtcHRzGAcgAygLMhAud2Vpci52MS5BdHRlbXB0Ei4KCmV2ZW50X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2NyZWF0ZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKd2ViaG9va19pZBgLIAEoCRIOCgZsZWFzZWQYDCABKAgSEgoKZXZlbnRfdHlwZRgNIAEoCRImCgxsYXN0X2F0dGVtcHQYDiABKAsyEC53ZWlyLnYxLkF0dGVtcHQi/wEKB0F0dGVtcHQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoIZHVyYXRpb24YAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoHb3V0Y29tZRgDIAEoDjIXLndlaXIudjEuQXR0ZW1wdE91dGNvbWUSEwoLaHR0cF9zdGF0dXMYBCABKAUSGAoQcmVzcG9uc2VfcHJldmlldxgFIAEoCRINCgVlcnJvchgGIAEoCRINCgVwcm9iZRgHIAEoCBIQCghsb2NhdGlvbhgIIAEoCRIUCgx0ZXh0X3JlbW92ZWQYCSABKAgiggIKFUxpc3REZWxpdmVyaWVzUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSJQoFc3RhdGUYAiABKA4yFi53ZWlyLnYxLkRlbGl2ZXJ5U3RhdGUSDQoFZXZlbnQYAyABKAkSEQoJcGFnZV9zaXplGAQgASgFEhIKCnBhZ2VfdG9rZW4YBSABKAkSEgoKd2ViaG9va19pZBgGIAEoCRIpCgVzaW5jZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmV2ZW50X3R5cGUYCSABKAkiWAoWTGlzdERlbGl2ZXJpZXNSZXNwb25zZRIlCgpkZWxpdmVyaWVzGAEgAygLMhEud2Vpci52MS5EZWxpdmVyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIgoSR2V0RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiOgoTR2V0RGVsaXZlcnlSZXNwb25zZRIjCghkZWxpdmVyeRgBIAEoCzIRLndlaXIudjEuRGVsaXZlcnkiZwoWRXhwbGFpbkRlbGl2ZXJ5UmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDQoFZXZlbnQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiegoXRXhwbGFpbkRlbGl2ZXJ5UmVzcG9uc2USIwoIZGVsaXZlcnkYASABKAsyES53ZWlyLnYxLkRlbGl2ZXJ5EikKBnJlYXNvbhgCIAEoDjIZLndlaXIudjEuTm9EZWxpdmVyeVJlYXNvbhIPCgdtZXNzYWdlGAMgASgJIiQKFFJldHJ5RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiPAoVUmV0cnlEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSIlChVDYW5jZWxEZWxpdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI9ChZDYW5jZWxEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSKDBAoIUmVjb3ZlcnkSDAoEbmFtZRgBIAEoCRIUCgxzdWJzY3JpcHRpb24YAiABKAkSJQoFc3RhdGUYAyABKA4yFi53ZWlyLnYxLlJlY292ZXJ5U3RhdGUSIwoEbW9kZRgEIAEoDjIVLndlaXIudjEuUmVjb3ZlcnlNb2RlEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZHJ5X3J1bhgHIAEoCBInCgZjb3VudHMYCCABKAsyFy53ZWlyLnYxLlJlY292ZXJ5Q291bnRzEhIKCnN0YXJ0ZWRfYnkYCSABKAkSLgoKc3RhcnRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLdXBkYXRlX3RpbWUYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgNIAEoCRIwCgxmYWlsZWRfc2luY2UYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC3dhaXRpbmdfZm9yGA8gASgJIlgKDlJlY292ZXJ5Q291bnRzEg8KB3JldHJpZWQYASABKAMSDwoHY3JlYXRlZBgCIAEoAxISCgptYXlfcmVwZWF0GAMgASgDEhAKCHJlcGxheWVkGAQgASgDIvsBChRTdGFydFJlY292ZXJ5UmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSKQoFc2luY2UYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIjCgRtb2RlGAQgASgOMhUud2Vpci52MS5SZWNvdmVyeU1vZGUSFAoHZHJ5X3J1bhgFIAEoCEgAiAEBEjAKDGZhaWxlZF9zaW5jZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCCgoIX2RyeV9ydW4iTwoVU3RhcnRSZWNvdmVyeVJlc3BvbnNlEiMKCHJlY292ZXJ5GAEgASgLMhEud2Vpci52MS5SZWNvdmVyeRIRCgl0cnVuY2F0ZWQYAiABKAgiIgoSR2V0UmVjb3ZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiOgoTR2V0UmVjb3ZlcnlSZXNwb25zZRIjCghyZWNvdmVyeRgBIAEoCzIRLndlaXIudjEuUmVjb3ZlcnkiTgoVTGlzdFJlY292ZXJpZXNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJYChZMaXN0UmVjb3Zlcmllc1Jlc3BvbnNlEiUKCnJlY292ZXJpZXMYASADKAsyES53ZWlyLnYxLlJlY292ZXJ5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIlChVDYW5jZWxSZWNvdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI9ChZDYW5jZWxSZWNvdmVyeVJlc3BvbnNlEiMKCHJlY292ZXJ5GAEgASgLMhEud2Vpci52MS5SZWNvdmVyeSJpChVQdWxsRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEhEKCW1heF9jb3VudBgCIAEoBRInCgR3YWl0GAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIm8KFlB1bGxEZWxpdmVyaWVzUmVzcG9uc2USKwoKZGVsaXZlcmllcxgBIAMoCzIXLndlaXIudjEuUHVsbGVkRGVsaXZlcnkSKAoFbGVhc2UYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iXgoOUHVsbGVkRGVsaXZlcnkSDAoEbmFtZRgBIAEoCRIOCgZhY2tfaWQYAiABKAkSHQoFZXZlbnQYAyABKAsyDi53ZWlyLnYxLkV2ZW50Eg8KB2F0dGVtcHQYBCABKAUiPQoUQWNrRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkiMAoVQWNrRGVsaXZlcmllc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSJ3ChVOYWNrRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg8KB2Fja19pZHMYAiADKAkSDQoFZXJyb3IYAyABKAkSKAoFZGVsYXkYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iMQoWTmFja0RlbGl2ZXJpZXNSZXNwb25zZRIXCg9leHBpcmVkX2Fja19pZHMYASADKAkiZgoTRXh0ZW5kTGVhc2VzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDwoHYWNrX2lkcxgCIAMoCRIoCgVsZWFzZRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiIvChRFeHRlbmRMZWFzZXNSZXNwb25zZRIXCg9leHBpcmVkX2Fja19pZHMYASADKAkq3QEKDURlbGl2ZXJ5U3RhdGUSHgoaREVMSVZFUllfU1RBVEVfVU5TUEVDSUZJRUQQABIaChZERUxJVkVSWV9TVEFURV9QRU5ESU5HEAESGwoXREVMSVZFUllfU1RBVEVfUkVUUllJTkcQAhIcChhERUxJVkVSWV9TVEFURV9ERUxJVkVSRUQQAxIZChVERUxJVkVSWV9TVEFURV9GQUlMRUQQBBIcChhERUxJVkVSWV9TVEFURV9DQU5DRUxMRUQQBRIcChhERUxJVkVSWV9TVEFURV9DT0FMRVNDRUQQBirGAQoOQXR0ZW1wdE91dGNvbWUSHwobQVRURU1QVF9PVVRDT01FX1VOU1BFQ0lGSUVEEAASHQoZQVRURU1QVF9PVVRDT01FX1NVQ0NFRURFRBABEh0KGUFUVEVNUFRfT1VUQ09NRV9SRVRSWUFCTEUQAhIcChhBVFRFTVBUX09VVENPTUVfUkVKRUNURUQQAxIdChlBVFRFTVBUX09VVENPTUVfVEhST1RUTEVEEAQSGAoUQVRURU1QVF9PVVRDT01FX0dPTkUQBSrbAwoQTm9EZWxpdmVyeVJlYXNvbhIiCh5OT19ERUxJVkVSWV9SRUFTT05fVU5TUEVDSUZJRUQQABIhCh1OT19ERUxJVkVSWV9SRUFTT05fT1RIRVJfVFlQRRABEiYKIk5PX0RFTElWRVJZX1JFQVNPTl9GSUxURVJfTUlTTUFUQ0gQAhIpCiVOT19ERUxJVkVSWV9SRUFTT05fVU5SRUFEQUJMRV9QQVlMT0FEEAMSIwofTk9fREVMSVZFUllfUkVBU09OX0VWRU5UX0VSQVNFRBAEEikKJU5PX0RFTElWRVJZX1JFQVNPTl9MQVRFUl9TVUJTQ1JJUFRJT04QBRIjCh9OT19ERUxJVkVSWV9SRUFTT05fUFJJVkFURV9UWVBFEAYSIAocTk9fREVMSVZFUllfUkVBU09OX05PX1RFTkFOVBAHEiMKH05PX0RFTElWRVJZX1JFQVNPTl9PVEhFUl9URU5BTlQQCBIkCiBOT19ERUxJVkVSWV9SRUFTT05fREVBRF9MRVRURVJFRBAJEicKI05PX0RFTElWRVJZX1JFQVNPTl9ERUxJVkVSWV9SRU1PVkVEEAoSIgoeTk9fREVMSVZFUllfUkVBU09OX01BVENIRVNfTk9XEAsqeQoMUmVjb3ZlcnlNb2RlEh0KGVJFQ09WRVJZX01PREVfVU5TUEVDSUZJRUQQABIYChRSRUNPVkVSWV9NT0RFX0ZBSUxFRBABEhkKFVJFQ09WRVJZX01PREVfTUlTU0lORxACEhUKEVJFQ09WRVJZX01PREVfQUxMEAMqhwEKDVJlY292ZXJ5U3RhdGUSHgoaUkVDT1ZFUllfU1RBVEVfVU5TUEVDSUZJRUQQABIaChZSRUNPVkVSWV9TVEFURV9SVU5OSU5HEAESHAoYUkVDT1ZFUllfU1RBVEVfQ09NUExFVEVEEAISHAoYUkVDT1ZFUllfU1RBVEVfQ0FOQ0VMTEVEEAMynQsKD0RlbGl2ZXJ5U2VydmljZRJwCg5MaXN0RGVsaXZlcmllcxIeLndlaXIudjEuTGlzdERlbGl2ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5MaXN0RGVsaXZlcmllc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJnCgtHZXREZWxpdmVyeRIbLndlaXIudjEuR2V0RGVsaXZlcnlSZXF1ZXN0Ghwud2Vpci52MS5HZXREZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJzCg9FeHBsYWluRGVsaXZlcnkSHy53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlcXVlc3QaIC53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJrCg1SZXRyeURlbGl2ZXJ5Eh0ud2Vpci52MS5SZXRyeURlbGl2ZXJ5UmVxdWVzdBoeLndlaXIudjEuUmV0cnlEZWxpdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISbgoOQ2FuY2VsRGVsaXZlcnkSHi53ZWlyLnYxLkNhbmNlbERlbGl2ZXJ5UmVxdWVzdBofLndlaXIudjEuQ2FuY2VsRGVsaXZlcnlSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmsKDVN0YXJ0UmVjb3ZlcnkSHS53ZWlyLnYxLlN0YXJ0UmVjb3ZlcnlSZXF1ZXN0Gh4ud2Vpci52MS5TdGFydFJlY292ZXJ5UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJnCgtHZXRSZWNvdmVyeRIbLndlaXIudjEuR2V0UmVjb3ZlcnlSZXF1ZXN0Ghwud2Vpci52MS5HZXRSZWNvdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJwCg5MaXN0UmVjb3ZlcmllcxIeLndlaXIudjEuTGlzdFJlY292ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5MaXN0UmVjb3Zlcmllc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJuCg5DYW5jZWxSZWNvdmVyeRIeLndlaXIudjEuQ2FuY2VsUmVjb3ZlcnlSZXF1ZXN0Gh8ud2Vpci52MS5DYW5jZWxSZWNvdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISagoOUHVsbERlbGl2ZXJpZXMSHi53ZWlyLnYxLlB1bGxEZWxpdmVyaWVzUmVxdWVzdBofLndlaXIudjEuUHVsbERlbGl2ZXJpZXNSZXNwb25zZSIXiucYD2RlbGl2ZXJpZXMucHVsbJDnGAISZwoNQWNrRGVsaXZlcmllcxIdLndlaXIudjEuQWNrRGVsaXZlcmllc1JlcXVlc3QaHi53ZWlyLnYxLkFja0RlbGl2ZXJpZXNSZXNwb25zZSIXiucYD2RlbGl2ZXJpZXMucHVsbJDnGAISagoOTmFja0RlbGl2ZXJpZXMSHi53ZWlyLnYxLk5hY2tEZWxpdmVyaWVzUmVxdWVzdBofLndlaXIudjEuTmFja0RlbGl2ZXJpZXNSZXNwb25zZSIXiucYD2RlbGl2ZXJpZXMucHVsbJDnGAISZAoMRXh0ZW5kTGVhc2VzEhwud2Vpci52MS5FeHRlbmRMZWFzZXNSZXF1ZXN0Gh0ud2Vpci52MS5FeHRlbmRMZWFzZXNSZXNwb25zZSIXiucYD2RlbGl2ZXJpZXMucHVsbJDnGAJiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChZ3ZWlyL3YxL2RlbGl2ZXJ5LnByb3RvEgd3ZWlyLnYxIscDCghEZWxpdmVyeRIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEiUKBXN0YXRlGAMgASgOMhYud2Vpci52MS5EZWxpdmVyeVN0YXRlEhYKDmZhaWx1cmVfcmVhc29uGAQgASgJEhUKDWF0dGVtcHRfY291bnQYBSABKAUSNQoRbmV4dF9hdHRlbXB0X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiIKCGF0dGVtcHRzGAcgAygLMhAud2Vpci52MS5BdHRlbXB0Ei4KCmV2ZW50X3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2NyZWF0ZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKd2ViaG9va19pZBgLIAEoCRIOCgZsZWFzZWQYDCABKAgSEgoKZXZlbnRfdHlwZRgNIAEoCRImCgxsYXN0X2F0dGVtcHQYDiABKAsyEC53ZWlyLnYxLkF0dGVtcHQi/wEKB0F0dGVtcHQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKwoIZHVyYXRpb24YAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoHb3V0Y29tZRgDIAEoDjIXLndlaXIudjEuQXR0ZW1wdE91dGNvbWUSEwoLaHR0cF9zdGF0dXMYBCABKAUSGAoQcmVzcG9uc2VfcHJldmlldxgFIAEoCRINCgVlcnJvchgGIAEoCRINCgVwcm9iZRgHIAEoCBIQCghsb2NhdGlvbhgIIAEoCRIUCgx0ZXh0X3JlbW92ZWQYCSABKAgiggIKFUxpc3REZWxpdmVyaWVzUmVxdWVzdBIOCgZwYXJlbnQYASABKAkSJQoFc3RhdGUYAiABKA4yFi53ZWlyLnYxLkRlbGl2ZXJ5U3RhdGUSDQoFZXZlbnQYAyABKAkSEQoJcGFnZV9zaXplGAQgASgFEhIKCnBhZ2VfdG9rZW4YBSABKAkSEgoKd2ViaG9va19pZBgGIAEoCRIpCgVzaW5jZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmV2ZW50X3R5cGUYCSABKAkiWAoWTGlzdERlbGl2ZXJpZXNSZXNwb25zZRIlCgpkZWxpdmVyaWVzGAEgAygLMhEud2Vpci52MS5EZWxpdmVyeRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIgoSR2V0RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiOgoTR2V0RGVsaXZlcnlSZXNwb25zZRIjCghkZWxpdmVyeRgBIAEoCzIRLndlaXIudjEuRGVsaXZlcnkiZwoWRXhwbGFpbkRlbGl2ZXJ5UmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDQoFZXZlbnQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiegoXRXhwbGFpbkRlbGl2ZXJ5UmVzcG9uc2USIwoIZGVsaXZlcnkYASABKAsyES53ZWlyLnYxLkRlbGl2ZXJ5EikKBnJlYXNvbhgCIAEoDjIZLndlaXIudjEuTm9EZWxpdmVyeVJlYXNvbhIPCgdtZXNzYWdlGAMgASgJIiQKFFJldHJ5RGVsaXZlcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiPAoVUmV0cnlEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSIlChVDYW5jZWxEZWxpdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI9ChZDYW5jZWxEZWxpdmVyeVJlc3BvbnNlEiMKCGRlbGl2ZXJ5GAEgASgLMhEud2Vpci52MS5EZWxpdmVyeSKTBAoIUmVjb3ZlcnkSDAoEbmFtZRgBIAEoCRIUCgxzdWJzY3JpcHRpb24YAiABKAkSJQoFc3RhdGUYAyABKA4yFi53ZWlyLnYxLlJlY292ZXJ5U3RhdGUSIwoEbW9kZRgEIAEoDjIVLndlaXIudjEuUmVjb3ZlcnlNb2RlEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZHJ5X3J1bhgHIAEoCBInCgZjb3VudHMYCCABKAsyFy53ZWlyLnYxLlJlY292ZXJ5Q291bnRzEhIKCnN0YXJ0ZWRfYnkYCSABKAkSLgoKc3RhcnRfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLdXBkYXRlX3RpbWUYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgNIAEoCRIwCgxmYWlsZWRfc2luY2UYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC3dhaXRpbmdfZm9yGA8gASgJEg4KBmZpbHRlchgQIAEoCSJrCg5SZWNvdmVyeUNvdW50cxIPCgdyZXRyaWVkGAEgASgDEg8KB2NyZWF0ZWQYAiABKAMSEgoKbWF5X3JlcGVhdBgDIAEoAxIQCghyZXBsYXllZBgEIAEoAxIRCgljYW5jZWxsZWQYBSABKAMijwIKGFJlY292ZXJEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSKQoFc2luY2UYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIjCgRtb2RlGAQgASgOMhUud2Vpci52MS5SZWNvdmVyeU1vZGUSFAoHZHJ5X3J1bhgFIAEoCEgAiAEBEjAKDGZhaWxlZF9zaW5jZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGZmlsdGVyGAcgASgJQgoKCF9kcnlfcnVuIlMKGVJlY292ZXJEZWxpdmVyaWVzUmVzcG9uc2USIwoIcmVjb3ZlcnkYASABKAsyES53ZWlyLnYxLlJlY292ZXJ5EhEKCXRydW5jYXRlZBgCIAEoCCLEAQoXQ2FuY2VsRGVsaXZlcmllc1JlcXVlc3QSFAoMc3Vic2NyaXB0aW9uGAEgASgJEg4KBmZpbHRlchgCIAEoCRIpCgV1bnRpbBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASCwoDYWxsGAQgASgIEhQKB2RyeV9ydW4YBSABKAhIAIgBARIpCgVzaW5jZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCCgoIX2RyeV9ydW4iUgoYQ2FuY2VsRGVsaXZlcmllc1Jlc3BvbnNlEiMKCHJlY292ZXJ5GAEgASgLMhEud2Vpci52MS5SZWNvdmVyeRIRCgl0cnVuY2F0ZWQYAiABKAgi+wEKFFN0YXJ0UmVjb3ZlcnlSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIpCgVzaW5jZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiMKBG1vZGUYBCABKA4yFS53ZWlyLnYxLlJlY292ZXJ5TW9kZRIUCgdkcnlfcnVuGAUgASgISACIAQESMAoMZmFpbGVkX3NpbmNlGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIKCghfZHJ5X3J1biJPChVTdGFydFJlY292ZXJ5UmVzcG9uc2USIwoIcmVjb3ZlcnkYASABKAsyES53ZWlyLnYxLlJlY292ZXJ5EhEKCXRydW5jYXRlZBgCIAEoCCIiChJHZXRSZWNvdmVyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI6ChNHZXRSZWNvdmVyeVJlc3BvbnNlEiMKCHJlY292ZXJ5GAEgASgLMhEud2Vpci52MS5SZWNvdmVyeSJOChVMaXN0UmVjb3Zlcmllc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJIlgKFkxpc3RSZWNvdmVyaWVzUmVzcG9uc2USJQoKcmVjb3ZlcmllcxgBIAMoCzIRLndlaXIudjEuUmVjb3ZlcnkSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIiUKFUNhbmNlbFJlY292ZXJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJIj0KFkNhbmNlbFJlY292ZXJ5UmVzcG9uc2USIwoIcmVjb3ZlcnkYASABKAsyES53ZWlyLnYxLlJlY292ZXJ5ImkKFVB1bGxEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSEQoJbWF4X2NvdW50GAIgASgFEicKBHdhaXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ibwoWUHVsbERlbGl2ZXJpZXNSZXNwb25zZRIrCgpkZWxpdmVyaWVzGAEgAygLMhcud2Vpci52MS5QdWxsZWREZWxpdmVyeRIoCgVsZWFzZRgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJeCg5QdWxsZWREZWxpdmVyeRIMCgRuYW1lGAEgASgJEg4KBmFja19pZBgCIAEoCRIdCgVldmVudBgDIAEoCzIOLndlaXIudjEuRXZlbnQSDwoHYXR0ZW1wdBgEIAEoBSI9ChRBY2tEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDwoHYWNrX2lkcxgCIAMoCSIwChVBY2tEZWxpdmVyaWVzUmVzcG9uc2USFwoPZXhwaXJlZF9hY2tfaWRzGAEgAygJIncKFU5hY2tEZWxpdmVyaWVzUmVxdWVzdBIUCgxzdWJzY3JpcHRpb24YASABKAkSDwoHYWNrX2lkcxgCIAMoCRINCgVlcnJvchgDIAEoCRIoCgVkZWxheRgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiIxChZOYWNrRGVsaXZlcmllc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSJmChNFeHRlbmRMZWFzZXNSZXF1ZXN0EhQKDHN1YnNjcmlwdGlvbhgBIAEoCRIPCgdhY2tfaWRzGAIgAygJEigKBWxlYXNlGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIi8KFEV4dGVuZExlYXNlc1Jlc3BvbnNlEhcKD2V4cGlyZWRfYWNrX2lkcxgBIAMoCSrdAQoNRGVsaXZlcnlTdGF0ZRIeChpERUxJVkVSWV9TVEFURV9VTlNQRUNJRklFRBAAEhoKFkRFTElWRVJZX1NUQVRFX1BFTkRJTkcQARIbChdERUxJVkVSWV9TVEFURV9SRVRSWUlORxACEhwKGERFTElWRVJZX1NUQVRFX0RFTElWRVJFRBADEhkKFURFTElWRVJZX1NUQVRFX0ZBSUxFRBAEEhwKGERFTElWRVJZX1NUQVRFX0NBTkNFTExFRBAFEhwKGERFTElWRVJZX1NUQVRFX0NPQUxFU0NFRBAGKsYBCg5BdHRlbXB0T3V0Y29tZRIfChtBVFRFTVBUX09VVENPTUVfVU5TUEVDSUZJRUQQABIdChlBVFRFTVBUX09VVENPTUVfU1VDQ0VFREVEEAESHQoZQVRURU1QVF9PVVRDT01FX1JFVFJZQUJMRRACEhwKGEFUVEVNUFRfT1VUQ09NRV9SRUpFQ1RFRBADEh0KGUFUVEVNUFRfT1VUQ09NRV9USFJPVFRMRUQQBBIYChRBVFRFTVBUX09VVENPTUVfR09ORRAFKtsDChBOb0RlbGl2ZXJ5UmVhc29uEiIKHk5PX0RFTElWRVJZX1JFQVNPTl9VTlNQRUNJRklFRBAAEiEKHU5PX0RFTElWRVJZX1JFQVNPTl9PVEhFUl9UWVBFEAESJgoiTk9fREVMSVZFUllfUkVBU09OX0ZJTFRFUl9NSVNNQVRDSBACEikKJU5PX0RFTElWRVJZX1JFQVNPTl9VTlJFQURBQkxFX1BBWUxPQUQQAxIjCh9OT19ERUxJVkVSWV9SRUFTT05fRVZFTlRfRVJBU0VEEAQSKQolTk9fREVMSVZFUllfUkVBU09OX0xBVEVSX1NVQlNDUklQVElPThAFEiMKH05PX0RFTElWRVJZX1JFQVNPTl9QUklWQVRFX1RZUEUQBhIgChxOT19ERUxJVkVSWV9SRUFTT05fTk9fVEVOQU5UEAcSIwofTk9fREVMSVZFUllfUkVBU09OX09USEVSX1RFTkFOVBAIEiQKIE5PX0RFTElWRVJZX1JFQVNPTl9ERUFEX0xFVFRFUkVEEAkSJwojTk9fREVMSVZFUllfUkVBU09OX0RFTElWRVJZX1JFTU9WRUQQChIiCh5OT19ERUxJVkVSWV9SRUFTT05fTUFUQ0hFU19OT1cQCyqyAQoMUmVjb3ZlcnlNb2RlEh0KGVJFQ09WRVJZX01PREVfVU5TUEVDSUZJRUQQABIYChRSRUNPVkVSWV9NT0RFX0ZBSUxFRBABEhkKFVJFQ09WRVJZX01PREVfTUlTU0lORxACEhUKEVJFQ09WRVJZX01PREVfQUxMEAMSHQoZUkVDT1ZFUllfTU9ERV9VTkRPX0NBTkNFTBAEEhgKFFJFQ09WRVJZX01PREVfQ0FOQ0VMEAUqhwEKDVJlY292ZXJ5U3RhdGUSHgoaUkVDT1ZFUllfU1RBVEVfVU5TUEVDSUZJRUQQABIaChZSRUNPVkVSWV9TVEFURV9SVU5OSU5HEAESHAoYUkVDT1ZFUllfU1RBVEVfQ09NUExFVEVEEAISHAoYUkVDT1ZFUllfU1RBVEVfQ0FOQ0VMTEVEEAMyjA0KD0RlbGl2ZXJ5U2VydmljZRJwCg5MaXN0RGVsaXZlcmllcxIeLndlaXIudjEuTGlzdERlbGl2ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5MaXN0RGVsaXZlcmllc1Jlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJnCgtHZXREZWxpdmVyeRIbLndlaXIudjEuR2V0RGVsaXZlcnlSZXF1ZXN0Ghwud2Vpci52MS5HZXREZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJzCg9FeHBsYWluRGVsaXZlcnkSHy53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlcXVlc3QaIC53ZWlyLnYxLkV4cGxhaW5EZWxpdmVyeVJlc3BvbnNlIh2QAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkkOcYARJrCg1SZXRyeURlbGl2ZXJ5Eh0ud2Vpci52MS5SZXRyeURlbGl2ZXJ5UmVxdWVzdBoeLndlaXIudjEuUmV0cnlEZWxpdmVyeVJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISbgoOQ2FuY2VsRGVsaXZlcnkSHi53ZWlyLnYxLkNhbmNlbERlbGl2ZXJ5UmVxdWVzdBofLndlaXIudjEuQ2FuY2VsRGVsaXZlcnlSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEncKEVJlY292ZXJEZWxpdmVyaWVzEiEud2Vpci52MS5SZWNvdmVyRGVsaXZlcmllc1JlcXVlc3QaIi53ZWlyLnYxLlJlY292ZXJEZWxpdmVyaWVzUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ0ChBDYW5jZWxEZWxpdmVyaWVzEiAud2Vpci52MS5DYW5jZWxEZWxpdmVyaWVzUmVxdWVzdBohLndlaXIudjEuQ2FuY2VsRGVsaXZlcmllc1Jlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISawoNU3RhcnRSZWNvdmVyeRIdLndlaXIudjEuU3RhcnRSZWNvdmVyeVJlcXVlc3QaHi53ZWlyLnYxLlN0YXJ0UmVjb3ZlcnlSZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmcKC0dldFJlY292ZXJ5Ehsud2Vpci52MS5HZXRSZWNvdmVyeVJlcXVlc3QaHC53ZWlyLnYxLkdldFJlY292ZXJ5UmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEnAKDkxpc3RSZWNvdmVyaWVzEh4ud2Vpci52MS5MaXN0UmVjb3Zlcmllc1JlcXVlc3QaHy53ZWlyLnYxLkxpc3RSZWNvdmVyaWVzUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEm4KDkNhbmNlbFJlY292ZXJ5Eh4ud2Vpci52MS5DYW5jZWxSZWNvdmVyeVJlcXVlc3QaHy53ZWlyLnYxLkNhbmNlbFJlY292ZXJ5UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJqCg5QdWxsRGVsaXZlcmllcxIeLndlaXIudjEuUHVsbERlbGl2ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5QdWxsRGVsaXZlcmllc1Jlc3BvbnNlIheK5xgPZGVsaXZlcmllcy5wdWxskOcYAhJnCg1BY2tEZWxpdmVyaWVzEh0ud2Vpci52MS5BY2tEZWxpdmVyaWVzUmVxdWVzdBoeLndlaXIudjEuQWNrRGVsaXZlcmllc1Jlc3BvbnNlIheK5xgPZGVsaXZlcmllcy5wdWxskOcYAhJqCg5OYWNrRGVsaXZlcmllcxIeLndlaXIudjEuTmFja0RlbGl2ZXJpZXNSZXF1ZXN0Gh8ud2Vpci52MS5OYWNrRGVsaXZlcmllc1Jlc3BvbnNlIheK5xgPZGVsaXZlcmllcy5wdWxskOcYAhJkCgxFeHRlbmRMZWFzZXMSHC53ZWlyLnYxLkV4dGVuZExlYXNlc1JlcXVlc3QaHS53ZWlyLnYxLkV4dGVuZExlYXNlc1Jlc3BvbnNlIheK5xgPZGVsaXZlcmllcy5wdWxskOcYAmIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * One event on its way to one subscription.
@@ -518,7 +518,7 @@ export const CancelDeliveryResponseSchema: GenMessage<CancelDeliveryResponse> = 
   messageDesc(file_weir_v1_delivery, 11);
 
 /**
- * A bulk retry, backfill or replay for one subscription.
+ * A bulk retry, backfill, replay or cancellation for one subscription.
  *
  * @generated from message weir.v1.Recovery
  */
@@ -545,14 +545,14 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   state: RecoveryState;
 
   /**
-   * What it recovers.
+   * What it does. A server of Weir 0.4 leaves it unspecified if it does not know the mode, or if there is a filter.
    *
    * @generated from field: weir.v1.RecoveryMode mode = 4;
    */
   mode: RecoveryMode;
 
   /**
-   * The start of the range of event times, inclusive.
+   * The start of the range of event times, inclusive. A cancellation may have none.
    *
    * @generated from field: google.protobuf.Timestamp since = 5;
    */
@@ -615,7 +615,7 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   error: string;
 
   /**
-   * Set instead of since if deliveries are selected by the time at which they failed.
+   * Set instead of since if deliveries are selected by the time at which they failed or were cancelled.
    *
    * @generated from field: google.protobuf.Timestamp failed_since = 14;
    */
@@ -627,6 +627,13 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
    * @generated from field: string waiting_for = 15;
    */
   waitingFor: string;
+
+  /**
+   * The filter that narrows it. Empty if there is none.
+   *
+   * @generated from field: string filter = 16;
+   */
+  filter: string;
 };
 
 /**
@@ -637,13 +644,13 @@ export const RecoverySchema: GenMessage<Recovery> = /*@__PURE__*/
   messageDesc(file_weir_v1_delivery, 12);
 
 /**
- * The deliveries that a recovery queued. Each is in exactly one of the first three counts.
+ * The deliveries that a recovery queued or cancelled. Each queued one is in exactly one of the first three counts.
  *
  * @generated from message weir.v1.RecoveryCounts
  */
 export type RecoveryCounts = Message<"weir.v1.RecoveryCounts"> & {
   /**
-   * Failed deliveries that were queued again, and with RECOVERY_MODE_ALL, delivered ones.
+   * Failed or cancelled deliveries that were queued again, and with RECOVERY_MODE_ALL, delivered ones.
    *
    * @generated from field: int64 retried = 1;
    */
@@ -670,6 +677,13 @@ export type RecoveryCounts = Message<"weir.v1.RecoveryCounts"> & {
    * @generated from field: int64 replayed = 4;
    */
   replayed: bigint;
+
+  /**
+   * Deliveries that RECOVERY_MODE_CANCEL cancelled. It includes those that were in flight or leased, which may still succeed.
+   *
+   * @generated from field: int64 cancelled = 5;
+   */
+  cancelled: bigint;
 };
 
 /**
@@ -678,6 +692,184 @@ export type RecoveryCounts = Message<"weir.v1.RecoveryCounts"> & {
  */
 export const RecoveryCountsSchema: GenMessage<RecoveryCounts> = /*@__PURE__*/
   messageDesc(file_weir_v1_delivery, 13);
+
+/**
+ * The request of RecoverDeliveries.
+ *
+ * @generated from message weir.v1.RecoverDeliveriesRequest
+ */
+export type RecoverDeliveriesRequest = Message<"weir.v1.RecoverDeliveriesRequest"> & {
+  /**
+   * "subscriptions/{id}".
+   *
+   * @generated from field: string subscription = 1;
+   */
+  subscription: string;
+
+  /**
+   * The earliest event time to recover, inclusive. Required, unless failed_since is set.
+   *
+   * @generated from field: google.protobuf.Timestamp since = 2;
+   */
+  since?: Timestamp | undefined;
+
+  /**
+   * The end of the range, exclusive: an event time, or with failed_since a time of failure or cancellation. Default: no limit.
+   *
+   * @generated from field: google.protobuf.Timestamp until = 3;
+   */
+  until?: Timestamp | undefined;
+
+  /**
+   * What to recover. Required.
+   *
+   * @generated from field: weir.v1.RecoveryMode mode = 4;
+   */
+  mode: RecoveryMode;
+
+  /**
+   * Count and start nothing. Default true.
+   *
+   * @generated from field: optional bool dry_run = 5;
+   */
+  dryRun?: boolean | undefined;
+
+  /**
+   * Instead of since: retry the deliveries that failed or were cancelled at or after this time, however old their events
+   * are. Only with RECOVERY_MODE_FAILED and RECOVERY_MODE_UNDO_CANCEL.
+   *
+   * @generated from field: google.protobuf.Timestamp failed_since = 6;
+   */
+  failedSince?: Timestamp | undefined;
+
+  /**
+   * Only events that match this filter as well as the subscription's own. It has the syntax and limits of a subscription's
+   * filter, but may use "now", which is when the recovery starts. An event that is no longer stored matches no filter.
+   *
+   * @generated from field: string filter = 7;
+   */
+  filter: string;
+};
+
+/**
+ * Describes the message weir.v1.RecoverDeliveriesRequest.
+ * Use `create(RecoverDeliveriesRequestSchema)` to create a new message.
+ */
+export const RecoverDeliveriesRequestSchema: GenMessage<RecoverDeliveriesRequest> = /*@__PURE__*/
+  messageDesc(file_weir_v1_delivery, 14);
+
+/**
+ * The response of RecoverDeliveries.
+ *
+ * @generated from message weir.v1.RecoverDeliveriesResponse
+ */
+export type RecoverDeliveriesResponse = Message<"weir.v1.RecoverDeliveriesResponse"> & {
+  /**
+   * The recovery that started, or for a dry run, the plan.
+   *
+   * @generated from field: weir.v1.Recovery recovery = 1;
+   */
+  recovery?: Recovery | undefined;
+
+  /**
+   * The dry run reached its time limit, so the real counts are higher.
+   *
+   * @generated from field: bool truncated = 2;
+   */
+  truncated: boolean;
+};
+
+/**
+ * Describes the message weir.v1.RecoverDeliveriesResponse.
+ * Use `create(RecoverDeliveriesResponseSchema)` to create a new message.
+ */
+export const RecoverDeliveriesResponseSchema: GenMessage<RecoverDeliveriesResponse> = /*@__PURE__*/
+  messageDesc(file_weir_v1_delivery, 15);
+
+/**
+ * The request of CancelDeliveries. Set all, or at least one of filter, since and until.
+ *
+ * @generated from message weir.v1.CancelDeliveriesRequest
+ */
+export type CancelDeliveriesRequest = Message<"weir.v1.CancelDeliveriesRequest"> & {
+  /**
+   * "subscriptions/{id}".
+   *
+   * @generated from field: string subscription = 1;
+   */
+  subscription: string;
+
+  /**
+   * Only deliveries of events that match this filter, whether or not the subscription's own still does. Otherwise as in
+   * RecoverDeliveriesRequest.
+   *
+   * @generated from field: string filter = 2;
+   */
+  filter: string;
+
+  /**
+   * Only deliveries of events whose time is before this.
+   *
+   * @generated from field: google.protobuf.Timestamp until = 3;
+   */
+  until?: Timestamp | undefined;
+
+  /**
+   * Every unfinished delivery. It cannot be combined with filter, since or until.
+   *
+   * @generated from field: bool all = 4;
+   */
+  all: boolean;
+
+  /**
+   * Count and start nothing. Default true.
+   *
+   * @generated from field: optional bool dry_run = 5;
+   */
+  dryRun?: boolean | undefined;
+
+  /**
+   * Only deliveries of events whose time is at or after this.
+   *
+   * @generated from field: google.protobuf.Timestamp since = 6;
+   */
+  since?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message weir.v1.CancelDeliveriesRequest.
+ * Use `create(CancelDeliveriesRequestSchema)` to create a new message.
+ */
+export const CancelDeliveriesRequestSchema: GenMessage<CancelDeliveriesRequest> = /*@__PURE__*/
+  messageDesc(file_weir_v1_delivery, 16);
+
+/**
+ * The response of CancelDeliveries.
+ *
+ * @generated from message weir.v1.CancelDeliveriesResponse
+ */
+export type CancelDeliveriesResponse = Message<"weir.v1.CancelDeliveriesResponse"> & {
+  /**
+   * The cancellation that started, or for a dry run, the plan.
+   *
+   * @generated from field: weir.v1.Recovery recovery = 1;
+   */
+  recovery?: Recovery | undefined;
+
+  /**
+   * The dry run reached its time limit, so the real count is higher.
+   *
+   * @generated from field: bool truncated = 2;
+   */
+  truncated: boolean;
+};
+
+/**
+ * Describes the message weir.v1.CancelDeliveriesResponse.
+ * Use `create(CancelDeliveriesResponseSchema)` to create a new message.
+ */
+export const CancelDeliveriesResponseSchema: GenMessage<CancelDeliveriesResponse> = /*@__PURE__*/
+  messageDesc(file_weir_v1_delivery, 17);
 
 /**
  * The request of StartRecovery.
@@ -700,7 +892,7 @@ export type StartRecoveryRequest = Message<"weir.v1.StartRecoveryRequest"> & {
   since?: Timestamp | undefined;
 
   /**
-   * The end of the range, exclusive: an event time, or with failed_since a time of failure. Default: no limit.
+   * The end of the range, exclusive: an event time, or with failed_since a time of failure or cancellation. Default: no limit.
    *
    * @generated from field: google.protobuf.Timestamp until = 3;
    */
@@ -721,8 +913,8 @@ export type StartRecoveryRequest = Message<"weir.v1.StartRecoveryRequest"> & {
   dryRun?: boolean | undefined;
 
   /**
-   * Instead of since: retry the deliveries that failed at or after this time, however old their events are. Only with
-   * RECOVERY_MODE_FAILED.
+   * Instead of since: retry the deliveries that failed or were cancelled at or after this time, however old their events
+   * are. Only with RECOVERY_MODE_FAILED and RECOVERY_MODE_UNDO_CANCEL.
    *
    * @generated from field: google.protobuf.Timestamp failed_since = 6;
    */
@@ -734,7 +926,7 @@ export type StartRecoveryRequest = Message<"weir.v1.StartRecoveryRequest"> & {
  * Use `create(StartRecoveryRequestSchema)` to create a new message.
  */
 export const StartRecoveryRequestSchema: GenMessage<StartRecoveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 14);
+  messageDesc(file_weir_v1_delivery, 18);
 
 /**
  * The response of StartRecovery.
@@ -762,7 +954,7 @@ export type StartRecoveryResponse = Message<"weir.v1.StartRecoveryResponse"> & {
  * Use `create(StartRecoveryResponseSchema)` to create a new message.
  */
 export const StartRecoveryResponseSchema: GenMessage<StartRecoveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 15);
+  messageDesc(file_weir_v1_delivery, 19);
 
 /**
  * The request of GetRecovery.
@@ -783,7 +975,7 @@ export type GetRecoveryRequest = Message<"weir.v1.GetRecoveryRequest"> & {
  * Use `create(GetRecoveryRequestSchema)` to create a new message.
  */
 export const GetRecoveryRequestSchema: GenMessage<GetRecoveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 16);
+  messageDesc(file_weir_v1_delivery, 20);
 
 /**
  * The response of GetRecovery.
@@ -804,7 +996,7 @@ export type GetRecoveryResponse = Message<"weir.v1.GetRecoveryResponse"> & {
  * Use `create(GetRecoveryResponseSchema)` to create a new message.
  */
 export const GetRecoveryResponseSchema: GenMessage<GetRecoveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 17);
+  messageDesc(file_weir_v1_delivery, 21);
 
 /**
  * The request of ListRecoveries.
@@ -839,7 +1031,7 @@ export type ListRecoveriesRequest = Message<"weir.v1.ListRecoveriesRequest"> & {
  * Use `create(ListRecoveriesRequestSchema)` to create a new message.
  */
 export const ListRecoveriesRequestSchema: GenMessage<ListRecoveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 18);
+  messageDesc(file_weir_v1_delivery, 22);
 
 /**
  * The response of ListRecoveries.
@@ -867,7 +1059,7 @@ export type ListRecoveriesResponse = Message<"weir.v1.ListRecoveriesResponse"> &
  * Use `create(ListRecoveriesResponseSchema)` to create a new message.
  */
 export const ListRecoveriesResponseSchema: GenMessage<ListRecoveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 19);
+  messageDesc(file_weir_v1_delivery, 23);
 
 /**
  * The request of CancelRecovery.
@@ -888,7 +1080,7 @@ export type CancelRecoveryRequest = Message<"weir.v1.CancelRecoveryRequest"> & {
  * Use `create(CancelRecoveryRequestSchema)` to create a new message.
  */
 export const CancelRecoveryRequestSchema: GenMessage<CancelRecoveryRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 20);
+  messageDesc(file_weir_v1_delivery, 24);
 
 /**
  * The response of CancelRecovery.
@@ -909,7 +1101,7 @@ export type CancelRecoveryResponse = Message<"weir.v1.CancelRecoveryResponse"> &
  * Use `create(CancelRecoveryResponseSchema)` to create a new message.
  */
 export const CancelRecoveryResponseSchema: GenMessage<CancelRecoveryResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 21);
+  messageDesc(file_weir_v1_delivery, 25);
 
 /**
  * The request of PullDeliveries.
@@ -944,7 +1136,7 @@ export type PullDeliveriesRequest = Message<"weir.v1.PullDeliveriesRequest"> & {
  * Use `create(PullDeliveriesRequestSchema)` to create a new message.
  */
 export const PullDeliveriesRequestSchema: GenMessage<PullDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 22);
+  messageDesc(file_weir_v1_delivery, 26);
 
 /**
  * The response of PullDeliveries.
@@ -972,7 +1164,7 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
  * Use `create(PullDeliveriesResponseSchema)` to create a new message.
  */
 export const PullDeliveriesResponseSchema: GenMessage<PullDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 23);
+  messageDesc(file_weir_v1_delivery, 27);
 
 /**
  * A delivery that a pull client holds.
@@ -1014,7 +1206,7 @@ export type PulledDelivery = Message<"weir.v1.PulledDelivery"> & {
  * Use `create(PulledDeliverySchema)` to create a new message.
  */
 export const PulledDeliverySchema: GenMessage<PulledDelivery> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 24);
+  messageDesc(file_weir_v1_delivery, 28);
 
 /**
  * The request of AckDeliveries.
@@ -1042,7 +1234,7 @@ export type AckDeliveriesRequest = Message<"weir.v1.AckDeliveriesRequest"> & {
  * Use `create(AckDeliveriesRequestSchema)` to create a new message.
  */
 export const AckDeliveriesRequestSchema: GenMessage<AckDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 25);
+  messageDesc(file_weir_v1_delivery, 29);
 
 /**
  * The response of AckDeliveries.
@@ -1063,7 +1255,7 @@ export type AckDeliveriesResponse = Message<"weir.v1.AckDeliveriesResponse"> & {
  * Use `create(AckDeliveriesResponseSchema)` to create a new message.
  */
 export const AckDeliveriesResponseSchema: GenMessage<AckDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 26);
+  messageDesc(file_weir_v1_delivery, 30);
 
 /**
  * The request of NackDeliveries.
@@ -1105,7 +1297,7 @@ export type NackDeliveriesRequest = Message<"weir.v1.NackDeliveriesRequest"> & {
  * Use `create(NackDeliveriesRequestSchema)` to create a new message.
  */
 export const NackDeliveriesRequestSchema: GenMessage<NackDeliveriesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 27);
+  messageDesc(file_weir_v1_delivery, 31);
 
 /**
  * The response of NackDeliveries.
@@ -1126,7 +1318,7 @@ export type NackDeliveriesResponse = Message<"weir.v1.NackDeliveriesResponse"> &
  * Use `create(NackDeliveriesResponseSchema)` to create a new message.
  */
 export const NackDeliveriesResponseSchema: GenMessage<NackDeliveriesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 28);
+  messageDesc(file_weir_v1_delivery, 32);
 
 /**
  * The request of ExtendLeases.
@@ -1161,7 +1353,7 @@ export type ExtendLeasesRequest = Message<"weir.v1.ExtendLeasesRequest"> & {
  * Use `create(ExtendLeasesRequestSchema)` to create a new message.
  */
 export const ExtendLeasesRequestSchema: GenMessage<ExtendLeasesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 29);
+  messageDesc(file_weir_v1_delivery, 33);
 
 /**
  * The response of ExtendLeases.
@@ -1182,7 +1374,7 @@ export type ExtendLeasesResponse = Message<"weir.v1.ExtendLeasesResponse"> & {
  * Use `create(ExtendLeasesResponseSchema)` to create a new message.
  */
 export const ExtendLeasesResponseSchema: GenMessage<ExtendLeasesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_delivery, 30);
+  messageDesc(file_weir_v1_delivery, 34);
 
 /**
  * How far a delivery has come.
@@ -1219,14 +1411,14 @@ export const DeliveryState = {
   DELIVERED: 3,
 
   /**
-   * Weir gave up. RetryDelivery or StartRecovery sends it again.
+   * Weir gave up. RetryDelivery or RecoverDeliveries sends it again.
    *
    * @generated from enum value: DELIVERY_STATE_FAILED = 4;
    */
   FAILED: 4,
 
   /**
-   * Cancelled by CancelDelivery, or because the subscription was deleted or the event erased.
+   * Cancelled by CancelDelivery or CancelDeliveries, or because the subscription was deleted or the event erased.
    *
    * @generated from enum value: DELIVERY_STATE_CANCELLED = 5;
    */
@@ -1421,7 +1613,7 @@ export const NoDeliveryReasonSchema: GenEnum<NoDeliveryReason> = /*@__PURE__*/
   enumDesc(file_weir_v1_delivery, 2);
 
 /**
- * What a recovery recovers.
+ * What a recovery does.
  *
  * @generated from enum weir.v1.RecoveryMode
  */
@@ -1454,10 +1646,25 @@ export const RecoveryMode = {
    * @generated from enum value: RECOVERY_MODE_ALL = 3;
    */
   ALL: 3,
+
+  /**
+   * Queue cancelled deliveries again, under their usual webhook-id, if the subscription's filter matches their events. To
+   * undo one cancellation, set failed_since to its start_time.
+   *
+   * @generated from enum value: RECOVERY_MODE_UNDO_CANCEL = 4;
+   */
+  UNDO_CANCEL: 4,
+
+  /**
+   * Cancel unfinished deliveries. It is never accepted in a request: CancelDeliveries starts such a recovery.
+   *
+   * @generated from enum value: RECOVERY_MODE_CANCEL = 5;
+   */
+  CANCEL: 5,
 } as const;
 
 /**
- * What a recovery recovers.
+ * What a recovery does.
  *
  * @generated from enum weir.v1.RecoveryMode
  */
@@ -1490,7 +1697,7 @@ export const RecoveryState = {
   RUNNING: 1,
 
   /**
-   * Everything in the range was queued, or counted.
+   * Everything in the range was queued, cancelled or counted.
    *
    * @generated from enum value: RECOVERY_STATE_COMPLETED = 2;
    */
@@ -1589,11 +1796,39 @@ export const DeliveryService: GenService<{
     output: typeof CancelDeliveryResponseSchema;
   },
   /**
-   * Retries the failed deliveries of a time range, creates the missing ones, or sends everything again. It only counts
-   * unless dry_run is false. A recovery runs in a worker and survives its crash. Also needs the scope events.read.
+   * Retries the failed or cancelled deliveries of a time range, creates the missing ones, or sends everything again. It only
+   * counts unless dry_run is false. A recovery runs in a worker and survives its crash. Also needs the scope events.read.
    *
    * Errors: FAILED_PRECONDITION (RECOVERY_OPEN) if the subscription already has a running recovery; RESOURCE_EXHAUSTED
    * (TENANT_LIMIT) if its tenant has too many.
+   *
+   * @generated from rpc weir.v1.DeliveryService.RecoverDeliveries
+   */
+  recoverDeliveries: {
+    methodKind: "unary";
+    input: typeof RecoverDeliveriesRequestSchema;
+    output: typeof RecoverDeliveriesResponseSchema;
+  },
+  /**
+   * Cancels unfinished deliveries, also those of a paused or disabled subscription. It only counts unless dry_run is false.
+   * It runs as a recovery with RECOVERY_MODE_CANCEL, which GetRecovery follows and CancelRecovery stops, and touches no
+   * delivery that was queued after it started. The subscription goes on sending meanwhile, so pause it first. Also needs the
+   * scope events.read.
+   *
+   * A request that is in flight, or a lease that a pull client holds, is recorded as it ends. If it succeeds, the delivery
+   * is delivered. If it fails, the delivery is cancelled and not retried.
+   *
+   * Errors: as for RecoverDeliveries.
+   *
+   * @generated from rpc weir.v1.DeliveryService.CancelDeliveries
+   */
+  cancelDeliveries: {
+    methodKind: "unary";
+    input: typeof CancelDeliveriesRequestSchema;
+    output: typeof CancelDeliveriesResponseSchema;
+  },
+  /**
+   * RecoverDeliveries without a filter. Servers of Weir 0.4 and earlier have only this method.
    *
    * @generated from rpc weir.v1.DeliveryService.StartRecovery
    */
@@ -1623,7 +1858,7 @@ export const DeliveryService: GenService<{
     output: typeof ListRecoveriesResponseSchema;
   },
   /**
-   * Stops a recovery. Deliveries that it has already queued stay queued.
+   * Stops a recovery. Deliveries that it has already queued or cancelled stay so.
    *
    * Errors: FAILED_PRECONDITION (RECOVERY_ENDED) if it has completed.
    *
