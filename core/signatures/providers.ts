@@ -32,13 +32,22 @@ export const PROVIDER_NAMES = [
   "paddle",
   "custom",
   "token",
+  "twilio",
+  "sendgrid",
+  "hubspot",
+  "linear",
+  "workos",
+  "square",
+  "gitlab",
+  "meta",
+  "zoom",
 ] as const;
 
 export type ProviderName = (typeof PROVIDER_NAMES)[number];
 
 /** The providers of an extra signature. */
 export const EXTRA_PROVIDERS: readonly ProviderName[] = PROVIDER_NAMES.filter(
-  (name) => name !== "standard" && name !== "token",
+  (name) => name !== "standard" && name !== "token" && name !== "gitlab",
 );
 
 /** A provider's row in {@link PROVIDERS}. */
@@ -84,6 +93,9 @@ const PLAIN_HMAC = {
 } as const;
 
 const CHOSEN_BY_USER: InboundFormat = { id: [], type: [], subject: [], headers: {}, waitSeconds: 10 };
+
+/** No element speaks for the others, so the array's id is the hash of the body. */
+const ARRAY_OF_EVENTS = { id: [], type: [], subject: [], headers: {} } as const;
 
 function standardWebhooks(label: string, prefix: string): ProviderRow {
   return {
@@ -209,6 +221,134 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       headers: {},
       waitSeconds: 5,
     },
+  },
+  twilio: {
+    label: "Twilio",
+    format: {
+      ...PLAIN_HMAC,
+      header: "X-Twilio-Signature",
+      signedText: "${url}${body}",
+      hash: "sha1",
+      encoding: "base64",
+    },
+    inbound: {
+      // All statuses of a message have the same MessageSid.
+      id: ["header:I-Twilio-Idempotency-Token"],
+      type: ["body:EventType", "body:MessageStatus", "body:SmsStatus", "body:CallStatus"],
+      subject: ["body:MessageSid", "body:CallSid"],
+      typePrefix: "twilio",
+      headers: { "I-Twilio-Idempotency-Token": "twiliorequestid" },
+      waitSeconds: 15,
+    },
+  },
+  sendgrid: {
+    label: "SendGrid",
+    format: {
+      ...PLAIN_HMAC,
+      header: "X-Twilio-Email-Event-Webhook-Signature",
+      signedText: "${timestamp}${body}",
+      encoding: "base64",
+      timestampHeader: "X-Twilio-Email-Event-Webhook-Timestamp",
+    },
+    inbound: { ...ARRAY_OF_EVENTS, typePrefix: "sendgrid", waitSeconds: 10 },
+  },
+  hubspot: {
+    label: "HubSpot",
+    format: {
+      ...PLAIN_HMAC,
+      header: "X-HubSpot-Signature-v3",
+      signedText: "${method}${url}${body}${timestamp_ms}",
+      encoding: "base64",
+      timestampHeader: "X-HubSpot-Request-Timestamp",
+    },
+    inbound: { ...ARRAY_OF_EVENTS, typePrefix: "hubspot", waitSeconds: 5 },
+  },
+  linear: {
+    label: "Linear",
+    format: { ...PLAIN_HMAC, header: "Linear-Signature" },
+    inbound: {
+      // `webhookId` names the webhook, not the event.
+      id: ["header:Linear-Delivery"],
+      type: ["body:type"],
+      action: "body:action",
+      subject: ["body:data.id"],
+      typePrefix: "linear",
+      // `webhookTimestamp` is the time of sending.
+      bodyVaries: true,
+      headers: { "Linear-Delivery": "lineardelivery", "Linear-Event": "linearevent" },
+      waitSeconds: 5,
+    },
+  },
+  workos: {
+    label: "WorkOS",
+    format: {
+      ...PLAIN_HMAC,
+      header: "WorkOS-Signature",
+      // Its libraries read one signature, and the one for Go needs the space.
+      value: "t=${timestamp_ms}, v1=${signature}",
+      signedText: "${timestamp_ms}.${body}",
+    },
+    inbound: {
+      id: ["body:id"],
+      type: ["body:event"],
+      subject: ["body:data.id"],
+      typePrefix: "workos",
+      headers: {},
+      waitSeconds: 10,
+    },
+  },
+  square: {
+    label: "Square",
+    format: {
+      ...PLAIN_HMAC,
+      header: "X-Square-HmacSha256-Signature",
+      signedText: "${url}${body}",
+      encoding: "base64",
+    },
+    inbound: {
+      id: ["body:event_id"],
+      type: ["body:type"],
+      subject: ["body:data.id"],
+      typePrefix: "square",
+      headers: { "Square-Environment": "squareenvironment" },
+      waitSeconds: 10,
+    },
+  },
+  gitlab: {
+    label: "GitLab",
+    format: { ...PLAIN_HMAC, header: "X-Gitlab-Token", secret: "token" },
+    inbound: {
+      // Webhooks that trigger each other share their X-Gitlab-Event-UUID.
+      id: ["header:Idempotency-Key"],
+      type: ["body:object_kind", "body:event_name"],
+      action: "body:object_attributes.action",
+      subject: ["body:project.path_with_namespace"],
+      typePrefix: "gitlab",
+      headers: {
+        "Idempotency-Key": "gitlabidempotencykey",
+        "X-Gitlab-Event": "gitlabevent",
+        "X-Gitlab-Event-UUID": "gitlabeventuuid",
+        "X-Gitlab-Webhook-UUID": "gitlabwebhookuuid",
+        "X-Gitlab-Instance": "gitlabinstance",
+      },
+      waitSeconds: 10,
+    },
+  },
+  meta: {
+    label: "Meta",
+    format: { ...PLAIN_HMAC, header: "X-Hub-Signature-256", value: "sha256=${signature}" },
+    inbound: { id: [], type: ["body:object"], subject: [], typePrefix: "meta", headers: {}, waitSeconds: 20 },
+  },
+  zoom: {
+    label: "Zoom",
+    format: {
+      ...PLAIN_HMAC,
+      header: "X-Zm-Signature",
+      value: "v0=${signature}",
+      signedText: "v0:${timestamp}:${body}",
+      timestampHeader: "X-Zm-Request-Timestamp",
+    },
+    inbound: { id: [], type: ["body:event"], subject: [], typePrefix: "zoom", headers: {}, waitSeconds: 3 },
   },
   custom: { label: "Custom HMAC", format: { ...PLAIN_HMAC, header: "" }, inbound: CHOSEN_BY_USER },
   token: {

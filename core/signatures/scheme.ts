@@ -34,6 +34,18 @@ export function formatOf({ provider, ...chosen }: Scheme): SignatureFormat {
   return { ...PROVIDERS[provider].format, ...chosen };
 }
 
+/** Whether a format's signature covers the request's URL, with its query. */
+export function signsUrl({ signedText }: SignatureFormat): boolean {
+  return signedText.includes("${url}");
+}
+
+/** Whether a scheme has a provider or a form that Weir 0.4 does not know. */
+export function isNewerScheme(scheme: Scheme): boolean {
+  return (
+    PROVIDER_NAMES.indexOf(scheme.provider) > PROVIDER_NAMES.indexOf("token") || signsUrl(formatOf(scheme))
+  );
+}
+
 /** The headers that a format's signer sets. */
 export function headersOf({ header, timestampHeader, idHeader }: SignatureFormat): string[] {
   return [idHeader, timestampHeader, header].filter((name) => name !== undefined);

@@ -22,6 +22,7 @@ const FEATURES = [
   "sources", // level 9
   "template modifiers and OAuth audiences", // level 10
   "idempotency keys, conflicts as dead letters and sources without ids", // level 11
+  "the newer providers, signature schemes and forwarding", // level 12
 ] as const;
 
 /** A feature that needs every process to know it. */

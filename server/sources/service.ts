@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { checkSecret, formatOf, type Scheme } from "#core/signatures/scheme.ts";
+import { checkSecret, formatOf, isNewerScheme, type Scheme } from "#core/signatures/scheme.ts";
 import { NO_ID } from "#core/sources/locations.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
@@ -46,6 +46,8 @@ const DAY_MS = 24 * 60 * 60_000;
 
 /** An older server would take equal bodies for one event. */
 const WITHOUT_IDS: GatedFeature = "idempotency keys, conflicts as dead letters and sources without ids";
+/** An older server could not load the source, or would reject its requests. */
+const NEWER_SOURCES: GatedFeature = "the newer providers, signature schemes and forwarding";
 
 /** Implements weir.v1.SourceService. */
 export function createSourceService(options: SourceServiceOptions): ServiceImpl<typeof SourceService> {
@@ -86,6 +88,7 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       if (source.scheme?.provider) checkSecretField(settings.scheme, secret, violations);
       valueOf(violations.result(() => undefined));
       const secrets = encrypt({ secret }, id);
+      if (isNewerScheme(settings.scheme)) await passGate(NEWER_SOURCES, context);
       await passGate(settings.locations.id === NO_ID ? WITHOUT_IDS : "sources", context);
       return change(id, context, async () => {
         const created = await createSource(database, { ...settings, id, secrets });

@@ -1,5 +1,6 @@
 import { type HandlerContext } from "@connectrpc/connect";
 
+import { isNewerScheme } from "#core/signatures/scheme.ts";
 import { type Destination } from "#core/subscriptions/subscription.ts";
 import { hasModifiers } from "#core/subscriptions/template.ts";
 import { type GatedFeature } from "#postgres/db/version-gate.ts";
@@ -30,6 +31,8 @@ function newestFeatureOf(destination: Destination): GatedFeature | undefined {
       return "Amazon SQS";
     case "webhook": {
       const { template, oauth, extraSignature, eventHeaders, userAgent } = destination;
+      if (extraSignature && isNewerScheme(extraSignature.scheme))
+        return "the newer providers, signature schemes and forwarding";
       if (oauth?.audience || oauth?.resource || (template && hasModifiers(template)))
         return "template modifiers and OAuth audiences";
       return extraSignature || eventHeaders || userAgent ? "extra signatures and event headers" : undefined;

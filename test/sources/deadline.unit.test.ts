@@ -23,6 +23,15 @@ const PROMISED: Readonly<Record<ProviderName, number>> = {
   svix: 12_000,
   custom: 8_000,
   token: 8_000,
+  twilio: 12_000,
+  sendgrid: 8_000,
+  hubspot: 4_000,
+  linear: 4_000,
+  workos: 8_000,
+  square: 8_000,
+  gitlab: 8_000,
+  meta: 16_000,
+  zoom: 2_400,
 };
 
 /** Like a producer whose log does not respond: it gives up only when the request's signal is aborted. */

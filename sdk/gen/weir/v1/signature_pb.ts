@@ -10,7 +10,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/signature.proto.
  */
 export const file_weir_v1_signature: GenFile = /*@__PURE__*/
-  fileDesc("Chd3ZWlyL3YxL3NpZ25hdHVyZS5wcm90bxIHd2Vpci52MSLYAQoPU2lnbmF0dXJlU2NoZW1lEiMKCHByb3ZpZGVyGAEgASgOMhEud2Vpci52MS5Qcm92aWRlchIOCgZoZWFkZXIYAiABKAkSEwoLc2lnbmVkX3RleHQYAyABKAkSJAoEaGFzaBgEIAEoDjIWLndlaXIudjEuU2lnbmF0dXJlSGFzaBIsCghlbmNvZGluZxgFIAEoDjIaLndlaXIudjEuU2lnbmF0dXJlRW5jb2RpbmcSDQoFdmFsdWUYBiABKAkSGAoQdGltZXN0YW1wX2hlYWRlchgHIAEoCSrgAQoIUHJvdmlkZXISGAoUUFJPVklERVJfVU5TUEVDSUZJRUQQABIVChFQUk9WSURFUl9TVEFOREFSRBABEhEKDVBST1ZJREVSX1NWSVgQAhITCg9QUk9WSURFUl9TVFJJUEUQAxITCg9QUk9WSURFUl9HSVRIVUIQBBIUChBQUk9WSURFUl9TSE9QSUZZEAUSEgoOUFJPVklERVJfU0xBQ0sQBhITCg9QUk9WSURFUl9QQURETEUQBxITCg9QUk9WSURFUl9DVVNUT00QCBISCg5QUk9WSURFUl9UT0tFThAJKn4KDVNpZ25hdHVyZUhhc2gSHgoaU0lHTkFUVVJFX0hBU0hfVU5TUEVDSUZJRUQQABIZChVTSUdOQVRVUkVfSEFTSF9TSEEyNTYQARIXChNTSUdOQVRVUkVfSEFTSF9TSEExEAISGQoVU0lHTkFUVVJFX0hBU0hfU0hBNTEyEAMqcgoRU2lnbmF0dXJlRW5jb2RpbmcSIgoeU0lHTkFUVVJFX0VOQ09ESU5HX1VOU1BFQ0lGSUVEEAASGgoWU0lHTkFUVVJFX0VOQ09ESU5HX0hFWBABEh0KGVNJR05BVFVSRV9FTkNPRElOR19CQVNFNjQQAmIGcHJvdG8z");
+  fileDesc("Chd3ZWlyL3YxL3NpZ25hdHVyZS5wcm90bxIHd2Vpci52MSLYAQoPU2lnbmF0dXJlU2NoZW1lEiMKCHByb3ZpZGVyGAEgASgOMhEud2Vpci52MS5Qcm92aWRlchIOCgZoZWFkZXIYAiABKAkSEwoLc2lnbmVkX3RleHQYAyABKAkSJAoEaGFzaBgEIAEoDjIWLndlaXIudjEuU2lnbmF0dXJlSGFzaBIsCghlbmNvZGluZxgFIAEoDjIaLndlaXIudjEuU2lnbmF0dXJlRW5jb2RpbmcSDQoFdmFsdWUYBiABKAkSGAoQdGltZXN0YW1wX2hlYWRlchgHIAEoCSqcAwoIUHJvdmlkZXISGAoUUFJPVklERVJfVU5TUEVDSUZJRUQQABIVChFQUk9WSURFUl9TVEFOREFSRBABEhEKDVBST1ZJREVSX1NWSVgQAhITCg9QUk9WSURFUl9TVFJJUEUQAxITCg9QUk9WSURFUl9HSVRIVUIQBBIUChBQUk9WSURFUl9TSE9QSUZZEAUSEgoOUFJPVklERVJfU0xBQ0sQBhITCg9QUk9WSURFUl9QQURETEUQBxITCg9QUk9WSURFUl9DVVNUT00QCBISCg5QUk9WSURFUl9UT0tFThAJEhMKD1BST1ZJREVSX1RXSUxJTxAKEhUKEVBST1ZJREVSX1NFTkRHUklEEAsSFAoQUFJPVklERVJfSFVCU1BPVBAMEhMKD1BST1ZJREVSX0xJTkVBUhANEhMKD1BST1ZJREVSX1dPUktPUxAOEhMKD1BST1ZJREVSX1NRVUFSRRAPEhMKD1BST1ZJREVSX0dJVExBQhAQEhEKDVBST1ZJREVSX01FVEEQERIRCg1QUk9WSURFUl9aT09NEBIqfgoNU2lnbmF0dXJlSGFzaBIeChpTSUdOQVRVUkVfSEFTSF9VTlNQRUNJRklFRBAAEhkKFVNJR05BVFVSRV9IQVNIX1NIQTI1NhABEhcKE1NJR05BVFVSRV9IQVNIX1NIQTEQAhIZChVTSUdOQVRVUkVfSEFTSF9TSEE1MTIQAypyChFTaWduYXR1cmVFbmNvZGluZxIiCh5TSUdOQVRVUkVfRU5DT0RJTkdfVU5TUEVDSUZJRUQQABIaChZTSUdOQVRVUkVfRU5DT0RJTkdfSEVYEAESHQoZU0lHTkFUVVJFX0VOQ09ESU5HX0JBU0U2NBACYgZwcm90bzM");
 
 /**
  * How a request is signed. A named provider needs no other field.
@@ -151,6 +151,70 @@ export const Provider = {
    * @generated from enum value: PROVIDER_TOKEN = 9;
    */
   TOKEN: 9,
+
+  /**
+   * The header X-Twilio-Signature, which covers the URL. The secret is the account's auth token.
+   *
+   * @generated from enum value: PROVIDER_TWILIO = 10;
+   */
+  TWILIO: 10,
+
+  /**
+   * The headers X-Twilio-Email-Event-Webhook-Signature and -Timestamp. The secret is an ECDSA key on the curve P-256, in PEM
+   * or as base64 of DER: the public key for a source, and the private key for an extra signature.
+   *
+   * @generated from enum value: PROVIDER_SENDGRID = 11;
+   */
+  SENDGRID: 11,
+
+  /**
+   * The headers X-HubSpot-Signature-v3, which covers the URL, and X-HubSpot-Request-Timestamp.
+   *
+   * @generated from enum value: PROVIDER_HUBSPOT = 12;
+   */
+  HUBSPOT: 12,
+
+  /**
+   * The header Linear-Signature.
+   *
+   * @generated from enum value: PROVIDER_LINEAR = 13;
+   */
+  LINEAR: 13,
+
+  /**
+   * The header WorkOS-Signature.
+   *
+   * @generated from enum value: PROVIDER_WORKOS = 14;
+   */
+  WORKOS: 14,
+
+  /**
+   * The header X-Square-HmacSha256-Signature, which covers the URL.
+   *
+   * @generated from enum value: PROVIDER_SQUARE = 15;
+   */
+  SQUARE: 15,
+
+  /**
+   * No signature: the header X-Gitlab-Token holds the secret itself. Only for sources.
+   *
+   * @generated from enum value: PROVIDER_GITLAB = 16;
+   */
+  GITLAB: 16,
+
+  /**
+   * The header X-Hub-Signature-256, as Facebook, Instagram and WhatsApp send it.
+   *
+   * @generated from enum value: PROVIDER_META = 17;
+   */
+  META: 17,
+
+  /**
+   * The headers X-Zm-Signature and X-Zm-Request-Timestamp.
+   *
+   * @generated from enum value: PROVIDER_ZOOM = 18;
+   */
+  ZOOM: 18,
 } as const;
 
 /**
