@@ -1,6 +1,7 @@
 import { type Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessage } from "node:http";
 import { type SecureContext } from "node:tls";
 
+import { withQuery } from "#core/sources/kept.ts";
 import { createInFlight } from "#runtime/in-flight.ts";
 
 import { hostOf } from "./address-policy.ts";
@@ -11,6 +12,8 @@ import { describeNetworkError, isClosedByPeer } from "./network-errors.ts";
 export interface HttpRequest {
   readonly method: "POST" | "OPTIONS";
   readonly url: string;
+  /** Parameters to add to the URL, unless it has them. They do not count towards its length. */
+  readonly query?: string | undefined;
   /** Names and values, alternating. */
   readonly headers: readonly string[];
   readonly body?: Uint8Array | undefined;
@@ -94,8 +97,10 @@ export function createHttpClient(options: HttpClientOptions): HttpClient {
 
   return {
     request(request) {
-      const url = check(request.url);
-      if (typeof url === "string") return { result: Promise.resolve({ error: url }), abort: () => {} };
+      const checked = check(request.url);
+      if (typeof checked === "string")
+        return { result: Promise.resolve({ error: checked }), abort: () => {} };
+      const url = request.query ? new URL(withQuery(checked.href, request.query)) : checked;
       const { secureContext } = request;
       const started = exchange(url, request, connecting, pooledAgent(url.protocol, secureContext), () =>
         createAgent(url.protocol, { keepAlive: false, secureContext }),

@@ -6,6 +6,7 @@ import {
   checkSigningSecret,
   type Signing,
   type WebhookRequest,
+  withQuery,
   withSignatures,
 } from "../../sdk/deliveries/webhook-request.ts";
 import { type ConsumedDelivery } from "../../sdk/index.ts";
@@ -74,9 +75,11 @@ export async function forward(
   let isSent = false;
   const ended = () => ({ webhookId, durationMs: Math.round(performance.now() - started), isSent });
   try {
-    const request = sign(target.encode(delivery.message), webhookId, target.signings);
+    const content = target.encode(delivery.message);
+    const url = new URL(withQuery(target.url.href, content.query));
+    const request = sign(content, webhookId, target.signings);
     isSent = true;
-    const response = await post(target, request, AbortSignal.any([stop, timeout]));
+    const response = await post({ ...target, url }, request, AbortSignal.any([stop, timeout]));
     const preview = await readStart(response);
     return { ...ended(), status: response.statusCode!, response: preview };
   } catch (error) {
@@ -103,7 +106,7 @@ function post(
 ): Promise<IncomingMessage> {
   const options = {
     method: "POST",
-    headers: { "user-agent": target.userAgent, ...Object.fromEntries(target.headers), ...headers },
+    headers: { "user-agent": target.userAgent, ...headers, ...Object.fromEntries(target.headers) },
     agent: false,
     maxHeaderSize: MAX_HEAD_BYTES,
     rejectUnauthorized: !target.skipVerify,

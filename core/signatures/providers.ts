@@ -76,6 +76,10 @@ export interface InboundFormat {
   readonly typeSeparator?: string;
   /** The headers that are kept, each with the extension that holds it. None may change when a request is sent again. */
   readonly headers: Readonly<Record<string, string>>;
+  /** Further headers that are kept. The event names them, so a subscription forwards them without being told. */
+  readonly keptHeaders?: readonly string[];
+  /** The query parameters that are kept and forwarded. It is "all" if the provider signs the URL. */
+  readonly keptQuery?: readonly string[] | "all";
   /** The provider sends one event with different bodies. Its events are recognised by `typePrefix`. */
   readonly bodyVaries?: true;
   /** How long the provider waits for an answer. */

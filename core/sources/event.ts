@@ -7,12 +7,15 @@ import { type InboundFormat, type Location } from "../signatures/providers.ts";
 import { type HeaderOf } from "../signatures/verify.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";
 import { readBody, type ValueAt } from "./body.ts";
+import { keptExtensionsOf, MAX_HEADER_BYTES } from "./kept.ts";
 import { headerOf } from "./locations.ts";
 import { eventSourceOf } from "./name.ts";
 
 /** A request whose signature is valid. */
 export interface InboundRequest {
   readonly header: HeaderOf;
+  /** As it was sent, without the "?". */
+  readonly query?: string;
   readonly body: Uint8Array;
 }
 
@@ -33,7 +36,6 @@ export type Sha256 = (data: string | Uint8Array) => string;
 
 // The settings cannot lower these for sources, or a redelivery could get another id than the first delivery.
 const { idBytes, typeBytes, subjectBytes } = DEFAULT_LIMITS;
-const MAX_HEADER_BYTES = 512;
 
 /**
  * Returns the event that a request becomes, or the answer to a handshake. The event is valid whatever the request has:
@@ -57,7 +59,7 @@ export function readRequest(
   const type = extend(typePrefix, dotted);
   const contentType = usable(request.header("content-type"), MAX_HEADER_BYTES);
 
-  const extensions: [string, string][] = [];
+  const extensions = keptExtensionsOf(inbound, request.header, request.query ?? "");
   for (const [header, name] of Object.entries(inbound.headers)) {
     const value = usable(request.header(header), MAX_HEADER_BYTES);
     if (value !== undefined) extensions.push([name, value]);

@@ -33,5 +33,17 @@ export function sourceIdIn(eventSource: string): string | undefined {
   return eventSource === eventSourceOf(id) ? id : undefined;
 }
 
+/** Whether a source made this event. No publisher can choose its principal. */
+export function isFromSource({
+  event,
+  principal,
+}: {
+  readonly event: { readonly source: string };
+  readonly principal?: string;
+}): boolean {
+  const id = sourceIdIn(event.source);
+  return id !== undefined && principal === sourceName(id);
+}
+
 /** Followed by a source's id, the path to which its provider posts. */
 export const INBOUND_PATH = "/v1/inbound/";

@@ -1,7 +1,7 @@
 import { type EventSummary, type StoredEvent } from "../event.ts";
 import { idempotencyKeyOf } from "../idempotency-key.ts";
 import { PROVIDERS } from "../signatures/providers.ts";
-import { sourceIdIn, sourceName } from "../sources/name.ts";
+import { isFromSource } from "../sources/name.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";
 
 /** A stored event, with or without its payload. */
@@ -49,9 +49,4 @@ export function isConflict(
       (name) => !TRACE_CONTEXT.has(name) && a.extensions.get(name) !== b.extensions.get(name),
     )
   );
-}
-
-function isFromSource({ event, principal }: StoredAttributes): boolean {
-  const id = sourceIdIn(event.source);
-  return id !== undefined && principal === sourceName(id);
 }

@@ -21,13 +21,13 @@ export function createEndpoint(webhook: PlainWebhook, outbound: Outbound, retry:
     const attempt = startAttempt();
     const content = encoder.ok ? encoder.value(event) : encoder;
     if (!content.ok) return attempt.reject(content.violations[0].description);
-    const { body } = content.value;
+    const { body, query } = content.value;
     const headers = sign(id, content.value, attempt.now).flat();
     if (event.traceParent !== undefined && tenant === undefined)
       headers.push("traceparent", event.traceParent);
     if (destination.handshake) headers.push("webhook-request-origin", origin);
 
-    const { result, abort } = request({ method: "POST", headers, body });
+    const { result, abort } = request({ method: "POST", headers, body, query });
     const sent = result.then((response) => {
       const head = { status: response.status, retryAfter: response.headers?.["retry-after"] };
       return attempt.end(response, classifyResponse(head, retryStatuses, Date.now()));

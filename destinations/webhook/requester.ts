@@ -9,7 +9,7 @@ import { withOAuth } from "./oauth.ts";
 import { type PlainWebhook } from "./secrets.ts";
 
 /** Sends a request to one webhook's URL, with its credentials and within its timeout. The result hides them. */
-export type Requester = (request: Pick<HttpRequest, "method" | "headers" | "body">) => Exchange;
+export type Requester = (request: Pick<HttpRequest, "method" | "headers" | "body" | "query">) => Exchange;
 
 /** One owner's webhooks with the same settings get the same requester, if it keeps an access token or a TLS context. */
 export function requesterFor(webhook: PlainWebhook, { client, cache, tenant }: Outbound): Requester {
@@ -38,10 +38,11 @@ function createRequester(client: HttpClient, { destination, secrets }: PlainWebh
   const redact = createRedactor([...Object.values(custom), ...(secrets.url ? pathAndQuery(url) : [])]);
   const target = completeDiscordUrl(url);
 
-  return ({ method, headers, body }) => {
+  return ({ method, headers, body, query }) => {
     const sending = send({
       method,
       url: target,
+      query,
       headers: [...headers, ...fixedHeaders],
       body,
       timeoutMs,

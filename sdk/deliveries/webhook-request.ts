@@ -12,6 +12,7 @@ export { classifyResponse } from "../../core/deliveries/http-outcome.ts";
 export { EXTRA_PROVIDERS, PROVIDERS } from "../../core/signatures/providers.ts";
 export { checkSecret, formatOf } from "../../core/signatures/scheme.ts";
 export { createSigner, type Signing, withSignatures } from "../../core/signatures/signer.ts";
+export { withQuery } from "../../core/sources/kept.ts";
 export { readAddedHeaders } from "../../core/subscriptions/added-headers.ts";
 export { checkCustomHeader } from "../../core/subscriptions/custom-headers.ts";
 export { checkSigningSecret } from "../../core/subscriptions/signing-secret.ts";
@@ -21,6 +22,8 @@ export { retriedStatuses } from "../../core/subscriptions/subscription.ts";
 export interface WebhookRequest {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
+  /** For a source's event in the binary format, the query parameters that the source kept. */
+  readonly query?: string | undefined;
 }
 
 /**
@@ -44,7 +47,7 @@ export function createWebhookEncoder(
     createEncoder({ format: WEBHOOK_FORMATS[format - 1] ?? "structured", template, eventHeaders }),
   );
   return ({ cloudEvent, timeText, receiveTime, position, principal }) => {
-    const { headers, body } = valueOf(
+    const { headers, ...content } = valueOf(
       encode({
         event: { ...decodeMessage(cloudEvent!), time: parseTimestamp(timeText) },
         principal,
@@ -52,7 +55,7 @@ export function createWebhookEncoder(
         ...(position && { position }),
       }),
     );
-    return { headers: Object.fromEntries(headers), body };
+    return { headers: Object.fromEntries(headers), ...content };
   };
 }
 

@@ -20,6 +20,8 @@ export interface HttpCall {
   /** In the order received, with lower-case names. Repeated headers stay separate. */
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly query: URLSearchParams;
+  /** The query as it was sent, without the "?". */
+  readonly rawQuery: string;
   /** Complete and decompressed. Empty if the route reads no body. */
   readonly body: Uint8Array;
   /** For a route without `maxBodyBytes`: reads the body as it arrives, without decompressing or keeping it. */
@@ -108,6 +110,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
           get query() {
             return new URLSearchParams(query);
           },
+          rawQuery: query,
           body,
           readChunks: (maxBytes, onChunk) => readChunks(request, maxBytes, signal, onChunk),
           caller,

@@ -94,13 +94,13 @@ export function createInboundRoute({
 
   async function publish(
     source: LoadedSource,
+    { rawQuery: query, signal }: HttpCall,
     header: HeaderOf,
     buffer: BodyBuffer,
-    signal: AbortSignal,
   ): Promise<HttpResponse> {
     if (buffer.size > limits.body) throw toConnectError(tooLarge(buffer.size, limits.body));
     if (!buffer.isWhole) throw toConnectError(NO_MEMORY);
-    const read = readRequest(source, { header, body: buffer.bytes() }, sha256);
+    const read = readRequest(source, { header, query, body: buffer.bytes() }, sha256);
     if ("answer" in read) {
       activity.answeredHandshake(source.key);
       return { status: 200, headers: PLAIN_TEXT, body: read.answer };
@@ -137,7 +137,7 @@ export function createInboundRoute({
       let verified: Verified | undefined;
       try {
         verified = await verify(found, call, header, buffer).finally(() => buffer.release());
-        return await publish(verified.source, header, buffer, call.signal);
+        return await publish(verified.source, call, header, buffer);
       } catch (error) {
         const { key, inbound } = verified?.source ?? found;
         const deliveryId = deliveryIdOf(inbound, { header, body: verified ? buffer.bytes() : NO_BODY });

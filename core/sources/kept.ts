@@ -1,0 +1,87 @@
+import { asciiSet, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
+import { percentDecodeBytes, percentEncode } from "../encoding/percent.ts";
+import { decodeUtf8Lossy } from "../encoding/utf8.ts";
+import { type CloudEvent } from "../event.ts";
+import { type InboundFormat } from "../signatures/providers.ts";
+import { type HeaderOf } from "../signatures/verify.ts";
+import { checkCustomHeader } from "../subscriptions/custom-headers.ts";
+
+// How a request's headers and query travel on its event, from the source to the request that forwards it.
+
+/** The longest value of a header that a source keeps. */
+export const MAX_HEADER_BYTES = 512;
+
+const QUERY_EXTENSION = "providerquery";
+/** An extension's name cannot spell a header's, so this one lists the names. */
+const NAMES_EXTENSION = "providerheaders";
+/** What a URL parser leaves as it is in a query. */
+const UNENCODED = asciiSet(`${LETTERS_AND_DIGITS}!$%&()*+,-./:;=?@[\\]^_\`{|}~`);
+
+/** The extension that holds a kept header, such as "headerxshopid" for X-Shop-Id. */
+export function extensionOf(header: string): string {
+  return `header${header.replaceAll("-", "").toLowerCase()}`;
+}
+
+/** Returns the parameters that a source keeps of a query, in their order and spelling. Neither has a "?". */
+export function keptQueryOf({ keptQuery = [] }: InboundFormat, query: string): string {
+  const kept = keptQuery === "all" ? query : selectParameters(query, (name) => keptQuery.includes(name));
+  return percentEncode(kept, UNENCODED);
+}
+
+/** Returns the extensions that hold a request's query and `keptHeaders`. A value that could not be sent again is left out. */
+export function keptExtensionsOf(
+  inbound: InboundFormat,
+  header: HeaderOf,
+  query: string,
+): (readonly [name: string, value: string])[] {
+  const names = (inbound.keptHeaders ?? []).filter((name) => canSend(name, header(name)));
+  const extensions = [
+    ...names.map((name) => [extensionOf(name), header(name)!] as const),
+    [NAMES_EXTENSION, names.join(",")] as const,
+    [QUERY_EXTENSION, keptQueryOf(inbound, query)] as const,
+  ];
+  return extensions.filter(([, value]) => value !== "");
+}
+
+/** The reverse of {@link keptExtensionsOf}. Any publisher can set these extensions, so call it only for a source's event. */
+export function keptIn({ extensions }: CloudEvent): {
+  readonly headers: readonly (readonly [name: string, value: string])[];
+  readonly query: string | undefined;
+} {
+  const headers = (extensions.get(NAMES_EXTENSION)?.split(",") ?? [])
+    .map((name) => [name, extensions.get(extensionOf(name)) ?? ""] as const)
+    .filter(([name, value]) => canSend(name, value));
+  return { headers, query: extensions.get(QUERY_EXTENSION) };
+}
+
+/**
+ * Returns the URL to which an event with this kept query is posted. A parameter that the URL has already is not added.
+ *
+ * @param href a parsed URL's. Parsing the result changes nothing in it, so it can be signed.
+ */
+export function withQuery(href: string, query: string | undefined): string {
+  if (!query) return href;
+  const [base, own = ""] = href.split("#")[0]!.split(/\?(.*)/s, 2);
+  const ownNames = own === "" ? [] : own.split("&").map(nameOf);
+  const added = selectParameters(query, (name) => !ownNames.includes(name));
+  return added === "" ? href : `${base}?${own === "" ? "" : `${own}&`}${added}`;
+}
+
+function canSend(name: string, value = ""): boolean {
+  return value.length <= MAX_HEADER_BYTES && checkCustomHeader(name, value) === undefined;
+}
+
+function selectParameters(query: string, isWanted: (name: string) => boolean): string {
+  return query
+    .split("&")
+    .filter((parameter) => isWanted(nameOf(parameter)))
+    .join("&");
+}
+
+function nameOf(parameter: string): string {
+  return decode(parameter.split("=", 1)[0]!);
+}
+
+function decode(text: string): string {
+  return decodeUtf8Lossy(percentDecodeBytes(text.replaceAll("+", " ")));
+}
