@@ -32,7 +32,7 @@ export { type WeirClientOptions } from "./rpc/transport.ts";
 export interface WeirDeliveryClient<Events = unknown> {
   /** Manages subscriptions: createSubscription, pauseSubscription, rotateSecret, testSubscription and others. */
   readonly subscriptions: Client<typeof SubscriptionService>;
-  /** Inspects and repairs deliveries: listDeliveries, explainDelivery, retryDelivery, startRecovery and others. */
+  /** Inspects and repairs deliveries: listDeliveries, explainDelivery, recoverDeliveries, cancelDeliveries and others. */
   readonly deliveries: Client<typeof DeliveryService>;
   /**
    * Calls the handler for each delivery of a pull subscription, at least once, until the signal aborts. A delivery is

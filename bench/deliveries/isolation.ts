@@ -18,7 +18,8 @@ export interface IsolationOptions {
   readonly seconds: number;
 }
 
-const SOURCE = "/healthy";
+/** The source of the events that {@link latencies} sends. */
+export const SOURCE = "/healthy";
 const EVENTS_PER_SECOND = 100;
 /** The other neighbours' backlog, which lasts a slow endpoint longer than the run. */
 const NEIGHBOUR_BACKLOG = 300;
@@ -74,7 +75,7 @@ export async function compareIsolation(
   ]);
 }
 
-function describeAges(ages: readonly number[]): string {
+export function describeAges(ages: readonly number[]): string {
   return `p50 ${percentile(ages, 0.5)} ms, p99 ${percentile(ages, 0.99)} ms of ${ages.length} events`;
 }
 

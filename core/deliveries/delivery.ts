@@ -25,6 +25,9 @@ export type FailureReason =
 /** How a delivery ends when its event is erased. */
 export const EVENT_ERASED = { state: "CANCELLED", failureReason: "EVENT_ERASED" } as const;
 
+/** How a delivery ends when a caller cancels it. */
+export const CANCELLED = { state: "CANCELLED", failureReason: "CANCELLED" } as const;
+
 /** See AttemptOutcome in proto/weir/v1/delivery.proto. */
 export type AttemptOutcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED" | "THROTTLED" | "GONE";
 

@@ -7,7 +7,7 @@ import { tenantOf } from "#core/tenants/tenant.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
-import { fetchHeld } from "../retention/held-events.ts";
+import { fetchOrHeld } from "../retention/held-events.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { IS_BLOCKED } from "./ordering.ts";
 import { earlier, type QueuePosition } from "./position.ts";
@@ -166,16 +166,8 @@ async function readEvents(
     source: row!.event_source,
     eventId: row!.event_id,
   }));
-  const stored = await store.fetch(db, keys);
-  const held = await fetchHeld(
-    db,
-    keys.filter((_, index) => stored[index] === undefined),
-  );
-  let next = 0;
-  for (const [index, group] of groups.entries()) {
-    const event = stored[index] ?? held[next++];
-    for (const row of group) events.set(row, event);
-  }
+  const fetched = await fetchOrHeld(db, store, keys);
+  for (const [index, group] of groups.entries()) for (const row of group) events.set(row, fetched[index]);
   return events;
 }
 

@@ -1,4 +1,10 @@
-import { afterAttempt, type Attempt, LEASE_EXPIRED, withDelay } from "#core/deliveries/delivery.ts";
+import {
+  afterAttempt,
+  type Attempt,
+  CANCELLED,
+  LEASE_EXPIRED,
+  withDelay,
+} from "#core/deliveries/delivery.ts";
 
 import { and, eq, inArray, isNotNull, lte, type SQL, sql } from "../db/drizzle.ts";
 import { fromNow } from "../db/lease.ts";
@@ -117,6 +123,7 @@ function selectLeased({ tx, subscription }: LockedQueue, condition: SQL) {
   return orm(tx)
     .select({
       ...QUEUED_DELIVERY,
+      failureReason: deliveries.failureReason,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
       durationMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
     })
@@ -144,11 +151,11 @@ async function endLeases(
       error,
       probe: false,
     };
-    return {
-      delivery,
-      attempt,
-      transition: withDelay(afterAttempt(delivery, attempt, locked.subscription.retry), delayMs),
-    };
+    const transition =
+      delivery.failureReason === CANCELLED.failureReason && outcome !== "SUCCEEDED"
+        ? { ...CANCELLED, attemptCount: delivery.attemptCount + 1 }
+        : withDelay(afterAttempt(delivery, attempt, locked.subscription.retry), delayMs);
+    return { delivery, attempt, transition };
   });
   await applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
 }

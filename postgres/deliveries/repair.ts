@@ -1,4 +1,6 @@
-import { and, eq, isNotNull, isNull, sql } from "../db/drizzle.ts";
+import { CANCELLED } from "#core/deliveries/delivery.ts";
+
+import { and, eq, inArray, isNotNull, isNull, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
@@ -31,5 +33,32 @@ export async function cancelDelivery(locked: LockedQueue, id: bigint): Promise<v
     .select(QUEUED_DELIVERY)
     .from(deliveries)
     .where(and(eq(deliveries.id, id), eq(deliveries.subscription, locked.subscription.key)));
-  await finish(locked, found, { state: "CANCELLED", failureReason: "CANCELLED" });
+  await finish(locked, found, CANCELLED);
+}
+
+/**
+ * Cancels those of these deliveries that are unfinished and were queued by a time, and returns how many. A leased one only
+ * gets the reason, and is cancelled when its lease ends without an acknowledgement.
+ */
+export async function cancelQueuedBy(
+  locked: LockedQueue,
+  ids: readonly bigint[],
+  time: bigint,
+): Promise<number> {
+  const { queuedAt, leasedAt, finishedAt } = deliveries;
+  // The CASE leaves the planner no index but the primary key.
+  const mayCancel = sql`case when ${finishedAt} is null then ${queuedAt} end <= ${sql.param(time, queuedAt)}`;
+  const db = orm(locked.tx);
+  const rows = await db
+    .select({ ...QUEUED_DELIVERY, isLeased: sql<boolean>`${leasedAt} is not null` })
+    .from(deliveries)
+    .where(sql`${deliveries.id} = any(${sql.param(ids)}) and ${mayCancel}`);
+  const leased = rows.flatMap(({ id, isLeased }) => (isLeased ? id : []));
+  if (leased.length > 0)
+    await db
+      .update(deliveries)
+      .set({ failureReason: CANCELLED.failureReason })
+      .where(inArray(deliveries.id, leased));
+  const waiting = rows.filter(({ isLeased }) => !isLeased);
+  return leased.length + (await finish(locked, waiting, CANCELLED));
 }

@@ -38,7 +38,8 @@ set state = new.state, attempt_count = new.attempt_count, failure_reason = new.f
 from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[])
   as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at)
 where delivery.id = new.id and delivery.attempt_count = new.old_attempt_count and (delivery.queued_at = new.queued_at) is not false
-  and case when delivery.finished_at is null then delivery.position end = new.position
+  and case when delivery.finished_at is null or new.state = 'DELIVERED' and delivery.failure_reason = 'CANCELLED' and not is_erased
+    then delivery.position end = new.position
 returning delivery.id`;
 
 // A queue has been failing since the first attempt after its last success.
@@ -59,7 +60,7 @@ where subscription = new.key`;
  * Records attempts and moves deliveries to their next states, with the same few statements for any number of queues.
  * `tx` must hold their locks. Every state change except {@link requeue} goes through here. A delivery that was finished
  * or requeued since it was read keeps its state, but its attempt is still recorded. So the same updates can be applied
- * again after a lost commit.
+ * again after a lost commit. The exception is a success after a caller's cancellation, which makes it delivered.
  *
  * @returns how many deliveries it changed.
  */

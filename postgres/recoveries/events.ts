@@ -11,8 +11,11 @@ import { type RecoveryRow } from "./store.ts";
 
 /** The most rows in one step of a recovery. */
 export const STEP_ROWS = 1_000;
-/** The same for a tenant: a step delays the worker's other work only briefly, and overspends a budget by much less than a minute. */
-export const TENANT_STEP_ROWS = 250;
+/**
+ * The same for a tenant, and for a cancellation: a step delays the worker's other work only briefly, and overspends a budget by
+ * much less than a minute.
+ */
+export const SMALL_STEP_ROWS = 250;
 
 /** An event that a recovery can queue. */
 export interface Recoverable {
@@ -59,8 +62,11 @@ export async function loadRecoverable<T extends EventRef>(
   }));
   const events = await store.fetch(tx, found);
   return events.flatMap((stored, index) =>
-    stored === undefined || stored.eraseTime !== undefined || !isVisible(stored.event, visibility)
-      ? []
-      : { ...found[index]!, stored },
+    isReadable(stored, visibility) ? { ...found[index]!, stored } : [],
   );
+}
+
+/** Whether an event is stored, not erased, and visible. */
+export function isReadable(stored: StoredEvent | undefined, visibility: Visibility): stored is StoredEvent {
+  return stored !== undefined && stored.eraseTime === undefined && isVisible(stored.event, visibility);
 }

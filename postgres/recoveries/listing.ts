@@ -6,7 +6,7 @@ import { type ListedKey } from "#core/store/writer.ts";
 import { ALL_EVENTS, type TenantVisibility } from "#core/tenants/visibility.ts";
 
 import { type Tx } from "../db/tx.ts";
-import { STEP_ROWS, TENANT_STEP_ROWS } from "./events.ts";
+import { SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
 import { type RecoveryRange } from "./store.ts";
 
 /** The sort key of the last row read; null before the first page. */
@@ -57,7 +57,7 @@ export async function listTenantEvents(
     visibility,
     order: "time",
     after,
-    size: TENANT_STEP_ROWS,
+    size: SMALL_STEP_ROWS,
     budgetMs: SEARCH_BUDGET_MS,
   } as const;
   const { events, next } = await store.page(query);

@@ -1,24 +1,19 @@
-import { setImmediate } from "node:timers/promises";
-
-import { createEvaluator } from "#core/filter/evaluate.ts";
-import { examine } from "#core/filter/examine.ts";
-import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type EventRef } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 
-import { and, eq, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Tx } from "../db/tx.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { readVisibility } from "../event-types/public-types.ts";
-import { deliveries } from "../schema/tables/deliveries.ts";
-import { IS_PRIVATE } from "../subscriptions/restriction.ts";
-import { loadRecoverable, type Recoverable, STEP_ROWS } from "./events.ts";
+import { fetchOrHeld } from "../retention/held-events.ts";
+import { listDeliveries, type ListedDelivery, STATES_OF_MODE } from "./deliveries.ts";
+import { isReadable, loadRecoverable, type Recoverable } from "./events.ts";
 import { listAllEvents, listTenantEvents, type PlanCursor } from "./listing.ts";
+import { keepMatching } from "./matching.ts";
 import { readPurges } from "./purges.ts";
-import { contains, type RecoveryCounts, type RecoveryRange } from "./store.ts";
+import { type RecoveryCounts, type RecoveryRange } from "./store.ts";
 
-/** A delivery to retry or create. See the table recovery_item. */
+/** A delivery to retry, create or cancel. See the table recovery_item. */
 export interface PlanItem extends EventRef {
   readonly storedAt: bigint;
   readonly sequence: bigint;
@@ -34,9 +29,6 @@ export interface PlanPage {
   readonly read: { readonly events: number; readonly payloadBytes: number };
 }
 
-/** Filtering a page of large payloads would otherwise hold up storing and sending. */
-const MAX_BUSY_MS = 3;
-
 /** Reads a limited number of rows, and returns what a recovery would do for them. It changes nothing. */
 export function planPage(
   tx: Tx,
@@ -45,57 +37,47 @@ export function planPage(
   range: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<PlanPage> {
-  return range.mode === "FAILED"
-    ? planFailed(tx, subscription, range, cursor)
+  return range.mode in STATES_OF_MODE
+    ? planDeliveries(tx, store, subscription, range, cursor)
     : planEvents(tx, store, subscription, range, cursor);
 }
 
-/** Returns the counts after these deliveries have been queued. */
+/** Returns the counts after these deliveries have been queued or cancelled. */
 export function addToCounts(
   before: RecoveryCounts,
-  queued: readonly Pick<PlanPage["items"][number], "existing" | "mayRepeat">[],
+  items: readonly Pick<PlanPage["items"][number], "existing" | "mayRepeat">[],
 ): RecoveryCounts {
-  let { retried, replayed, created, mayRepeat } = before;
-  for (const item of queued) {
-    if (item.existing !== undefined) retried += 1n;
+  let { retried, replayed, created, mayRepeat, cancelled } = before;
+  for (const item of items) {
+    const state = item.existing?.state;
+    if (state === "PENDING" || state === "RETRYING") cancelled += 1n;
+    else if (state !== undefined) retried += 1n;
     else if (item.mayRepeat) mayRepeat += 1n;
     else created += 1n;
-    if (item.existing?.state === "DELIVERED") replayed += 1n;
+    if (state === "DELIVERED") replayed += 1n;
   }
-  return { retried, replayed, created, mayRepeat };
+  return { retried, replayed, created, mayRepeat, cancelled };
 }
 
-async function planFailed(
+async function planDeliveries(
   tx: Tx,
-  { key }: SubscriptionRow,
+  store: EventStore<Tx>,
+  subscription: SubscriptionRow,
   range: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<PlanPage> {
-  const { id, createdAt, finishedAt, storedAt, occurredAt, source, eventId, dataSize } = deliveries;
-  const isLater =
-    cursor && sql`(${createdAt}, ${id}) > (${sql.param(BigInt(cursor[0]!), createdAt)}, ${cursor[1]})`;
-  const rows = await orm(tx)
-    .select({
-      createdAt,
-      finishedAt,
-      isPrivate: sql<boolean>`${sql.raw(IS_PRIVATE)}`,
-      item: { sequence: id, storedAt, occurredAt, source, eventId, dataSize },
-    })
-    .from(deliveries)
-    .where(and(eq(deliveries.subscription, key), eq(deliveries.state, "FAILED"), isLater ?? undefined))
-    .orderBy(createdAt, id)
-    .limit(STEP_ROWS);
-  const last = rows[STEP_ROWS - 1];
-  return {
-    // The range is applied here, because in SQL one page could read any number of rows outside it.
-    items: rows.flatMap(({ item, finishedAt: failedAt, isPrivate }) =>
-      !isPrivate && contains(range, range.byFailureTime ? failedAt! : item.occurredAt)
-        ? { ...item, mayRepeat: false, existing: { id: item.sequence, state: "FAILED" as const } }
-        : [],
-    ),
-    next: last && [String(last.createdAt), String(last.item.sequence)],
-    read: { events: 0, payloadBytes: 0 },
-  };
+  // A delivery is often cancelled because the subscription's filter no longer matches, so an undo always checks that.
+  const readsEvents = range.filter !== "" || range.mode === "UNDO_CANCEL";
+  const { found, next } = await listDeliveries(tx, subscription, range, cursor, readsEvents);
+  const toItem = (each: ListedDelivery) => ({ ...each, sequence: each.existing.id, mayRepeat: false });
+  if (!readsEvents) return { items: found.map(toItem), next, read: { events: 0, payloadBytes: 0 } };
+  const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
+  const readable = (await fetchOrHeld(tx, store, found)).flatMap((stored, index) =>
+    isReadable(stored, visibility) ? { delivery: found[index]!, stored } : [],
+  );
+  const matching = await keepMatching(readable, subscription, range);
+  const read = { events: found.length, payloadBytes: payloadBytesOf(found) };
+  return { items: matching.map(({ delivery }) => toItem(delivery)), next, read };
 }
 
 async function planEvents(
@@ -105,9 +87,6 @@ async function planEvents(
   range: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<PlanPage> {
-  const filter = parseStoredFilter(subscription.filter);
-  if (!filter.ok) throw new Error("This version of Weir cannot parse the subscription's filter. Upgrade it.");
-  const matches = createEvaluator(filter.value);
   const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
   const { keys, next } = await (visibility.tenant === undefined
     ? listAllEvents(tx, store, range, cursor)
@@ -119,15 +98,14 @@ async function planEvents(
     keys,
   );
   const mayRepeat = await readPurges(orm(tx), subscription);
-  const items: PlanPage["items"][number][] = [];
-  let busySince = performance.now();
-  for (const { stored, ...event } of found) {
-    if (matches(examine(stored), 0))
-      items.push({ ...event, sequence: stored.position.offset, mayRepeat: mayRepeat(event) });
-    if (performance.now() - busySince < MAX_BUSY_MS) continue;
-    await setImmediate();
-    busySince = performance.now();
-  }
-  const payloadBytes = found.reduce((sum, { dataSize }) => sum + dataSize, 0);
-  return { items, next, read: { events: keys.length, payloadBytes } };
+  const items = (await keepMatching(found, subscription, range)).map(({ stored, ...event }) => ({
+    ...event,
+    sequence: stored.position.offset,
+    mayRepeat: mayRepeat(event),
+  }));
+  return { items, next, read: { events: keys.length, payloadBytes: payloadBytesOf(found) } };
+}
+
+function payloadBytesOf(events: readonly EventRef[]): number {
+  return events.reduce((sum, { dataSize }) => sum + dataSize, 0);
 }

@@ -1,3 +1,4 @@
+import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
 import { withinStep } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { BYTES_PER_REQUEST, type TenantLimits } from "#core/tenants/limits.ts";
@@ -8,18 +9,21 @@ import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { createDeliveries } from "../deliveries/create.ts";
 import { type LockedQueue, lockQueue, type SubscriptionRow } from "../subscriptions/queue.ts";
+import { cancelQueuedBy } from "../deliveries/repair.ts";
 import { requeue } from "../deliveries/transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
 import { isOverBudget, spendBudgets } from "../tenants/budget.ts";
-import { loadRecoverable, STEP_ROWS, TENANT_STEP_ROWS } from "./events.ts";
+import { STATES_OF_MODE } from "./deliveries.ts";
+import { loadRecoverable, SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
 import { addToCounts, type PlanItem, planPage } from "./plan.ts";
 import { IS_RUNNING, type RecoveryRow } from "./store.ts";
 
 // A recovery first writes its whole plan to recovery_item and then queues it. The range is searched by event time, but
-// deliveries must be queued in log order, and only a complete plan can be sorted.
+// deliveries must be queued in log order, and only a complete plan can be sorted. A cancellation needs no order and
+// races the dispatcher, so it cancels each page as it finds it. Its start time fixes which deliveries it may touch.
 //
 // Each step is one transaction that locks the recovery's row and commits its work together with its progress. So any
 // worker can take the next step, and a crash neither loses nor repeats anything.
@@ -30,6 +34,8 @@ type Progress = PgUpdateSetSource<typeof recoveries>;
 interface Step {
   readonly progress: Progress;
   readonly bytes: number;
+  /** Deliveries may have become due. */
+  readonly hasDue?: boolean;
 }
 
 const CANCELLED: Step = { progress: { state: "CANCELLED", endedAt: sql`now()` }, bytes: 0 };
@@ -37,6 +43,12 @@ const COMPLETED: Step = { progress: { state: "COMPLETED", endedAt: sql`now()` },
 
 /** A queued delivery will be leased and attempted. That is paid for now, so that pulling and acknowledging it is free. */
 const QUEUED_BYTES = 2 * WRITTEN_BYTES.delivery + WRITTEN_BYTES.attempt;
+
+/** A cancelled delivery gets a new version, and a notice that is no larger. */
+const CANCELLED_BYTES = 2 * WRITTEN_BYTES.delivery;
+
+/** A cancellation completes this long after its last page, when no worker still holds one of its deliveries ready to send. */
+const SETTLE_MS = 2 * MAX_STALE_MS;
 
 /** Reading writes nothing, but takes time. As for a tenant's calls, a millisecond counts as one request's bytes. */
 const READ_BYTES = { perEvent: BYTES_PER_REQUEST / 10, perPayloadByte: BYTES_PER_REQUEST / 10_000 };
@@ -48,37 +60,42 @@ export async function listRunning(db: Database): Promise<readonly bigint[]> {
 }
 
 /**
- * Takes one step of a recovery. Returns false if it has ended, if another worker is taking a step, or if it must wait for
- * its tenant's budget.
+ * Takes one step of a recovery, and returns the time until the next. That is Infinity if it has ended, if another worker is
+ * taking a step, or if it must wait for its tenant's budget.
  */
 export async function takeStep(
   db: Database,
   store: EventStore<Tx>,
   id: bigint,
   tenantLimits: TenantLimits,
-): Promise<boolean> {
-  const before = await transaction(db, async (tx) => {
-    const [found] = await orm(tx)
-      .select()
+): Promise<number> {
+  let changedQueue: number | undefined;
+  const waitMs = await transaction(db, async (tx) => {
+    const idleMs = sql<number>`date_part('epoch', clock_timestamp() - ${recoveries.updatedAt}) * 1000`;
+    const [row] = await orm(tx)
+      .select({ found: recoveries, idleMs })
       .from(recoveries)
       .where(and(eq(recoveries.id, id), IS_RUNNING))
       .for("no key update", { skipLocked: true });
-    if (found === undefined) return undefined;
+    if (row === undefined) return Infinity;
+    const { found } = row;
+    if (found.planned && found.cancelled > 0n && row.idleMs < SETTLE_MS) return SETTLE_MS - row.idleMs;
     const step = await advance(tx, store, found, tenantLimits);
-    if (step === undefined) return undefined;
+    if (step === undefined) return Infinity;
     await orm(tx)
       .update(recoveries)
       .set({
         ...step.progress,
         error: null,
         steps: found.steps + 1n,
-        updatedAt: sql`now()`,
+        updatedAt: sql`clock_timestamp()`,
       })
       .where(eq(recoveries.id, id));
-    return found;
+    if (step.hasDue) changedQueue = found.subscription;
+    return 0;
   });
-  if (before?.planned) wakeQueues(db, [before.subscription]);
-  return before !== undefined;
+  if (changedQueue !== undefined) wakeQueues(db, [changedQueue]);
+  return waitMs;
 }
 
 /** Records why a step failed, until the next one succeeds. */
@@ -128,16 +145,32 @@ async function plan(
   recovery: RecoveryRow,
 ): Promise<Step> {
   const { items, next, read } = await planPage(tx, store, subscription, recovery, recovery.cursor);
+  const step = await (recovery.mode === "CANCEL" ? cancel : save)(tx, recovery, items);
+  return {
+    ...step,
+    progress: { cursor: next ?? null, planned: next === undefined, ...step.progress },
+    bytes: step.bytes + read.events * READ_BYTES.perEvent + read.payloadBytes * READ_BYTES.perPayloadByte,
+  };
+}
+
+async function save(tx: Tx, { id }: RecoveryRow, items: readonly PlanItem[]): Promise<Step> {
   if (items.length > 0)
     await orm(tx)
       .insert(recoveryItems)
-      .values(items.map((item) => ({ ...item, recovery: recovery.id })));
+      .values(items.map((item) => ({ ...item, recovery: id })));
+  return { progress: {}, bytes: items.length * WRITTEN_BYTES.planItem };
+}
+
+async function cancel(tx: Tx, recovery: RecoveryRow, items: readonly PlanItem[]): Promise<Step> {
+  if (items.length === 0) return { progress: {}, bytes: 0 };
+  const locked = await lockQueue(tx, recovery.subscription);
+  if (locked?.subscription.deletedAt !== null) return CANCELLED;
+  const ids = items.map(({ sequence }) => sequence);
+  const count = await cancelQueuedBy(locked, ids, recovery.startedAt);
   return {
-    progress: { cursor: next ?? null, planned: next === undefined },
-    bytes:
-      items.length * WRITTEN_BYTES.planItem +
-      read.events * READ_BYTES.perEvent +
-      read.payloadBytes * READ_BYTES.perPayloadByte,
+    progress: { cancelled: recovery.cancelled + BigInt(count) },
+    bytes: count * CANCELLED_BYTES,
+    hasDue: locked.subscription.ordered,
   };
 }
 
@@ -151,21 +184,20 @@ async function queue(tx: Tx, store: EventStore<Tx>, recovery: RecoveryRow): Prom
     .from(recoveryItems)
     .where(isOwn)
     .orderBy(storedAt, sequence, id)
-    .limit(locked.subscription.tenant === null ? STEP_ROWS : TENANT_STEP_ROWS);
-  const items = recovery.mode === "FAILED" ? front : withinStep(front);
+    .limit(locked.subscription.tenant === null ? STEP_ROWS : SMALL_STEP_ROWS);
+  const isRetry = recovery.mode in STATES_OF_MODE;
+  const items = isRetry ? front : withinStep(front);
   const last = items.at(-1);
   if (last === undefined) return COMPLETED;
   const isTaken = sql`(${storedAt}, ${sequence}, ${id}) <= (${sql.param(last.storedAt, storedAt)}, ${last.sequence}, ${last.id})`;
   await orm(locked.tx).delete(recoveryItems).where(and(isOwn, isTaken));
-  const progress = await (recovery.mode === "FAILED"
-    ? retry(locked, recovery, items)
-    : send(locked, store, recovery, items));
-  return { progress, bytes: items.length * QUEUED_BYTES };
+  const progress = await (isRetry ? retry(locked, recovery, items) : send(locked, store, recovery, items));
+  return { progress, bytes: items.length * QUEUED_BYTES, hasDue: true };
 }
 
 async function retry(
   locked: LockedQueue,
-  { retried }: RecoveryRow,
+  { mode, retried }: RecoveryRow,
   items: readonly PlanItem[],
 ): Promise<Progress> {
   const ids = items.map(({ sequence }) => sequence);
@@ -174,10 +206,12 @@ async function retry(
     .from(deliveries)
     .where(inArray(deliveries.id, ids));
   // Some may have been retried by hand, and delivered, since they were planned.
-  const stillFailed = new Set(current.flatMap(({ id, state }) => (state === "FAILED" ? id : [])));
+  const unchanged = new Set(
+    current.flatMap(({ id, state }) => (STATES_OF_MODE[mode]!.includes(state) ? id : [])),
+  );
   const count = await requeue(
     locked,
-    ids.filter((id) => stillFailed.has(id)),
+    ids.filter((id) => unchanged.has(id)),
   );
   return { retried: retried + BigInt(count) };
 }

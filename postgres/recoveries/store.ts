@@ -5,17 +5,21 @@ import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";
-import { recoveries } from "../schema/tables/recoveries.ts";
+import { FILTERED, recoveries } from "../schema/tables/recoveries.ts";
 import { isOverBudget } from "../tenants/budget.ts";
 import { type ChildRef, isIn, isParentOf, type SubscriptionSet } from "../subscriptions/restriction.ts";
 
 export type RecoveryRow = typeof recoveries.$inferSelect;
 
-/** What to recover. The range is of event times or times of failure, and a null `until` means no limit. */
-export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until" | "byFailureTime">;
+/** What to recover or cancel. The range is of event times or times of failure, and a null `until` means no limit. */
+export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until" | "byFailureTime" | "filter"> &
+  Partial<Pick<RecoveryRow, "startedAt">>;
 
 /** See RecoveryCounts in proto/weir/v1/delivery.proto. */
-export type RecoveryCounts = Pick<RecoveryRow, "retried" | "replayed" | "created" | "mayRepeat">;
+export type RecoveryCounts = Pick<
+  RecoveryRow,
+  "retried" | "replayed" | "created" | "mayRepeat" | "cancelled"
+>;
 
 /** A recovery, with the id of its subscription. */
 export type RecoveryView = RecoveryRow & {
@@ -45,9 +49,10 @@ export async function startRecovery(
     .where(and(eq(recoveries.subscription, key), IS_RUNNING));
   if (running !== undefined) return { recovery: { ...running, subscriptionId }, isNew: false };
   if (tenant !== null && (await countRunning(tx, tenant)) >= limit) return "limit";
+  const mode = range.filter === "" ? range.mode : sql`${range.mode + FILTERED}`;
   const [row] = await orm(tx)
     .insert(recoveries)
-    .values({ ...range, subscription: key, startedBy })
+    .values({ ...range, mode, subscription: key, startedBy })
     .returning();
   await announceJob(tx);
   return { recovery: { ...row!, subscriptionId }, isNew: true };
@@ -65,7 +70,7 @@ async function countRunning(tx: Tx, tenant: string): Promise<number> {
   return row!.count;
 }
 
-/** Cancels a recovery, unless it has ended. Once this resolves, it queues nothing more. */
+/** Cancels a recovery, unless it has ended. Once this resolves, it queues or cancels nothing more. */
 export async function cancelRecovery(db: Database, id: bigint): Promise<void> {
   await orm(db.pool)
     .update(recoveries)

@@ -74,6 +74,21 @@ export async function fetchHeld(
   return keys.map((_, index) => found.get(index));
 }
 
+/** Returns these events in order, from the store or else from the held events; undefined where there is none. */
+export async function fetchOrHeld(
+  db: Pick<Tx, "query">,
+  store: Pick<EventWriter<Tx>, "fetch">,
+  keys: readonly FullKey[],
+): Promise<readonly (StoredEvent | undefined)[]> {
+  const stored = await store.fetch(db, keys);
+  const held = await fetchHeld(
+    db,
+    keys.filter((_, index) => stored[index] === undefined),
+  );
+  let next = 0;
+  return stored.map((event) => event ?? held[next++]);
+}
+
 /** Returns the held event that a key selects. Without a time, it is the oldest visible one with the name. */
 export async function findHeld(
   db: Database,

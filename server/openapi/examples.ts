@@ -39,6 +39,13 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
   PreviewWebhook: { webhook: { format: "WEBHOOK_FORMAT_TEMPLATE", template: '{"text": "New: ${type}"}' } },
   ListDeliveries: { parent: SUBSCRIPTION },
   ExplainDelivery: { subscription: SUBSCRIPTION, event: "events/SOURCE:ID" },
+  RecoverDeliveries: {
+    subscription: SUBSCRIPTION,
+    since: "2026-01-01T00:00:00Z",
+    mode: "RECOVERY_MODE_ALL",
+    filter: FILTER,
+  },
+  CancelDeliveries: { subscription: SUBSCRIPTION, filter: FILTER },
   StartRecovery: { subscription: SUBSCRIPTION, since: "2026-01-01T00:00:00Z", mode: "RECOVERY_MODE_FAILED" },
   AckDeliveries: LEASES,
   NackDeliveries: LEASES,

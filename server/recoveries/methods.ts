@@ -3,7 +3,6 @@ import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { describeStall } from "#core/stalled-job.ts";
 import { formatChildName, formatSubscriptionName, ownerOf } from "#core/subscriptions/name.ts";
-import { createViolationCollector } from "#core/violations.ts";
 import { type EventStore } from "#core/store/store.ts";
 import {
   type DeliveryService,
@@ -11,7 +10,6 @@ import {
   RecoveryMode,
   RecoverySchema,
   RecoveryState,
-  type StartRecoveryRequest,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { type PlanCursor } from "#postgres/recoveries/listing.ts";
@@ -31,17 +29,24 @@ import {
   type SubscriptionRef,
 } from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
+import { auditKey } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/page-size.ts";
-import { readTimeRange } from "../rpc/time-range.ts";
 import { failedPrecondition, found } from "../subscriptions/errors.ts";
-import { readChildName, readParents, readSubscriptionName } from "../subscriptions/names.ts";
+import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
+import { EARLIEST, readCancel, readRecover, type RecoveryRequest } from "./requests.ts";
 
-type Methods = "startRecovery" | "getRecovery" | "listRecoveries" | "cancelRecovery";
+type Methods =
+  | "recoverDeliveries"
+  | "cancelDeliveries"
+  | "startRecovery"
+  | "getRecovery"
+  | "listRecoveries"
+  | "cancelRecovery";
 
 /** A dry run stops after this long, or after half the time left until the call's deadline. */
 const MAX_DRY_RUN_MS = 10_000;
@@ -68,7 +73,7 @@ export function createRecoveryMethods(
     const limitMs = isOperator ? MAX_DRY_RUN_MS : MAX_TENANT_DRY_RUN_MS;
     const endsAt = performance.now() + Math.min(limitMs, (context.timeoutMs() ?? Infinity) / 2);
     const subscription = found(await findSubscription(database, ref, signal), ref);
-    let counts = { retried: 0n, replayed: 0n, created: 0n, mayRepeat: 0n };
+    let counts = { retried: 0n, replayed: 0n, created: 0n, mayRepeat: 0n, cancelled: 0n };
     let cursor: PlanCursor | undefined = null;
     do {
       signal.throwIfAborted();
@@ -104,20 +109,31 @@ export function createRecoveryMethods(
     );
     if (started === "limit") throw tenantLimitReached("recoveries", limit);
     const message = toRecoveryMessage(started.recovery, ref.restriction);
-    if (started.isNew) return message;
-    throw failedPrecondition("RECOVERY_OPEN", `${message.name} is still running. Wait for it, or cancel it.`);
+    if (!started.isNew)
+      throw failedPrecondition(
+        "RECOVERY_OPEN",
+        `${message.name} is still running. Wait for it, or cancel it.`,
+      );
+    context.values.get(auditKey)!.outcome = { recovery: message.name };
+    return message;
+  }
+
+  function run<Request extends { readonly dryRun?: boolean | undefined }>(
+    read: (request: Request, context: HandlerContext) => RecoveryRequest,
+    request: Request,
+    context: HandlerContext,
+  ) {
+    requireScope(context, "events.read");
+    const { ref, range } = read(request, context);
+    return withPermit(context, async () =>
+      request.dryRun === false ? { recovery: await start(ref, range, context) } : dryRun(ref, range, context),
+    );
   }
 
   return {
-    startRecovery(request, context) {
-      requireScope(context, "events.read");
-      const { ref, range } = readStart(request, context);
-      return withPermit(context, async () =>
-        request.dryRun === false
-          ? { recovery: await start(ref, range, context) }
-          : dryRun(ref, range, context),
-      );
-    },
+    recoverDeliveries: (request, context) => run(readRecover, request, context),
+    cancelDeliveries: (request, context) => run(readCancel, request, context),
+    startRecovery: (request, context) => run(readRecover, request, context),
 
     async getRecovery({ name }, context) {
       const ref = readChildName(context, "recoveries", name);
@@ -164,48 +180,19 @@ export function createRecoveryMethods(
   };
 }
 
-/** @throws ConnectError listing every violation in the request. */
-function readStart(
-  request: StartRecoveryRequest,
-  context: HandlerContext,
-): { readonly ref: SubscriptionRef; readonly range: RecoveryRange } {
-  const violations = createViolationCollector();
-  const invalid = (field: string, description: string): void =>
-    violations.add(field, "INVALID_REQUEST", description);
-  const ref = readSubscriptionName(context, request.subscription, "subscription");
-  if (!ref.ok)
-    for (const { field, reason, description } of ref.violations) violations.add(field, reason, description);
-  const byFailureTime = request.failedSince !== undefined;
-  const bounds = { since: request.failedSince ?? request.since, until: request.until };
-  const { since, until } = readTimeRange(bounds, violations, byFailureTime ? "failed_since" : "since");
-  if (bounds.since === undefined)
-    invalid("since", "Set since to the earliest event time to recover, or set failed_since.");
-  if (byFailureTime && request.since !== undefined)
-    invalid("failed_since", "Set either since or failed_since, not both.");
-  const mode = (["FAILED", "MISSING", "ALL"] as const).find((each) => RecoveryMode[each] === request.mode);
-  if (mode === undefined)
-    invalid("mode", "Use RECOVERY_MODE_FAILED, RECOVERY_MODE_MISSING or RECOVERY_MODE_ALL.");
-  else if (byFailureTime && mode !== "FAILED")
-    invalid("failed_since", "Only RECOVERY_MODE_FAILED selects by the time of failure. Set since instead.");
-  return valueOf(
-    violations.result(() => ({
-      ref: valueOf(ref),
-      range: { mode: mode!, since: since!, until: until ?? null, byFailureTime },
-    })),
-  );
-}
-
-function toRangeFields(subscriptionId: string, { mode, since, until, byFailureTime }: RecoveryRange) {
+function toRangeFields(subscriptionId: string, { mode, since, until, byFailureTime, filter }: RecoveryRange) {
+  const start = mode === "CANCEL" && since === EARLIEST ? undefined : fromMicros(since);
   return {
     subscription: formatSubscriptionName(subscriptionId),
     mode: RecoveryMode[mode],
-    ...(byFailureTime ? { failedSince: fromMicros(since) } : { since: fromMicros(since) }),
+    ...(byFailureTime ? { failedSince: start } : { since: start }),
+    filter,
     until: fromOptionalMicros(until),
   };
 }
 
 function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Recovery {
-  const { id, subscriptionId, retried, replayed, created, mayRepeat, startedBy, error } = recovery;
+  const { id, subscriptionId, retried, replayed, created, mayRepeat, cancelled, startedBy, error } = recovery;
   const job = { ...recovery, role: "deliver", isLeased: undefined, hasError: Boolean(error) };
   const isRunning = recovery.state === "RUNNING";
   const stall = isRunning ? describeStall(job, Date.now()) : "";
@@ -214,7 +201,7 @@ function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Rec
     ...toRangeFields(subscriptionId, recovery),
     name: formatChildName("recoveries", subscriptionId, id),
     state: RecoveryState[recovery.state],
-    counts: { retried, replayed, created, mayRepeat },
+    counts: { retried, replayed, created, mayRepeat, cancelled },
     startedBy: tenant === undefined ? startedBy : "",
     startTime: fromMicros(recovery.startedAt),
     updateTime: fromMicros(recovery.updatedAt),

@@ -25,7 +25,7 @@ export function checkTenantLimits(
 ): void {
   const parsed = parseStoredFilter(filter);
   if (parsed.ok && parsed.value !== undefined)
-    check("filter", checkFilter(parsed.value, filter !== storedFilter));
+    check("filter", checkTenantFilter(parsed.value, filter !== storedFilter));
   if (retry.delaysMs.length > MAX_RETRIES)
     check("retry.delays", `At most ${MAX_RETRIES} delays are allowed.`);
   if (!isPush(destination)) return;
@@ -35,7 +35,8 @@ export function checkTenantLimits(
     check(`${destination.kind}.max_in_flight`, `Must be at most ${MAX_TENANT_IN_FLIGHT}.`);
 }
 
-function checkFilter(filter: Filter, isNew: boolean): string | undefined {
+/** Returns why a filter is too costly for a tenant, or undefined. One that is not new may have any number of scans. */
+export function checkTenantFilter(filter: Filter, isNew: boolean): string | undefined {
   if (countConditions(filter, (condition) => costOf(condition) > 0) > MAX_PAYLOAD_CONDITIONS)
     return `At most ${MAX_PAYLOAD_CONDITIONS} conditions may test the payload or search for text.`;
   return isNew ? checkScans(filter, MAX_SCANS) : undefined;

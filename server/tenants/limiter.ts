@@ -65,6 +65,8 @@ const LEASE_CALLS = new Set<DescMethod>([
 const LONG_READS: ReadonlySet<DescMethod> = new Set([
   DeliveryService.method.listDeliveries,
   DeliveryService.method.startRecovery,
+  DeliveryService.method.recoverDeliveries,
+  DeliveryService.method.cancelDeliveries,
   SubscriptionService.method.getSubscriptionStats,
 ]);
 

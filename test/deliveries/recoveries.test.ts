@@ -179,6 +179,40 @@ describe("a recovery", () => {
     expect(await count("delivery.recovery_item")).toBe(0);
   }, 60_000);
 
+  it("that cancels survives a killed worker, and spares what was queued after it started", async () => {
+    const { deliveries } = fixture.clients;
+    const queue = await fixture.pull();
+    await queue.publish(...Array.from({ length: 300 }, (_, index) => `e${index}`));
+    await deliverer.stop();
+    const { recovery } = await deliveries.cancelDeliveries({
+      subscription: queue.name,
+      all: true,
+      dryRun: false,
+    });
+    const [again, blocked] = (await queue.deliveries()).slice(-2);
+    await deliveries.cancelDelivery({ name: again!.name });
+    await deliveries.retryDelivery({ name: again!.name });
+    await queue.publish("later");
+
+    const holder = new pg.Client({ connectionString: fixture.weir.databaseUrl });
+    await holder.connect();
+    try {
+      await holder.query(
+        `begin; select from delivery.delivery where id = ${blocked!.name.split("/").at(-1)} for update`,
+      );
+      deliverer = await startDeliverer();
+      await expect.poll(() => count("delivery.recovery where cancelled > 0")).toBe(1);
+      deliverer.kill();
+      await deliverer.exited;
+    } finally {
+      await holder.end();
+    }
+    deliverer = await startDeliverer();
+    expect((await until(recovery!, "COMPLETED")).counts).toMatchObject({ cancelled: 299n });
+    const left = (await queue.deliveries()).filter(({ state }) => state === DeliveryState.PENDING);
+    expect(left.map(({ name }) => name)).toEqual([again!.name, (await queue.delivery("later")).name]);
+  }, 60_000);
+
   it("stops when it is cancelled or its subscription is deleted", async () => {
     const [kept, deleted] = [await fixture.pull({}, NOTHING), await fixture.pull({}, NOTHING)];
     await kept.publish("1");

@@ -264,6 +264,10 @@ describe("a marker that is erased", () => {
       retried: 1n,
       created: 0n,
     });
+    const undo = { ...replayAll, mode: RecoveryMode.UNDO_CANCEL };
+    expect((await clients.deliveries.recoverDeliveries(undo)).recovery!.counts).toMatchObject({
+      retried: 0n,
+    });
     expect(receiver.eventIds().toSorted()).toEqual(["delivered", "failed", "in-flight", "kept"]);
     const { rows } = await db.pool.query(
       "select event_id from delivery.delivery where num_nonnulls(order_key, coalesce_key) > 0",

@@ -36,6 +36,7 @@ export const PUBLIC_TYPE = "order.placed";
 export const OWN = { hook: "subscriptions/hook", queue: "subscriptions/queue" } as const;
 
 const RECOVER = { since: "2020-01-01T00:00:00Z", mode: "RECOVERY_MODE_FAILED" };
+const EVERY_TYPE = { filter: 'type != "none"' };
 const WEBHOOK = { format: "WEBHOOK_FORMAT_JSON" };
 
 const each = (field: string, values: readonly string[], rest: JsonObject = {}): JsonObject[] =>
@@ -115,6 +116,8 @@ export const METHOD_CASES: Readonly<Record<string, MethodCase>> = {
     { pageToken: r.recoveriesPage },
   ],
   CancelRecovery: recovery,
+  RecoverDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue], { ...RECOVER, ...EVERY_TYPE }),
+  CancelDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue], EVERY_TYPE),
   StartRecovery: (r) => each("subscription", [r.queue, r.operatorQueue], RECOVER),
   DeleteSubscription: subscription,
 };

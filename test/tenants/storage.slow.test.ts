@@ -251,3 +251,26 @@ test("the audit log keeps a tenant's latest 1,000 calls that changed nothing, an
   expect(await count(`${own} and resource = 'copy'`, tenant.tokenName)).toBe(998);
   expect(await count(`${own} and method like '%/CreateSubscription'`, tenant.tokenName)).toBe(1);
 });
+
+test("a cancellation counts only what the tenant sees, with the filters that its subscriptions may have", async () => {
+  const tenant = await createSubscriber(fixture);
+  const type = `com.example.${tenant.id}`;
+  const setPublic = (isPublic: boolean) =>
+    operator.eventTypes.updateEventType({
+      eventType: { name: `eventTypes/${type}`, public: isPublic },
+      updateMask: { paths: ["public"] },
+    });
+  await setPublic(true);
+  await tenant.subscribe();
+  await tenant.publish(type, TYPE);
+  await setPublic(false);
+  const subscription = tenant.main;
+  const { recovery } = await tenant.deliveries.cancelDeliveries({ subscription, all: true });
+  expect(recovery!.counts!.cancelled).toBe(1n);
+  const costly = Array.from({ length: 9 }, (_, index) => `data.a = ${index}`).join(" OR ");
+  for (const { deliveries } of [tenant, operator]) {
+    const cancel = (filter: string) => rejectionOf(deliveries.cancelDeliveries({ subscription, filter }));
+    expect((await cancel('principal = "alice"')).reason).toBe("INVALID_FILTER");
+    expect((await cancel(costly)).message).toContain("At most 8 conditions");
+  }
+});

@@ -347,6 +347,9 @@ describe("a tenant's recovery", () => {
       });
     const reasons = await Promise.all(["x", "y", "z"].map((id) => reasonOf(start(id))));
     expect(reasons.filter(Boolean)).toEqual(["TENANT_LIMIT"]);
+    const subscription = `subscriptions/${["x", "y", "z"][reasons.indexOf("TENANT_LIMIT")]}`;
+    const cancel = a.deliveries.cancelDeliveries({ subscription, all: true, dryRun: false });
+    expect(await reasonOf(cancel)).toBe("TENANT_LIMIT");
   });
 });
 

@@ -18,14 +18,14 @@ export function createRecoveryTasks(
   backOff: BackOff,
 ): readonly PeriodicTask[] {
   async function stepAll(signal: AbortSignal): Promise<NextStep> {
-    let hasMore = false;
+    let waitMs = POLL_MS;
     const failures: Error[] = [];
     const running = await listRunning(db);
     if (running.length === 0) return false;
     for (const id of running) {
       if (signal.aborted) break;
       try {
-        hasMore = (await takeStep(db, store, id, config.tenants.limits)) || hasMore;
+        waitMs = Math.min(waitMs, await takeStep(db, store, id, config.tenants.limits));
       } catch (cause) {
         const error = cause instanceof Error ? cause : new Error(String(cause));
         failures.push(error);
@@ -33,8 +33,8 @@ export function createRecoveryTasks(
       }
     }
     // A recovery that keeps failing must not slow down the others.
-    if (!hasMore && failures[0] !== undefined) throw failures[0];
-    return hasMore || { waitMs: POLL_MS };
+    if (waitMs === POLL_MS && failures[0] !== undefined) throw failures[0];
+    return waitMs === 0 || { waitMs };
   }
 
   return [

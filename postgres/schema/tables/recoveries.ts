@@ -1,4 +1,4 @@
-import { boolean, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
+import { boolean, customType, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
 import { int8, timestampMicros } from "../../db/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 import { type notices } from "./deliveries.ts";
@@ -11,10 +11,21 @@ const defaultNow = (name: string) =>
     .notNull()
     .default(sql`now()`);
 
+type Mode = "FAILED" | "MISSING" | "ALL" | "UNDO_CANCEL" | "CANCEL";
+
+/** The stored mode of a recovery with a filter ends in this, so that Weir 0.4 takes it for no mode that it knows. */
+export const FILTERED = "_FILTERED";
+
+const mode = customType<{ data: Mode; driverData: string }>({
+  dataType: () => "text",
+  fromDriver: (stored) => stored.replace(FILTERED, "") as Mode,
+});
+
 export const recoveries = schema.table("recovery", {
   id: int8().primaryKey().generatedAlwaysAsIdentity(),
   subscription: integer().notNull(),
-  mode: text().$type<"FAILED" | "MISSING" | "ALL">().notNull(),
+  mode: mode().notNull(),
+  filter: text().notNull().default(""),
   state: text().$type<"RUNNING" | "COMPLETED" | "CANCELLED">().notNull().default("RUNNING"),
   since: timestampMicros().notNull(),
   until: timestampMicros(),
@@ -27,6 +38,7 @@ export const recoveries = schema.table("recovery", {
   replayed: int8().notNull().default(0n),
   created: int8().notNull().default(0n),
   mayRepeat: int8("may_repeat").notNull().default(0n),
+  cancelled: int8().notNull().default(0n),
   error: text(),
   startedBy: text("started_by").notNull(),
   startedAt: defaultNow("started_at"),

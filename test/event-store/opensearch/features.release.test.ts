@@ -15,6 +15,7 @@ import { setUpOpenSearch } from "#event-store/opensearch/setup.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
+import { untilCompleted } from "../../deliveries/recovery.ts";
 import { startReceiver } from "../../deliveries/receiver.ts";
 import { expectSpellingsErased } from "../../erasures/containing-cases.ts";
 import { erase, rewind, textOf } from "../../erasures/fixture.ts";
@@ -89,6 +90,25 @@ test("a tenant searches, tails, exports, traces and backfills only its own event
   await acme.deliveries.startRecovery({ ...backfill, dryRun: false });
   const pull = async () => (await acme.deliveries.pullDeliveries({ subscription })).deliveries;
   await expect.poll(async () => idsOf((await pull()).map(({ event }) => event))).toEqual(["own"]);
+});
+
+test("deliveries are cancelled by a filter on their events, and that is undone", async () => {
+  const queue = await fixture.pull();
+  const order = (id: string) => ({ id, data: `{"customer":"${id}"}`, datacontenttype: "application/json" });
+  await queue.publish(order("a"), order("b"));
+  const request = { subscription: queue.name, filter: 'data.customer = "a"', dryRun: false };
+  const cancel = await untilCompleted(
+    clients,
+    (await clients.deliveries.cancelDeliveries(request)).recovery!,
+  );
+  expect(cancel.counts).toMatchObject({ cancelled: 1n });
+  await queue.until("a", "CANCELLED");
+  await clients.deliveries.recoverDeliveries({
+    ...request,
+    mode: RecoveryMode.UNDO_CANCEL,
+    failedSince: cancel.startTime,
+  });
+  await queue.until("a", "PENDING");
 });
 
 test("a missing delivery is explained, but not to a tenant who may not see the event", async () => {
@@ -203,6 +223,8 @@ test("an expired event is held for its delivery, can be erased there, and does n
   });
   await rewind(clients);
   expect(await stored()).toEqual(["new"]);
+  const plan = await clients.deliveries.cancelDeliveries({ subscription: queue.name, filter: "id != new" });
+  expect(plan.recovery!.counts).toMatchObject({ cancelled: 1n });
   const { deliveries } = await clients.deliveries.pullDeliveries({ subscription: queue.name });
   expect(idsOf(deliveries.map(({ event }) => event))).toEqual(["held", "new"]);
   expect(textOf(deliveries)).toContain("carol");

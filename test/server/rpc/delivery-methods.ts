@@ -87,6 +87,14 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
     { name: DELIVERY },
     { delivery: { state: "DELIVERY_STATE_CANCELLED" } },
   ],
+  "weir.v1.DeliveryService/RecoverDeliveries": [
+    { ...RANGE, filter: 'type = "none"' },
+    { recovery: { dryRun: true, filter: 'type = "none"' } },
+  ],
+  "weir.v1.DeliveryService/CancelDeliveries": [
+    { subscription: QUEUE, all: true },
+    { recovery: { dryRun: true, mode: "RECOVERY_MODE_CANCEL" } },
+  ],
   "weir.v1.DeliveryService/StartRecovery": [RANGE, { recovery: { dryRun: true, counts: {} } }],
   "weir.v1.DeliveryService/GetRecovery": [{ name: RECOVERY }, { recovery: { startedBy: "alice" } }],
   "weir.v1.DeliveryService/ListRecoveries": [{}, { recoveries: [{ name: RECOVERY }] }],

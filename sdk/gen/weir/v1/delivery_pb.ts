@@ -47,6 +47,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   /**
    * Why it failed or was cancelled: REJECTED (a 4xx status), RETRIES_EXHAUSTED, EXPIRED (unfinished for 30 days),
    * EVENT_REMOVED, EVENT_ERASED, CANCELLED, SUBSCRIPTION_DELETED or TYPE_NOT_PUBLIC (a tenant may no longer see the event).
+   * A leased delivery has CANCELLED if CancelDeliveries selected it: it is cancelled unless the client acknowledges it.
    *
    * @generated from field: string failure_reason = 4;
    */
@@ -744,7 +745,7 @@ export type RecoverDeliveriesRequest = Message<"weir.v1.RecoverDeliveriesRequest
 
   /**
    * Only events that match this filter as well as the subscription's own. It has the syntax and limits of a subscription's
-   * filter, but may use "now", which is when the recovery starts. An event that is no longer stored matches no filter.
+   * filter, but may use "now", which is when the recovery starts. An event that was erased or is gone matches no filter.
    *
    * @generated from field: string filter = 7;
    */
@@ -1784,7 +1785,7 @@ export const DeliveryService: GenService<{
     output: typeof RetryDeliveryResponseSchema;
   },
   /**
-   * Cancels an unfinished delivery. A request that is already in flight may still arrive.
+   * Cancels an unfinished delivery. A request that is already in flight may still succeed, and then it is delivered.
    *
    * Errors: FAILED_PRECONDITION (DELIVERY_FINISHED) if it was delivered, failed or coalesced.
    *

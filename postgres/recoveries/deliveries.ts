@@ -1,0 +1,94 @@
+import { type DeliveryState } from "#core/deliveries/delivery.ts";
+import { type EventRef, withinStep } from "#core/store/steps.ts";
+
+import { encodeTimestamptz } from "../db/binary-format.ts";
+import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
+import { type Tx } from "../db/tx.ts";
+import { type SubscriptionRow } from "../subscriptions/queue.ts";
+import { IS_PRIVATE } from "../subscriptions/restriction.ts";
+import { SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
+import { type PlanCursor } from "./listing.ts";
+import { contains, type RecoveryRange } from "./store.ts";
+
+/** The states of the deliveries that a mode changes. The other modes start from the events. */
+export const STATES_OF_MODE: Readonly<Partial<Record<RecoveryRange["mode"], readonly DeliveryState[]>>> = {
+  FAILED: ["FAILED"],
+  UNDO_CANCEL: ["CANCELLED"],
+  CANCEL: ["PENDING", "RETRYING"],
+};
+
+/** A delivery, with the key of its event. */
+export interface ListedDelivery extends EventRef {
+  readonly storedAt: bigint;
+  readonly existing: { readonly id: bigint; readonly state: DeliveryState };
+}
+
+interface Row {
+  readonly id: string;
+  readonly state: DeliveryState;
+  readonly created: string;
+  readonly stored: string;
+  readonly occurred: string;
+  readonly finished: string | null;
+  readonly source: string;
+  readonly event_id: string;
+  readonly data_size: number;
+  readonly is_eligible: boolean;
+}
+
+// The states share one cursor, so a delivery that changes from pending to retrying between two pages is read once. An
+// unfinished delivery has a reason only if it is cancelled already, and waits for its lease to end.
+const PAGE = `
+select id, state, ${microsSql("created_at")} as created, ${microsSql("stored_at")} as stored,
+  ${microsSql("occurred_at")} as occurred, ${microsSql("finished_at")} as finished, source, event_id, data_size,
+  not is_erased and not ${IS_PRIVATE} and (finished_at is not null or failure_reason is null) as is_eligible
+from (
+  select found.* from unnest($2::text[]) as wanted (state), lateral (
+    select * from delivery.delivery
+    where subscription = $1 and state = wanted.state and (created_at, id) > ($3::timestamptz, $4::int8)
+      and created_at <= $5::timestamptz
+    order by created_at, id limit $6
+  ) as found order by created_at, id limit $6
+) as delivery order by created_at, id`;
+
+/**
+ * Lists the next deliveries in a recovery's range that its mode can change. There may be none although more follow.
+ *
+ * @param readsEvents the caller will read their events, which must therefore fit into one step.
+ */
+export async function listDeliveries(
+  tx: Tx,
+  { key, tenant }: SubscriptionRow,
+  range: RecoveryRange,
+  cursor: PlanCursor,
+  readsEvents: boolean,
+): Promise<{ readonly found: readonly ListedDelivery[]; readonly next: PlanCursor | undefined }> {
+  const isCancel = range.mode === "CANCEL";
+  const limit = isCancel || (readsEvents && tenant !== null) ? SMALL_STEP_ROWS : STEP_ROWS;
+  const [time = -INFINITE_MICROS, id = "0"] = cursor ?? [];
+  const times = [BigInt(time), (isCancel ? range.startedAt : undefined) ?? INFINITE_MICROS];
+  const [after, latest] = times.map(encodeTimestamptz);
+  const { rows } = await tx.query<Row>({
+    text: PAGE,
+    values: [key, STATES_OF_MODE[range.mode], after, id, latest, limit],
+  });
+  // The range is applied here, because in SQL one page could read any number of rows outside it.
+  const inRange = rows.filter(
+    (row) => row.is_eligible && contains(range, BigInt(range.byFailureTime ? row.finished! : row.occurred)),
+  );
+  const listed = inRange.map(toListed);
+  const found = readsEvents ? withinStep(listed) : listed;
+  const last = found.length < listed.length ? inRange[found.length - 1] : rows[limit - 1];
+  return { found, next: last && [last.created, last.id] };
+}
+
+function toListed(row: Row): ListedDelivery {
+  return {
+    occurredAt: BigInt(row.occurred),
+    source: row.source,
+    eventId: row.event_id,
+    dataSize: row.data_size,
+    storedAt: BigInt(row.stored),
+    existing: { id: BigInt(row.id), state: row.state },
+  };
+}

@@ -1,0 +1,43 @@
+import { setImmediate } from "node:timers/promises";
+
+import { type StoredEvent } from "#core/event.ts";
+import { createEvaluator, type Evaluator } from "#core/filter/evaluate.ts";
+import { examine } from "#core/filter/examine.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
+
+import { type SubscriptionRow } from "../subscriptions/queue.ts";
+import { type RecoveryRange } from "./store.ts";
+
+/** Filtering a page of large payloads would otherwise hold up storing and sending. */
+const MAX_BUSY_MS = 3;
+
+/**
+ * Keeps the items whose events match a recovery's filter and its subscription's. A cancellation ignores the subscription's,
+ * so that it finds what no longer matches.
+ */
+export async function keepMatching<T extends { readonly stored: StoredEvent }>(
+  items: readonly T[],
+  subscription: SubscriptionRow,
+  { mode, filter, startedAt }: RecoveryRange,
+): Promise<readonly T[]> {
+  const evaluators = (mode === "CANCEL" ? [filter] : [filter, subscription.filter]).map(toEvaluator);
+  const now = startedAt === undefined ? Date.now() : Number(startedAt / 1_000n);
+  const kept: T[] = [];
+  let busySince = performance.now();
+  for (const item of items) {
+    const event = examine(item.stored);
+    if (evaluators.every((matches) => matches(event, now))) kept.push(item);
+    if (performance.now() - busySince < MAX_BUSY_MS) continue;
+    await setImmediate();
+    busySince = performance.now();
+  }
+  return kept;
+}
+
+function toEvaluator(text: string): Evaluator {
+  const filter = parseStoredFilter(text);
+  if (filter.ok) return createEvaluator(filter.value);
+  throw new Error(
+    "This version of Weir cannot parse the recovery's or the subscription's filter. Upgrade it.",
+  );
+}
