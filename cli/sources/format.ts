@@ -33,10 +33,14 @@ export function describeSource(source: Source): string {
     ["Source", source.name],
     ["Description", source.description],
     ["URL", source.url],
+    ["Verify token", source.verifyToken],
+    ["Secret", source.lacksSecret ? "none yet, so every event is rejected" : ""],
     ["Provider", describeScheme(source.scheme!)],
     ["Id from", describeIds(source)],
     ["Type from", locations?.type],
     ["Subject from", locations?.subject],
+    ["Kept headers", source.keptHeaders.join(", ")],
+    ["Kept parameters", source.keptQueryParameters.join(", ")],
     ["Tenant", source.tenant],
     ["Old secret", source.oldSecretExpireTime && `valid until ${time(source.oldSecretExpireTime)}`],
     [
@@ -64,15 +68,20 @@ export function describeRejections(rejections: readonly Rejection[]): string {
   return table(titles, rows, "No rejected requests. A new one appears within a few seconds.");
 }
 
+/** Formats the server's warnings about a secret. */
+export function describeWarnings(warnings: readonly string[]): string {
+  return warnings.map((warning) => `Warning: ${warning}\n`).join("");
+}
+
 /** What to do with a new source. */
-export function describeNextSteps(source: Source, hasSecret: boolean): string {
+export function describeNextSteps(source: Source): string {
   const id = sourceId(source.name);
   const reach = hasLocalUrl(source)
     ? " A provider cannot reach this host, so put a tunnel's or a proxy's in its place."
     : "";
   const steps = [
-    `Give the provider the URL.${reach}`,
-    ...(hasSecret
+    `Give the provider the URL${source.verifyToken && " and the verify token"}.${reach}`,
+    ...(!source.lacksSecret
       ? []
       : [
           "Save the provider's secret. Until then, every request is rejected:\n" +

@@ -1,6 +1,7 @@
 import { Option } from "commander";
 
 import { Provider, type Source, type WeirAdminClient } from "../../sdk/admin.ts";
+import { splitNames } from "../../sdk/sources/hints.ts";
 import { tenantIdIn } from "../../sdk/tenants.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { choicesOf } from "../command/layout.ts";
@@ -19,6 +20,8 @@ export interface Settings extends SchemeOptions {
   readonly idFrom?: string;
   readonly typeFrom?: string;
   readonly subjectFrom?: string;
+  readonly keptHeaders?: string;
+  readonly keptQueryParameters?: string;
 }
 
 /** The options, by the field of a Source that they set. */
@@ -38,6 +41,18 @@ const OPTIONS: Readonly<Record<string, readonly Option[]>> = {
     ),
     new Option("--type-from <location>", "custom and token: where its type is (empty: unknown)"),
     new Option("--subject-from <location>", "custom and token: where its subject is (empty: none)"),
+  ],
+  kept_headers: [
+    new Option(
+      "--kept-headers <names>",
+      "further headers to keep and forward, separated by commas (empty: none)",
+    ),
+  ],
+  kept_query_parameters: [
+    new Option(
+      "--kept-query-parameters <names>",
+      "query parameters to keep and forward, separated by commas (empty: none)",
+    ),
   ],
   tenant: [new Option("--tenant <id>", "the tenant of the source's events (empty: none)")],
   description: [new Option("--description <text>", "a note for people")],
@@ -65,5 +80,7 @@ export function toSource(settings: Settings, stored?: Source): SourceInit {
     tenant: (isTenantName ? tenantIdIn(tenant) : undefined) ?? tenant,
     scheme: readSchemeOptions(settings.provider, settings, "--provider"),
     locations: { id: idFrom ?? id, type: typeFrom ?? type, subject: subjectFrom ?? subject },
+    keptHeaders: splitNames(settings.keptHeaders),
+    keptQueryParameters: splitNames(settings.keptQueryParameters),
   };
 }

@@ -1,5 +1,3 @@
-import { randomBytes } from "node:crypto";
-
 import { createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
 import { duration } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -14,7 +12,13 @@ import {
 } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { readVariable } from "../subscriptions/option-values.ts";
-import { describeNextSteps, describeRejections, describeSource, describeSources } from "./format.ts";
+import {
+  describeNextSteps,
+  describeRejections,
+  describeSource,
+  describeSources,
+  describeWarnings,
+} from "./format.ts";
 import { sourceId, sourceName } from "./name.ts";
 import { addSettings, pathsOf, type Settings, toSource } from "./settings.ts";
 
@@ -92,14 +96,15 @@ async function create(
 ): Promise<void> {
   const { provider, secretEnv } = options;
   if (provider === undefined) throw new UsageError("Say who sends the webhooks, as in --provider stripe.");
-  // A secret that nobody knows, in a form that every provider accepts, stands in until the real one exists.
-  const secret =
-    secretEnv === undefined
-      ? `whsec_${randomBytes(32).toString("base64")}`
-      : readVariable(secretEnv, "--secret-env");
-  const { source } = await client.createSource({ sourceId: sourceId(id), source: toSource(options), secret });
+  const { source, warnings } = await client.createSource({
+    sourceId: sourceId(id),
+    source: toSource(options),
+    ...(secretEnv === undefined
+      ? { withoutSecret: true }
+      : { secret: readVariable(secretEnv, "--secret-env") }),
+  });
   await print([source!], describeSource(source!));
-  process.stderr.write(describeNextSteps(source!, secretEnv !== undefined));
+  process.stderr.write(describeWarnings(warnings) + describeNextSteps(source!));
 }
 
 async function get({ client, print }: Context, id: string): Promise<void> {
@@ -124,13 +129,13 @@ async function rotateSecret(
   { client, options, print }: Context<{ secretEnv: string; overlap?: number }>,
   id: string,
 ): Promise<void> {
-  const { source } = await client.rotateSourceSecret({
+  const { source, warnings } = await client.rotateSourceSecret({
     name: sourceName(id),
     secret: readVariable(options.secretEnv, "--secret-env"),
     overlap: options.overlap === undefined ? undefined : fromMillis(options.overlap),
   });
   await print([source!], describeSource(source!));
-  process.stderr.write("The new secret works now.\n");
+  process.stderr.write(`${describeWarnings(warnings)}The new secret works now.\n`);
 }
 
 async function listRejections(

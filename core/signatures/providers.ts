@@ -1,3 +1,11 @@
+import {
+  type Handshake,
+  type Location,
+  META_HANDSHAKES,
+  SLACK_HANDSHAKES,
+  ZOOM_HANDSHAKES,
+} from "./handshakes.ts";
+
 /** How requests are signed. The same data serves to sign them and to verify them. */
 export interface SignatureFormat {
   /** The header with the signature. */
@@ -60,9 +68,6 @@ export interface ProviderRow {
   readonly inbound: InboundFormat;
 }
 
-/** A header, or a member of a JSON body or a form, such as "body:data.id". */
-export type Location = `header:${string}` | `body:${string}`;
-
 /** How a source reads a provider's requests. Of several locations, the first with a value counts. */
 export interface InboundFormat {
   readonly id: readonly Location[];
@@ -84,8 +89,11 @@ export interface InboundFormat {
   readonly bodyVaries?: true;
   /** How long the provider waits for an answer. */
   readonly waitSeconds: number;
-  /** A request of this type is not an event: it is answered with the text at this location. */
-  readonly handshake?: { readonly type: string; readonly answer: Location };
+  /** A header that begins with the first prefix may begin with the second instead. Both are in lower case. */
+  readonly headerAlias?: readonly [string, string];
+  readonly handshakes?: readonly Handshake[];
+  /** The answer to an event. Default: none. */
+  readonly acknowledgement?: { readonly contentType: "text/xml"; readonly body: string };
 }
 
 const PLAIN_HMAC = {
@@ -100,6 +108,11 @@ const CHOSEN_BY_USER: InboundFormat = { id: [], type: [], subject: [], headers: 
 
 /** No element speaks for the others, so the array's id is the hash of the body. */
 const ARRAY_OF_EVENTS = { id: [], type: [], subject: [], headers: {} } as const;
+
+const NEWER_SHOPIFY_HEADERS =
+  "Topic Shop-Domain API-Version Webhook-Id Event-Id Triggered-At Handle Action Resource-Id"
+    .split(" ")
+    .map((name) => `Shopify-${name}`);
 
 function standardWebhooks(label: string, prefix: string): ProviderRow {
   return {
@@ -184,6 +197,8 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
         "X-Shopify-Event-Id": "shopifyeventid",
         "X-Shopify-Triggered-At": "shopifytriggeredat",
       },
+      headerAlias: ["x-shopify-", "shopify-"],
+      keptHeaders: ["X-Shopify-Name", "X-Shopify-Sub-Topic", ...NEWER_SHOPIFY_HEADERS],
       waitSeconds: 5,
     },
   },
@@ -203,7 +218,8 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       typePrefix: "slack",
       headers: {},
       waitSeconds: 3,
-      handshake: { type: "url_verification", answer: "body:challenge" },
+      keptHeaders: ["X-Slack-Retry-Num", "X-Slack-Retry-Reason"],
+      handshakes: SLACK_HANDSHAKES,
     },
   },
   paddle: {
@@ -242,6 +258,7 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       subject: ["body:MessageSid", "body:CallSid"],
       typePrefix: "twilio",
       headers: { "I-Twilio-Idempotency-Token": "twiliorequestid" },
+      acknowledgement: { contentType: "text/xml", body: '<?xml version="1.0" encoding="UTF-8"?><Response/>' },
       waitSeconds: 15,
     },
   },
@@ -341,7 +358,15 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
   meta: {
     label: "Meta",
     format: { ...PLAIN_HMAC, header: "X-Hub-Signature-256", value: "sha256=${signature}" },
-    inbound: { id: [], type: ["body:object"], subject: [], typePrefix: "meta", headers: {}, waitSeconds: 20 },
+    inbound: {
+      id: [], // A body is a batch of changes with their times. An entry's `id` names the account.
+      type: ["body:object"],
+      subject: [],
+      typePrefix: "meta",
+      headers: {},
+      waitSeconds: 20,
+      handshakes: META_HANDSHAKES,
+    },
   },
   zoom: {
     label: "Zoom",
@@ -352,7 +377,16 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       signedText: "v0:${timestamp}:${body}",
       timestampHeader: "X-Zm-Request-Timestamp",
     },
-    inbound: { id: [], type: ["body:event"], subject: [], typePrefix: "zoom", headers: {}, waitSeconds: 3 },
+    inbound: {
+      id: [], // Each body has `event_ts`, in milliseconds.
+      type: ["body:event"],
+      subject: ["body:payload.object.id"],
+      typePrefix: "zoom",
+      headers: {},
+      keptHeaders: ["X-Zm-Request-Id"],
+      waitSeconds: 3,
+      handshakes: ZOOM_HANDSHAKES,
+    },
   },
   custom: { label: "Custom HMAC", format: { ...PLAIN_HMAC, header: "" }, inbound: CHOSEN_BY_USER },
   token: {

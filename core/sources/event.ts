@@ -3,12 +3,12 @@ import { isAttributeText } from "../cloudevents/attributes.ts";
 import { isMediaType } from "../cloudevents/media-type.ts";
 import { utf8Length } from "../encoding/utf8.ts";
 import { type CloudEvent } from "../event.ts";
-import { type InboundFormat, type Location } from "../signatures/providers.ts";
+import { type Location } from "../signatures/handshakes.ts";
+import { type InboundFormat } from "../signatures/providers.ts";
 import { type HeaderOf } from "../signatures/verify.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";
 import { readBody, type ValueAt } from "./body.ts";
-import { keptExtensionsOf, MAX_HEADER_BYTES } from "./kept.ts";
-import { headerOf } from "./locations.ts";
+import { keptExtensionsOf, MAX_HEADER_BYTES, parameterOf } from "./kept.ts";
 import { eventSourceOf } from "./name.ts";
 
 /** A request whose signature is valid. */
@@ -38,20 +38,17 @@ export type Sha256 = (data: string | Uint8Array) => string;
 const { idBytes, typeBytes, subjectBytes } = DEFAULT_LIMITS;
 
 /**
- * Returns the event that a request becomes, or the answer to a handshake. The event is valid whatever the request has:
+ * Returns the event that a request becomes. The event is valid whatever the request has:
  * an id that cannot be an attribute is replaced by its hash, such a type by "unknown", and anything else is left out.
  */
 export function readRequest(
   { id: sourceId, tenant, inbound, newId }: InboundSource,
   request: InboundRequest,
   sha256: Sha256,
-): { readonly event: CloudEvent; readonly missing: Missing } | { readonly answer: string } {
+): { readonly event: CloudEvent; readonly missing: Missing } {
   const find = createFinder(request);
   const ownType = find(inbound.type);
-  const { handshake, action, typeSeparator, typePrefix = sourceId } = inbound;
-  const answer = handshake && ownType === handshake.type ? find([handshake.answer]) : undefined;
-  if (answer !== undefined) return { answer };
-
+  const { action, typeSeparator, typePrefix = sourceId } = inbound;
   const ownId = toId(find(inbound.id), sha256);
   const id = ownId ?? newId?.() ?? `sha256:${sha256(request.body)}`;
   const subject = usable(find(inbound.subject), subjectBytes);
@@ -100,16 +97,33 @@ export function deliveryIdOf(inbound: InboundFormat, request: InboundRequest): s
     .join("");
 }
 
+/** Looks up a request's headers, whose names must be in lower case. Of a repeated header, the last counts. */
+export function headersIn(
+  all: Iterable<readonly [string, string]>,
+  { headerAlias }: InboundFormat,
+): HeaderOf {
+  const headers = new Map(all);
+  return (given) => {
+    const name = given.toLowerCase();
+    return headers.get(name) ?? (headerAlias && headers.get(name.replace(...headerAlias)));
+  };
+}
+
 /** The finder returns the first value that is not empty. */
-function createFinder({ header, body }: InboundRequest): (among: readonly Location[]) => string | undefined {
+export function createFinder({
+  header,
+  query = "",
+  body,
+}: InboundRequest): (among: readonly Location[]) => string | undefined {
   let valueAt: ValueAt | undefined;
   return (among) => {
     for (const location of among) {
-      const name = headerOf(location);
-      const value =
-        name === undefined
-          ? (valueAt ??= readBody(body, header("content-type")))(location.slice("body:".length))
-          : header(name);
+      const name = location.slice(location.indexOf(":") + 1);
+      const value = location.startsWith("body:")
+        ? (valueAt ??= readBody(body, header("content-type")))(name)
+        : location.startsWith("header:")
+          ? header(name)
+          : parameterOf(query, name);
       if (value) return value;
     }
     return undefined;

@@ -28,7 +28,7 @@ function forwarded({
   const request = { header: (name: string) => headers[name.toLowerCase()], query, body: encodeUtf8(BODY) };
   const read = readRequest(source, request, () => "hash");
   const encoder = createEncoder({ format: "binary", ...webhook });
-  const content = encoder.ok && "event" in read && encoder.value({ event: read.event, principal });
+  const content = encoder.ok && encoder.value({ event: read.event, principal });
   if (!content || !content.ok) throw new Error("The request was not encoded.");
   return content.value;
 }

@@ -1,15 +1,22 @@
+import { DEFAULT_LIMITS } from "../cloudevents/admission.ts";
 import { asciiSet, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
 import { percentDecodeBytes, percentEncode } from "../encoding/percent.ts";
 import { decodeUtf8Lossy } from "../encoding/utf8.ts";
 import { type CloudEvent } from "../event.ts";
-import { type InboundFormat } from "../signatures/providers.ts";
+import { type InboundFormat, type SignatureFormat } from "../signatures/providers.ts";
+import { signsUrl } from "../signatures/scheme.ts";
 import { type HeaderOf } from "../signatures/verify.ts";
 import { checkCustomHeader } from "../subscriptions/custom-headers.ts";
 
 // How a request's headers and query travel on its event, from the source to the request that forwards it.
 
+/** The names of the headers and query parameters that a source's creator wants kept. An empty list is left out. */
+export type Kept = Readonly<Partial<Record<"headers" | "query", readonly string[]>>>;
+
 /** The longest value of a header that a source keeps. */
 export const MAX_HEADER_BYTES = 512;
+/** The longest query that a source keeps. */
+export const MAX_QUERY_BYTES = 2_048;
 
 const QUERY_EXTENSION = "providerquery";
 /** An extension's name cannot spell a header's, so this one lists the names. */
@@ -19,7 +26,19 @@ const UNENCODED = asciiSet(`${LETTERS_AND_DIGITS}!$%&()*+,-./:;=?@[\\]^_\`{|}~`)
 
 /** The extension that holds a kept header, such as "headerxshopid" for X-Shop-Id. */
 export function extensionOf(header: string): string {
-  return `header${header.replaceAll("-", "").toLowerCase()}`;
+  return `header${header.replaceAll("-", "").toLowerCase()}`.slice(0, DEFAULT_LIMITS.attributeNameBytes);
+}
+
+/** Adds a source's own lists to what its provider's requests keep. A URL that is signed keeps its whole query. */
+export function withKept(
+  inbound: InboundFormat,
+  format: SignatureFormat,
+  { headers = [], query = [] }: Kept,
+): InboundFormat {
+  const byExtension = new Map(
+    [...headers, ...(inbound.keptHeaders ?? [])].map((name) => [extensionOf(name), name]),
+  );
+  return { ...inbound, keptHeaders: [...byExtension.values()], keptQuery: signsUrl(format) ? "all" : query };
 }
 
 /** Returns the parameters that a source keeps of a query, in their order and spelling. Neither has a "?". */
@@ -65,6 +84,12 @@ export function withQuery(href: string, query: string | undefined): string {
   const ownNames = own === "" ? [] : own.split("&").map(nameOf);
   const added = selectParameters(query, (name) => !ownNames.includes(name));
   return added === "" ? href : `${base}?${own === "" ? "" : `${own}&`}${added}`;
+}
+
+/** Returns the decoded value of a query's first parameter with this name. */
+export function parameterOf(query: string, name: string): string | undefined {
+  const parameter = query.split("&").find((each) => nameOf(each) === name);
+  return parameter && decode(parameter.replace(/^[^=]*=?/, ""));
 }
 
 function canSend(name: string, value = ""): boolean {

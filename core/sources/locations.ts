@@ -1,4 +1,5 @@
-import { type InboundFormat, type Location, type ProviderName, PROVIDERS } from "../signatures/providers.ts";
+import { type Location } from "../signatures/handshakes.ts";
+import { type InboundFormat, type ProviderName, PROVIDERS } from "../signatures/providers.ts";
 
 /** The attributes whose place in a request the creator of a custom or token source names. */
 export const LOCATED_ATTRIBUTES = ["id", "type", "subject"] as const;

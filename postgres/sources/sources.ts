@@ -9,7 +9,7 @@ import { type RejectionRow } from "./activity.ts";
 export type SourceRow = typeof sources.$inferSelect;
 
 /** What an update can change. */
-export type SourceSettings = Pick<SourceRow, "description" | "scheme" | "locations" | "tenant">;
+export type SourceSettings = Pick<SourceRow, "description" | "scheme" | "locations" | "tenant" | "kept">;
 
 /** A source as the API shows it. */
 export interface FoundSource {

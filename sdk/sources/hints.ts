@@ -6,6 +6,8 @@ import { type Source } from "../gen/weir/v1/source_pb.ts";
 
 // What the CLI and the console point out about a source.
 
+export { warnOfSecret } from "../../core/sources/secret-warning.ts";
+
 const DAY_MS = 86_400_000;
 const QUARTER_HOUR_MS = 900_000;
 
@@ -57,6 +59,11 @@ export function describeIds({ scheme, locations }: Source): string | undefined {
   return location === ""
     ? "a hash of the body (equal bodies are one event)"
     : `${location} (requests with the same value are one event)`;
+}
+
+/** Reads a list of headers or query parameters as a user types it, with commas between the names. */
+export function splitNames(text: string = ""): string[] {
+  return text.split(/[\s,]+/).filter((name) => name !== "");
 }
 
 /** Whether a source's URL has a loopback host, which no provider can reach. */

@@ -15,6 +15,7 @@ import { routeAccess, type Scope } from "../auth/scopes.ts";
 
 /** An HTTP request whose token has been verified and whose body has been read. */
 export interface HttpCall {
+  readonly method: string;
   /** As requested, not decoded, without the query. */
   readonly path: string;
   /** In the order received, with lower-case names. Repeated headers stay separate. */
@@ -34,6 +35,8 @@ export interface HttpCall {
 /** A plain HTTP route. A GET route also serves HEAD. */
 export interface HttpRoute {
   readonly method: "GET" | "POST" | "OPTIONS";
+  /** The handler also gets the methods that no route of its path has, and rejects them itself. */
+  readonly getsOtherMethods?: true;
   /** Matched exactly, except that "/name/*" matches everything under "/name/". */
   readonly path: string;
   /** The required scope. Only the open routes in auth/scopes.ts have none. */
@@ -85,7 +88,8 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
     const routes = paths.get(path);
     if (routes === undefined) return false;
     const method = request.method === "HEAD" ? "GET" : request.method;
-    const route = routes.find((each) => each.method === method);
+    const route =
+      routes.find((each) => each.method === method) ?? routes.find((each) => each.getsOtherMethods);
     const needed = route && access.get(route);
     const span =
       options.tracer === undefined || needed === undefined || needed === "open"
@@ -105,6 +109,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
             ? NO_BODY
             : await readBody(request, { maxBytes: route.maxBodyBytes, bodies: options.bodies }, signal);
         return await route.handle({
+          method: request.method ?? "",
           path: requested,
           headers: headersOf(request, span?.context),
           get query() {

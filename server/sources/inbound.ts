@@ -2,7 +2,9 @@ import { hash } from "node:crypto";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { PROVIDERS } from "#core/signatures/providers.ts";
 import { type HeaderOf, type Unverified } from "#core/signatures/verify.ts";
-import { deliveryIdOf, readRequest } from "#core/sources/event.ts";
+import { deliveryIdOf, headersIn, readRequest } from "#core/sources/event.ts";
+import { answerHandshake } from "#core/sources/handshake.ts";
+import { keptQueryOf, MAX_QUERY_BYTES } from "#core/sources/kept.ts";
 import { INBOUND_PATH, isSourceId, sourceName } from "#core/sources/name.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type HttpResponse } from "../http/exchange.ts";
@@ -12,6 +14,7 @@ import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type Failure, reasonOf, toConnectError } from "../rpc/errors.ts";
 import { type ActivityLog } from "./activity.ts";
 import { type BodyBuffer, type BufferLimits, createBuffers } from "./buffers.ts";
+import { answerOtherMethod, answerUnsigned, toResponse } from "./handshakes.ts";
 import { type LoadedSource, type LoadedSources } from "./loaded.ts";
 import { inboundDoc } from "./route-doc.ts";
 
@@ -41,7 +44,6 @@ const NO_BODY = new Uint8Array();
 const NO_TRACE = { traceParent: undefined, traceState: undefined };
 // Slack would show a body to the user who typed a command.
 const ACCEPTED: HttpResponse = { status: 200, headers: {}, body: "" };
-const PLAIN_TEXT = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
 
 /** POST /v1/inbound/{id}: verifies a provider's request, and publishes it. Whatever a source rejects is recorded. */
 export function createInboundRoute({
@@ -93,18 +95,19 @@ export function createInboundRoute({
   }
 
   async function publish(
-    source: LoadedSource,
+    { source, digest }: Verified,
     { rawQuery: query, signal }: HttpCall,
     header: HeaderOf,
     buffer: BodyBuffer,
   ): Promise<HttpResponse> {
     if (buffer.size > limits.body) throw toConnectError(tooLarge(buffer.size, limits.body));
     if (!buffer.isWhole) throw toConnectError(NO_MEMORY);
-    const read = readRequest(source, { header, query, body: buffer.bytes() }, sha256);
-    if ("answer" in read) {
-      activity.answeredHandshake(source.key);
-      return { status: 200, headers: PLAIN_TEXT, body: read.answer };
-    }
+    const { inbound } = source;
+    const request = { header, query, body: buffer.bytes() };
+    const answer = answerHandshake(inbound, request, "signature", source.secretsFor?.({ header, digest }));
+    if (answer !== undefined) return answered(source, toResponse(answer));
+    if (keptQueryOf(inbound, query).length > MAX_QUERY_BYTES) throw toConnectError(LONG_QUERY);
+    const read = readRequest(source, request, sha256);
     const admitted = await admission.admit(
       {
         decoded: { ok: true, value: read.event },
@@ -120,28 +123,40 @@ export function createInboundRoute({
       throw toConnectError(failure.reason === "TOO_LARGE" ? tooLarge(buffer.size, limits.body) : failure);
     }
     activity.accepted(source.key, read.missing);
-    return ACCEPTED;
+    return inbound.acknowledgement ? toResponse(inbound.acknowledgement) : ACCEPTED;
+  }
+
+  function answered({ key }: LoadedSource, response: HttpResponse): HttpResponse {
+    activity.answeredHandshake(key);
+    return response;
   }
 
   return {
     method: "POST",
+    getsOtherMethods: true,
     path: `${INBOUND_PATH}*`,
     doc: inboundDoc,
     timeoutMs: (path) =>
       (sources.last?.get(idIn(path))?.inbound.waitSeconds ?? SHORTEST_WAIT_SECONDS) * 1_000 * SHARE_OF_WAIT,
     async handle(call) {
-      const headers = new Map(call.headers);
-      const header: HeaderOf = (name) => headers.get(name.toLowerCase());
       const found = await find(idIn(call.path), call.signal);
+      const header = headersIn(call.headers, found.inbound);
       const buffer = openBuffer(found.id);
       let verified: Verified | undefined;
       try {
+        if (call.path.length > `${INBOUND_PATH}${found.id}/`.length) throw toConnectError(LONGER_PATH);
+        if (call.method !== "POST") return answered(found, answerOtherMethod(found, call, header));
         verified = await verify(found, call, header, buffer).finally(() => buffer.release());
-        return await publish(verified.source, call, header, buffer);
+        return await publish(verified, call, header, buffer);
       } catch (error) {
+        const cause = explain(error);
+        // Anyone can send this handshake, so it does not count as a sign of the source's health.
+        const answer =
+          cause.reason === "SIGNATURE_MISSING" ? await answerUnsigned(found, call, header) : undefined;
+        if (answer !== undefined) return answer;
         const { key, inbound } = verified?.source ?? found;
         const deliveryId = deliveryIdOf(inbound, { header, body: verified ? buffer.bytes() : NO_BODY });
-        const rejection = { ...explain(error), deliveryId, verified: verified !== undefined };
+        const rejection = { ...cause, deliveryId, verified: verified !== undefined };
         activity.rejected(key, rejection, verified?.digest);
         throw error;
       }
@@ -150,7 +165,7 @@ export function createInboundRoute({
 }
 
 function idIn(path: string): string {
-  return path.slice(INBOUND_PATH.length);
+  return path.slice(INBOUND_PATH.length).split("/", 1)[0]!;
 }
 
 function sha256(data: string | Uint8Array): string {
@@ -171,6 +186,18 @@ const COMPRESSED: Failure = {
   reason: "UNSUPPORTED_MEDIA_TYPE",
   message:
     "The request has a Content-Encoding, which sources do not support. Turn off the sender's compression.",
+};
+
+const LONGER_PATH: Failure = {
+  code: Code.NotFound,
+  reason: "NOT_FOUND",
+  message: "The URL goes on after the source's id. Give the provider the source's URL as it is.",
+};
+
+const LONG_QUERY: Failure = {
+  code: Code.InvalidArgument,
+  reason: "TOO_LARGE",
+  message: `The query parameters that the source keeps have more than ${MAX_QUERY_BYTES} bytes. Give the provider a shorter URL.`,
 };
 
 const NO_MEMORY: Failure = {

@@ -1,7 +1,9 @@
-import { createHmac, randomUUID } from "node:crypto";
+import { createHmac, hash, randomUUID } from "node:crypto";
 import { formatOf } from "#core/signatures/scheme.ts";
 import { createVerifier, type HeaderOf, type Verifier } from "#core/signatures/verify.ts";
 import { type InboundSource } from "#core/sources/event.ts";
+import { type HandshakeSecrets } from "#core/sources/handshake.ts";
+import { withKept } from "#core/sources/kept.ts";
 import { inboundOf, NO_ID } from "#core/sources/locations.ts";
 import { type Keyring } from "#destinations/keyring.ts";
 import { type SourceRow } from "#postgres/sources/sources.ts";
@@ -14,6 +16,8 @@ export interface LoadedSource extends InboundSource {
   readonly key: bigint;
   /** Begins to verify a request. Undefined if this server cannot decrypt the secret. */
   readonly verify: ((header: HeaderOf) => ReturnType<Verifier>) | undefined;
+  /** What its handshakes need. Given a verified request, HMACs are made with the secret that signed it. */
+  readonly secretsFor?: (verified?: { header: HeaderOf; digest: string | undefined }) => HandshakeSecrets;
 }
 
 /** All sources, by id. */
@@ -42,18 +46,42 @@ export function createLoadedSources(
   });
 }
 
+const NO_SECRET =
+  "The source has no secret yet, so it rejects every event. Rotate its secret to the provider's.";
+
+/** It reads a signed body like any other verifier, so that the request can be verified again with a secret that is new. */
+function withoutSecret(isSigned: boolean): ReturnType<Verifier> {
+  if (!isSigned) return { reason: "SIGNATURE_MISSING", message: NO_SECRET };
+  return { update() {}, finish: () => ({ reason: "SIGNATURE_MISMATCH", message: NO_SECRET }) };
+}
+
 function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
   const { key, id, tenant, scheme, locations } = row;
   const newId = locations.id === NO_ID ? randomUUID : undefined;
-  const source = { key, id, tenant, inbound: inboundOf(scheme.provider, locations), newId };
+  const format = formatOf(scheme);
+  const inbound = withKept(inboundOf(scheme.provider, locations), format, row.kept);
+  const source = { key, id, tenant, inbound, newId };
   const secrets = decryptSecrets(keyring, row);
   if (secrets === undefined) return { ...source, verify: undefined };
-  const { secret, oldSecret } = secrets;
-  const format = formatOf(scheme);
+  const { secret, oldSecret, isPlaceholder, verifyToken } = secrets;
+  const secretsFor: LoadedSource["secretsFor"] = (verified) => ({
+    // The time that comparing hashes takes says nothing about the token.
+    isVerifyToken: (text) =>
+      verifyToken !== undefined && hash("sha256", text) === hash("sha256", verifyToken),
+    hmacOf(text) {
+      // The digest is the current secret's signature.
+      const isByCurrent = verified?.header(format.header)?.toLowerCase().includes(verified.digest!);
+      const used = isByCurrent ? secret : (oldSecret ?? secret);
+      return createHmac(format.hash, used).update(text).digest(format.encoding);
+    },
+  });
+  if (isPlaceholder)
+    return { ...source, secretsFor, verify: (header) => withoutSecret(Boolean(header(format.header))) };
   const withCurrent = createVerifier(format, [secret], createHmac);
   const withBoth = oldSecret ? createVerifier(format, [secret, oldSecret], createHmac) : withCurrent;
   return {
     ...source,
+    secretsFor,
     verify(header) {
       const now = Date.now();
       return (isRotating(row, now) ? withBoth : withCurrent)(header, now);

@@ -13,15 +13,22 @@ import {
 import { type RejectionRow } from "#postgres/sources/activity.ts";
 import { type FoundSource, type SourceRow } from "#postgres/sources/sources.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
-import { isRotating } from "./secrets.ts";
+import { isRotating, type SourceSecrets } from "./secrets.ts";
 
 /** The etag never matches a recreated source. */
 export function etagOf({ key, revision }: SourceRow): string {
   return `${key}.${revision}`;
 }
 
-/** @param baseUrl where providers reach Weir, without a slash at the end. */
-export function toSourceMessage({ source, lastRejection }: FoundSource, baseUrl: string): Source {
+/**
+ * @param baseUrl where providers reach Weir, without a slash at the end.
+ * @param secrets the source's, if this server can decrypt them.
+ */
+export function toSourceMessage(
+  { source, lastRejection }: FoundSource,
+  baseUrl: string,
+  secrets: SourceSecrets | undefined,
+): Source {
   const counts = Object.entries(source.rejectedCounts).map(([reason, n]) => [reason, BigInt(n)] as const);
   return create(SourceSchema, {
     name: sourceName(source.id),
@@ -32,6 +39,10 @@ export function toSourceMessage({ source, lastRejection }: FoundSource, baseUrl:
       Object.keys(source.locations).length === 0
         ? undefined
         : create(AttributeLocationsSchema, source.locations),
+    keptHeaders: [...(source.kept.headers ?? [])],
+    keptQueryParameters: [...(source.kept.query ?? [])],
+    lacksSecret: secrets?.isPlaceholder ?? false,
+    verifyToken: secrets?.verifyToken ?? "",
     etag: etagOf(source),
     url: baseUrl + INBOUND_PATH + source.id,
     health: create(SourceHealthSchema, {

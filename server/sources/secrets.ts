@@ -1,3 +1,6 @@
+import { randomBytes } from "node:crypto";
+import { type ProviderName, PROVIDERS } from "#core/signatures/providers.ts";
+import { hasHandshake } from "#core/sources/handshake.ts";
 import { type Keyring, SecretKeyError } from "#destinations/keyring.ts";
 import { type SourceRow } from "#postgres/sources/sources.ts";
 
@@ -6,6 +9,22 @@ export interface SourceSecrets {
   readonly secret: string;
   /** Valid until the row's `oldSecretExpiresAt`. */
   readonly oldSecret?: string | undefined;
+  /** The source has no secret yet. `secret` is one that nobody knows, with which a server of 0.4 rejects every request. */
+  readonly isPlaceholder?: true;
+  /** For a provider whose handshake has one. */
+  readonly verifyToken?: string | undefined;
+}
+
+/** Stands in for the secret of a source that has none yet. */
+export function createPlaceholder(): SourceSecrets {
+  return { secret: `whsec_${randomBytes(32).toString("base64")}`, isPlaceholder: true };
+}
+
+/** Returns a new verify token, if the provider's handshake has one. */
+export function createVerifyToken(provider: ProviderName): string | undefined {
+  return hasHandshake(PROVIDERS[provider].inbound, "verify token")
+    ? randomBytes(16).toString("hex")
+    : undefined;
 }
 
 /** Returns a source's secrets, or undefined if the keyring lacks their key. */

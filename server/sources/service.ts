@@ -4,6 +4,7 @@ import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect
 import { checkSecret, formatOf, isNewerScheme, type Scheme } from "#core/signatures/scheme.ts";
 import { NO_ID } from "#core/sources/locations.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
+import { warnOfSecret } from "#core/sources/secret-warning.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type Keyring, SecretKeyError } from "#destinations/keyring.ts";
 import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
@@ -26,8 +27,8 @@ import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { nextPageToken, readPage } from "../rpc/id-pages.ts";
 import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
-import { decryptSecrets, type SourceSecrets } from "./secrets.ts";
-import { applyMask, readSettings } from "./validation.ts";
+import { createPlaceholder, createVerifyToken, decryptSecrets, type SourceSecrets } from "./secrets.ts";
+import { applyMask, readSettings, type SourceFields } from "./validation.ts";
 
 /** Dependencies of SourceService. */
 export interface SourceServiceOptions {
@@ -54,7 +55,7 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
   const { database, withPermit, keyring, publicUrl, refresh, passGate } = options;
 
   const show = (found: FoundSource, context: HandlerContext): Source =>
-    toSourceMessage(found, publicUrl ?? new URL(context.url).origin);
+    toSourceMessage(found, publicUrl ?? new URL(context.url).origin, decryptSecrets(keyring, found.source));
 
   async function change(
     id: string,
@@ -77,7 +78,7 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
   }
 
   return {
-    async createSource({ sourceId: id, source = create(SourceSchema), secret }, context) {
+    async createSource({ sourceId: id, source = create(SourceSchema), secret, withoutSecret }, context) {
       requireScope(context, "events.write");
       const violations = createViolationCollector();
       if (!isSourceId(id)) {
@@ -85,12 +86,15 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
         violations.add("source_id", "INVALID_REQUEST", rule);
       }
       const settings = readSettings(source, violations);
-      if (source.scheme?.provider) checkSecretField(settings.scheme, secret, violations);
+      if (withoutSecret && secret !== "")
+        violations.add("secret", "INVALID_REQUEST", "Give a secret or without_secret, but not both.");
+      if (!withoutSecret && source.scheme?.provider) checkSecretField(settings.scheme, secret, violations);
       valueOf(violations.result(() => undefined));
-      const secrets = encrypt({ secret }, id);
-      if (isNewerScheme(settings.scheme)) await passGate(NEWER_SOURCES, context);
+      const verifyToken = createVerifyToken(settings.scheme.provider);
+      const secrets = encrypt({ ...(withoutSecret ? createPlaceholder() : { secret }), verifyToken }, id);
+      if (isNewerScheme(settings.scheme) || keepsMore(source)) await passGate(NEWER_SOURCES, context);
       await passGate(settings.locations.id === NO_ID ? WITHOUT_IDS : "sources", context);
-      return change(id, context, async () => {
+      const result = await change(id, context, async () => {
         const created = await createSource(database, { ...settings, id, secrets });
         if (created === "exists") {
           const message = `${sourceName(id)} already exists. Choose another id, or update that source.`;
@@ -102,6 +106,7 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
         }
         return created;
       });
+      return withWarnings(result, secret);
     },
 
     async getSource({ name }, context) {
@@ -125,6 +130,7 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
     async updateSource({ source: changes = create(SourceSchema), updateMask }, context) {
       const id = valueOf(parseSourceName(changes.name, "source.name"));
       if (changes.locations?.id === NO_ID) await passGate(WITHOUT_IDS, context);
+      if (keepsMore(changes)) await passGate(NEWER_SOURCES, context);
       return change(id, context, () =>
         updateSource(database, id, (current) => {
           checkEtag(changes.etag, current);
@@ -137,7 +143,7 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
             violations.add("source.scheme.provider", "INVALID_REQUEST", problem);
           }
           valueOf(violations.result(() => undefined));
-          const shapeEvents = ["scheme", "tenant", "locations"] as const;
+          const shapeEvents = ["scheme", "tenant", "locations", "kept"] as const;
           if (shapeEvents.some((field) => !isDeepStrictEqual(settings[field], current[field])))
             requireScope(context, "events.write");
           return settings;
@@ -150,10 +156,10 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       return change(id, context, () => deleteSource(database, id, (current) => checkEtag(etag, current)));
     },
 
-    rotateSourceSecret({ name, secret, overlap }, context) {
+    async rotateSourceSecret({ name, secret, overlap }, context) {
       requireScope(context, "events.write");
       const id = valueOf(parseSourceName(name, "name"));
-      return change(id, context, () =>
+      const result = await change(id, context, () =>
         updateSource(database, id, (current) => {
           const violations = createViolationCollector();
           checkSecretField(current.scheme, secret, violations);
@@ -161,16 +167,19 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
             readDuration(overlap, "overlap", { min: 0, max: 7 * DAY_MS }, violations) ?? DAY_MS;
           valueOf(violations.result(() => undefined));
           // Without its key, the old secret is given up. That is how a source recovers from a lost key.
-          const stored = overlapMs === 0 ? undefined : decryptSecrets(keyring, current);
+          const stored = decryptSecrets(keyring, current);
+          const oldSecret = overlapMs === 0 || stored?.isPlaceholder ? undefined : stored?.secret;
+          const verifyToken = stored?.verifyToken ?? createVerifyToken(current.scheme.provider);
           // A call that is repeated must not end the overlap that it began.
-          if (stored?.secret === secret)
+          if (oldSecret === secret)
             return { secrets: current.secrets, oldSecretExpiresAt: current.oldSecretExpiresAt };
           return {
-            secrets: encrypt({ secret, oldSecret: stored?.secret }, id),
-            oldSecretExpiresAt: stored === undefined ? null : BigInt(Date.now() + overlapMs) * 1_000n,
+            secrets: encrypt({ secret, oldSecret, verifyToken }, id),
+            oldSecretExpiresAt: oldSecret === undefined ? null : BigInt(Date.now() + overlapMs) * 1_000n,
           };
         }),
       );
+      return withWarnings(result, secret);
     },
 
     async listRejections(request, context) {
@@ -187,6 +196,18 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       };
     },
   };
+}
+
+function keepsMore({ keptHeaders, keptQueryParameters }: SourceFields): boolean {
+  return keptHeaders.length + keptQueryParameters.length > 0;
+}
+
+function withWarnings(
+  { source }: { source: Source },
+  secret: string,
+): { source: Source; warnings: string[] } {
+  const warning = warnOfSecret(source.scheme!.provider, secret);
+  return { source, warnings: warning === undefined ? [] : [warning] };
 }
 
 function checkSecretField(scheme: Scheme, secret: string, violations: ViolationCollector): void {

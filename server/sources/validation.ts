@@ -1,6 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { PROVIDERS } from "#core/signatures/providers.ts";
 import { formatOf, headersOf, readScheme, type Scheme } from "#core/signatures/scheme.ts";
+import { readKept } from "#core/sources/kept-lists.ts";
 import { type AttributeLocations, headerOf, LOCATED_ATTRIBUTES, NO_ID } from "#core/sources/locations.ts";
 import { isTenantId, TENANT_ID_RULE } from "#core/tenants/tenant.ts";
 import { type ViolationCollector } from "#core/violations.ts";
@@ -10,11 +11,19 @@ import { type SourceSettings } from "#postgres/sources/sources.ts";
 import { readUpdateMask } from "../rpc/update-mask.ts";
 import { checkLabel } from "../tenants/mappers.ts";
 
-const FIELDS = ["description", "scheme", "tenant", "locations"] as const;
+/** By their paths in an update mask. */
+const FIELDS = {
+  description: "description",
+  scheme: "scheme",
+  tenant: "tenant",
+  locations: "locations",
+  kept_headers: "keptHeaders",
+  kept_query_parameters: "keptQueryParameters",
+} as const;
 const LOCATION = /^(?:header:[A-Za-z0-9][\w.-]{0,127}|body:(?=.{1,256}$)[^.\p{C}]+(?:\.[^.\p{C}]+)*)$/u;
 
 /** The fields of a Source that a caller sets. */
-export type SourceFields = Pick<Source, (typeof FIELDS)[number]>;
+export type SourceFields = Pick<Source, (typeof FIELDS)[keyof typeof FIELDS]>;
 
 /** Checks a source. The result is meaningful only if no violation was added. */
 export function readSettings(source: SourceFields, violations: ViolationCollector): SourceSettings {
@@ -35,7 +44,7 @@ export function readSettings(source: SourceFields, violations: ViolationCollecto
     return [[name, location] as const];
   });
   const locations: AttributeLocations = Object.fromEntries(given);
-  return { description, scheme, locations, tenant: tenant || null };
+  return { description, scheme, locations, tenant: tenant || null, kept: readKept(source, scheme, check) };
 }
 
 function checkLocation(location: string, scheme: Scheme, isId: boolean): string | undefined {
@@ -59,7 +68,8 @@ export function applyMask(
   mask: readonly string[],
   violations: ViolationCollector,
 ): SourceFields {
-  const selects = readUpdateMask(mask, FIELDS, violations);
-  const selected = FIELDS.filter((field) => selects(field, Boolean(changes[field])));
-  return { ...current, ...Object.fromEntries(selected.map((field) => [field, changes[field]])) };
+  const selects = readUpdateMask(mask, Object.keys(FIELDS), violations);
+  const isSet = (value: unknown): boolean => (Array.isArray(value) ? value.length > 0 : Boolean(value));
+  const selected = Object.entries(FIELDS).filter(([path, field]) => selects(path, isSet(changes[field])));
+  return { ...current, ...Object.fromEntries(selected.map(([, field]) => [field, changes[field]])) };
 }

@@ -12,6 +12,7 @@ import { formatEventName } from "#core/event-name.ts";
 import { Provider, SignatureEncoding, SignatureHash } from "#gen/weir/v1/signature_pb.ts";
 import { type Clients, createClients, httpRejectionOf } from "../server/clients.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
+import { describeHandshakes } from "./handshakes.ts";
 import {
   createSource,
   fromGitHub,
@@ -193,6 +194,8 @@ describe.concurrent("a request becomes an event, and with another body is reject
 });
 
 describe.concurrent("a source", () => {
+  describeHandshakes(() => operator);
+
   const TOKEN = { provider: Provider.TOKEN, header: "Authorization", value: "Bearer ${signature}" };
   const authorization = `Bearer ${SECRET}`;
 

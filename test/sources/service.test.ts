@@ -82,7 +82,7 @@ test("invalid settings are rejected with every violation", async () => {
   expect(await fieldsOf(operator.sources.rotateSourceSecret({ name, secret: "" }))).toEqual(["secret"]);
 });
 
-test("a source without ids waits for the last older process", async () => {
+test("a source without ids, or that keeps more, waits for the last older process", async () => {
   const scheme = { provider: Provider.TOKEN, header: "X-Token" };
   const older = new pg.Client({ connectionString: weir.databaseUrl });
   await older.connect();
@@ -96,7 +96,9 @@ test("a source without ids waits for the last older process", async () => {
   expect([
     await rejectionOf(createSource(operator, "without-ids", { scheme, locations })),
     await rejectionOf(operator.sources.updateSource({ source: { name, locations } })),
-  ]).toMatchObject(Array(2).fill({ reason: "OLDER_VERSION_RUNNING" }));
+    await rejectionOf(createSource(operator, "keeping", { scheme, keptHeaders: ["X-Shop"] })),
+    await rejectionOf(operator.sources.updateSource({ source: { name, keptQueryParameters: ["shop"] } })),
+  ]).toMatchObject(Array(4).fill({ reason: "OLDER_VERSION_RUNNING" }));
 });
 
 test("whatever decides who can publish, or for which tenant, also needs events.write", async () => {
@@ -106,10 +108,81 @@ test("whatever decides who can publish, or for which tenant, also needs events.w
     () => createSource(manager, "own"),
     () => manager.sources.rotateSourceSecret({ name, secret: "mine" }),
     () => manager.sources.updateSource({ source: { name, tenant: "globex" } }),
+    () => manager.sources.updateSource({ source: { name, keptHeaders: ["X-Shop"] } }),
   ])
     expect(await rejectionOf(call())).toMatchObject({ metadata: { scope: "events.write" } });
   await manager.sources.updateSource({ source: { name, description: "Mine", scheme: GITHUB } });
   await manager.sources.deleteSource({ name });
+});
+
+test("a source keeps no credential, and nothing that would misdirect the forwarded request", async () => {
+  const scheme = { provider: Provider.TOKEN, header: "X-Token" };
+  const refused = [
+    "x-TOKEN",
+    "Cookie",
+    "Stripe-Signature",
+    "Host",
+    "ce-type",
+    "X-Forwarded-For",
+    "X_Real_IP",
+    "XShop",
+  ];
+  const lists = { keptHeaders: ["X-Shop", ...refused], keptQueryParameters: ["shop", "a=b"] };
+  expect(await fieldsOf(createSource(operator, "greedy", { scheme, ...lists }))).toEqual([
+    ...refused.map((_, at) => `source.kept_headers[${at + 1}]`),
+    "source.kept_query_parameters[1]",
+  ]);
+  const keptHeaders = Array.from({ length: 11 }, (_, at) => `X-${at}`);
+  const meta = {
+    scheme: { provider: Provider.META },
+    keptHeaders,
+    keptQueryParameters: ["hub.verify_token"],
+  };
+  expect(await fieldsOf(createSource(operator, "greedy", meta))).toEqual([
+    "source.kept_headers",
+    "source.kept_query_parameters[0]",
+  ]);
+});
+
+test("the lists of what a source keeps stay until an update names them", async () => {
+  const lists = { keptHeaders: ["X-Shop"], keptQueryParameters: ["shop"] };
+  const { name } = await createSource(operator, "lists", { scheme: GITHUB, ...lists });
+  expect(
+    (await operator.sources.updateSource({ source: { name, description: "New" } })).source,
+  ).toMatchObject(lists);
+  const cleared = await operator.sources.updateSource({
+    source: { name },
+    updateMask: { paths: ["kept_headers"] },
+  });
+  expect(cleared.source).toMatchObject({ ...lists, keptHeaders: [] });
+});
+
+test("a source without a secret says so, until a rotation gives it one", async () => {
+  const request = { sourceId: "early", source: { scheme: GITHUB }, withoutSecret: true };
+  expect(await fieldsOf(operator.sources.createSource({ ...request, secret: SECRET }))).toEqual(["secret"]);
+  const source = (await operator.sources.createSource(request)).source!;
+  expect(source.lacksSecret).toBe(true);
+  const response = await post(source, await fromGitHub("{}"));
+  expect([response.status, await response.text()]).toEqual([401, expect.stringContaining("no secret yet")]);
+
+  const rotated = (await operator.sources.rotateSourceSecret({ name: source.name, secret: SECRET })).source!;
+  expect([rotated.lacksSecret, rotated.oldSecretExpireTime]).toEqual([false, undefined]);
+  expect(await statusOf(source, await fromGitHub("{}"))).toBe(200);
+});
+
+test("a Standard Webhooks source warns of a secret that a forwarding subscription would reject", async () => {
+  const secret = `whsec_${Buffer.alloc(16).toString("base64")}`;
+  const create = (sourceId: string, provider: Provider) =>
+    operator.sources.createSource({ sourceId, source: { scheme: { provider } }, secret });
+  const rotate = (to: string) => operator.sources.rotateSourceSecret({ name: "sources/short", secret: to });
+  const results = [
+    await create("short", Provider.STANDARD),
+    await rotate(SECRET),
+    await rotate(secret),
+    await create("svix", Provider.SVIX),
+  ];
+  const warned = [expect.stringContaining("24 to 128 bytes")];
+  expect(results.map(({ warnings }) => warnings)).toEqual([warned, [], warned, []]);
 });
 
 test("during a rotation the last two secrets are valid, and after it only the new one", async () => {

@@ -51,7 +51,7 @@ export function SourceActions({ source }: { readonly source: Source }) {
       </Menu>
       {dialog === "forward" && <ForwardDialog source={source} onClose={close} />}
       {dialog === "edit" && <EditDialog source={source} onClose={close} />}
-      {dialog === "rotate" && <RotateDialog name={source.name} onClose={close} />}
+      {dialog === "rotate" && <RotateDialog source={source} onClose={close} />}
       {dialog === "delete" && <DeleteDialog name={source.name} onClose={close} />}
     </>
   );

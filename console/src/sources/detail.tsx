@@ -36,7 +36,7 @@ export function SourceDetail({ name }: { readonly name: string }) {
         {({ source }) =>
           source && (
             <>
-              {onlyRejects(source) && <OnlyRejects source={source} />}
+              {(source.lacksSecret || onlyRejects(source)) && <OnlyRejects source={source} />}
               <div className="admin-split" data-equal-height>
                 <Endpoint source={source} />
                 <RejectionCounts counts={source.health?.rejectedCounts ?? {}} />
@@ -51,25 +51,31 @@ export function SourceDetail({ name }: { readonly name: string }) {
   );
 }
 
-function OnlyRejects({ source: { name, health } }: { readonly source: Source }) {
+function OnlyRejects({ source }: { readonly source: Source }) {
+  const { health, lacksSecret } = source;
   const [isRotating, setRotating] = useState(false);
   const cannotPublish = useMissingScope("events.write");
-  const action = health?.lastRejection?.reason === "SIGNATURE_MISMATCH" && (
+  const action = (lacksSecret || health?.lastRejection?.reason === "SIGNATURE_MISMATCH") && (
     <Button
       size="small"
       scope="sources.write"
       disabledReason={cannotPublish}
       onClick={() => setRotating(true)}
     >
-      Correct the secret…
+      {lacksSecret ? "Set the secret…" : "Correct the secret…"}
     </Button>
   );
   return (
     <>
       <Notice tone="warning" action={action}>
-        <strong>This source only rejects requests.</strong> {health?.lastRejection?.likelyCause}
+        <strong>
+          {lacksSecret ? "This source has no secret yet." : "This source only rejects requests."}
+        </strong>{" "}
+        {lacksSecret
+          ? "It rejects every event until it has the provider's."
+          : health?.lastRejection?.likelyCause}
       </Notice>
-      {isRotating && <RotateDialog name={name} onClose={() => setRotating(false)} />}
+      {isRotating && <RotateDialog source={source} onClose={() => setRotating(false)} />}
     </>
   );
 }
@@ -97,7 +103,10 @@ function Endpoint({ source }: { readonly source: Source }) {
         <Details
           items={[
             ["Provider", providerLabel(source)],
+            ["Verify token", source.verifyToken && <code>{source.verifyToken}</code>],
             ["Tenant", tenant],
+            ["Kept headers", source.keptHeaders.join(", ")],
+            ["Kept parameters", source.keptQueryParameters.join(", ")],
             ["Id from", describeIds(source)],
             ["Accepted", accepted],
             ...notableCounts(source).map(

@@ -5,6 +5,7 @@ import { PROVIDER_NAMES } from "#core/signatures/providers.ts";
 import { type SchemeMessage } from "#core/signatures/scheme.ts";
 import { Provider, type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
+import { splitNames } from "#sdk/sources/hints.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
@@ -32,29 +33,45 @@ const LOCATIONS = [
   { key: "subject", label: "Event subject", placeholder: "body:data.id", hint: "Default: none" },
 ] as const;
 
+const KEPT = [
+  { key: "keptHeaders", label: "Further headers", placeholder: "Optional" },
+  { key: "keptQueryParameters", label: "Query parameters", placeholder: "Optional" },
+] as const;
+
 /** A source as it is typed into the form. */
 interface Draft {
   readonly description: string;
   readonly tenant: string;
   readonly scheme: SchemeMessage;
   readonly locations: Readonly<Record<"id" | "type" | "subject", string>>;
+  readonly keptHeaders: string;
+  readonly keptQueryParameters: string;
 }
 
 function draftOf(source?: Source): Draft {
   const { description = "", tenant = "", scheme = NO_SCHEME } = source ?? {};
-  return { description, tenant, scheme, locations: source?.locations ?? { id: "", type: "", subject: "" } };
+  return {
+    description,
+    tenant,
+    scheme,
+    locations: source?.locations ?? { id: "", type: "", subject: "" },
+    keptHeaders: source?.keptHeaders.join(", ") ?? "",
+    keptQueryParameters: source?.keptQueryParameters.join(", ") ?? "",
+  };
 }
 
 function hasLocations({ provider }: SchemeMessage): boolean {
   return provider === Provider.CUSTOM || provider === Provider.TOKEN;
 }
 
-function readDraft({ description, tenant, scheme, locations }: Draft) {
+function readDraft({ description, tenant, scheme, locations, keptHeaders, keptQueryParameters }: Draft) {
   const trimmed = { id: locations.id.trim(), type: locations.type.trim(), subject: locations.subject.trim() };
   return {
     description,
     tenant: tenant.trim(),
     scheme: schemeToSend(scheme) as SignatureScheme,
+    keptHeaders: splitNames(keptHeaders),
+    keptQueryParameters: splitNames(keptQueryParameters),
     ...(hasLocations(scheme) && { locations: trimmed }),
   };
 }
@@ -72,8 +89,15 @@ export function CreateDialog({ onClose }: { readonly onClose: () => void }) {
       description="You get a URL to give to the provider."
       action="Create source"
       values={[id, secret, draft]}
-      disabled={id === "" || scheme.provider === Provider.UNSPECIFIED || secret.trim() === ""}
-      run={() => api.sources.createSource({ sourceId: id, source: readDraft(draft), secret: secret.trim() })}
+      disabled={id === "" || scheme.provider === Provider.UNSPECIFIED}
+      run={() =>
+        api.sources.createSource({
+          sourceId: id,
+          source: readDraft(draft),
+          secret: secret.trim(),
+          withoutSecret: secret.trim() === "",
+        })
+      }
       onSuccess={({ source }) => navigate(href("/sources", { name: source?.name }))}
       onClose={onClose}
     >
@@ -94,8 +118,9 @@ export function CreateDialog({ onClose }: { readonly onClose: () => void }) {
         />
       </div>
       <SecretField
+        provider={scheme.provider}
         label="Secret"
-        hint="The provider's signing secret or token. If the provider wants the URL first, as Stripe does, generate one now and rotate it later."
+        hint="The provider's signing secret or token. If the provider wants the URL first, as Stripe does, leave this empty and set it later."
         value={secret}
         onChange={setSecret}
       />
@@ -185,6 +210,18 @@ function EventFields({ draft, onChange }: FieldsProps) {
           </div>
         </>
       )}
+      <div className="field-row">
+        {KEPT.map(({ key, ...field }) => (
+          <TextField
+            key={key}
+            mono
+            {...field}
+            hint="To keep and forward, separated by commas"
+            value={draft[key]}
+            onChange={(text) => onChange({ ...draft, [key]: text })}
+          />
+        ))}
+      </div>
       <TextField
         mono
         label="Tenant"

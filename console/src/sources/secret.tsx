@@ -1,6 +1,8 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { useState } from "react";
 
+import { type Source } from "#gen/weir/v1/source_pb.ts";
+import { warnOfSecret } from "#sdk/sources/hints.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { Button, CopyButton } from "../ui/button.tsx";
@@ -22,6 +24,7 @@ function randomSecret(): string {
 }
 
 interface SecretFieldProps {
+  readonly provider: number;
   readonly label: string;
   readonly hint: string;
   readonly value: string;
@@ -29,7 +32,8 @@ interface SecretFieldProps {
 }
 
 /** A source's secret: pasted from the provider, or generated for one that lets its user choose. */
-export function SecretField(props: SecretFieldProps) {
+export function SecretField({ provider, ...props }: SecretFieldProps) {
+  const warning = warnOfSecret(provider, props.value.trim());
   return (
     <>
       <TextField mono type="password" autoComplete="new-password" {...props} />
@@ -44,12 +48,14 @@ export function SecretField(props: SecretFieldProps) {
           </>
         )}
       </div>
+      {warning && <Notice tone="warning">{warning}</Notice>}
     </>
   );
 }
 
 /** Replaces a source's secret. */
-export function RotateDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
+export function RotateDialog({ source, onClose }: { readonly source: Source; readonly onClose: () => void }) {
+  const { name, scheme } = source;
   const [secret, setSecret] = useState("");
   const [hours, setHours] = useState("24");
   return (
@@ -73,6 +79,7 @@ export function RotateDialog({ name, onClose }: { readonly name: string; readonl
       onClose={onClose}
     >
       <SecretField
+        provider={scheme!.provider}
         label="New secret"
         hint="The provider must have the same one."
         value={secret}

@@ -9,8 +9,9 @@ export function providerLabel({ scheme }: Source): string {
   return name === undefined ? "Unknown" : PROVIDERS[name].label;
 }
 
-/** Whether a source only rejects, has accepted a request, or still waits for one. */
+/** Whether a source lacks its secret, only rejects, has accepted a request, or still waits for one. */
 export function StatusBadge({ source }: { readonly source: Source }) {
+  if (source.lacksSecret) return <Badge tone="warning">No secret</Badge>;
   if (onlyRejects(source)) return <Badge tone="warning">Only rejects</Badge>;
   return source.health?.lastAcceptTime ? <Badge tone="success">Receiving</Badge> : <Badge>Waiting</Badge>;
 }

@@ -1,5 +1,6 @@
 import { type Reason } from "#core/reason.ts";
 import { type Scheme } from "#core/signatures/scheme.ts";
+import { type Kept } from "#core/sources/kept.ts";
 import { type AttributeLocations } from "#core/sources/locations.ts";
 
 import { bytea, int8, timestampMicros } from "../../db/columns.ts";
@@ -32,6 +33,7 @@ export const sources = admin.table("source", {
   conflictCount: int8("conflict_count").notNull().default(0n),
   missingIdCount: int8("missing_id_count").notNull().default(0n),
   missingTypeCount: int8("missing_type_count").notNull().default(0n),
+  kept: jsonb().$type<Kept>().notNull().default({}),
 });
 
 /** Each source's latest rejected requests. */

@@ -217,7 +217,14 @@ test("a fenced or rejected batch writes nothing to any table", async () => {
 test("a source counts each of its duplicates and conflicts once, also if they are read again", async () => {
   const claim = await claimFresh();
   const scheme = { provider: "github" } as const;
-  const settings = { description: "", scheme, locations: {}, tenant: null, secrets: new Uint8Array() };
+  const settings = {
+    description: "",
+    scheme,
+    locations: {},
+    kept: {},
+    tenant: null,
+    secrets: new Uint8Array(),
+  };
   for (const id of ["counted", "other"]) await createSource(suite.db, { ...settings, id });
   const records: readonly [principal: string, type: string][] = [
     ["sources/counted", "first"],

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/v1/source.proto.
  */
 export const file_weir_v1_source: GenFile = /*@__PURE__*/
-  fileDesc("ChR3ZWlyL3YxL3NvdXJjZS5wcm90bxIHd2Vpci52MSL1AgoGU291cmNlEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSKAoGc2NoZW1lGAMgASgLMhgud2Vpci52MS5TaWduYXR1cmVTY2hlbWUSDgoGdGVuYW50GAQgASgJEi4KCWxvY2F0aW9ucxgFIAEoCzIbLndlaXIudjEuQXR0cmlidXRlTG9jYXRpb25zEgwKBGV0YWcYBiABKAkSCwoDdXJsGAcgASgJEiUKBmhlYWx0aBgIIAEoCzIVLndlaXIudjEuU291cmNlSGVhbHRoEi8KC2NyZWF0ZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgt1cGRhdGVfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASOgoWb2xkX3NlY3JldF9leHBpcmVfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiPwoSQXR0cmlidXRlTG9jYXRpb25zEgoKAmlkGAEgASgJEgwKBHR5cGUYAiABKAkSDwoHc3ViamVjdBgDIAEoCSK7AwoMU291cmNlSGVhbHRoEhYKDmFjY2VwdGVkX2NvdW50GAEgASgDEjQKEGxhc3RfYWNjZXB0X3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhYKDnJlamVjdGVkX2NvdW50GAMgASgDEkIKD3JlamVjdGVkX2NvdW50cxgEIAMoCzIpLndlaXIudjEuU291cmNlSGVhbHRoLlJlamVjdGVkQ291bnRzRW50cnkSKgoObGFzdF9yZWplY3Rpb24YBSABKAsyEi53ZWlyLnYxLlJlamVjdGlvbhI3ChNsYXN0X2hhbmRzaGFrZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9kdXBsaWNhdGVfY291bnQYByABKAMSFgoOY29uZmxpY3RfY291bnQYCCABKAMSGAoQbWlzc2luZ19pZF9jb3VudBgJIAEoAxIaChJtaXNzaW5nX3R5cGVfY291bnQYCiABKAMaNQoTUmVqZWN0ZWRDb3VudHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAM6AjgBIoIBCglSZWplY3Rpb24SKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGcmVhc29uGAIgASgJEhMKC2RlbGl2ZXJ5X2lkGAMgASgJEhQKDGxpa2VseV9jYXVzZRgEIAEoCRIQCgh2ZXJpZmllZBgFIAEoCCJeChNDcmVhdGVTb3VyY2VSZXF1ZXN0EhEKCXNvdXJjZV9pZBgBIAEoCRIfCgZzb3VyY2UYAiABKAsyDy53ZWlyLnYxLlNvdXJjZRITCgZzZWNyZXQYAyABKAlCA4ABASI3ChRDcmVhdGVTb3VyY2VSZXNwb25zZRIfCgZzb3VyY2UYASABKAsyDy53ZWlyLnYxLlNvdXJjZSIgChBHZXRTb3VyY2VSZXF1ZXN0EgwKBG5hbWUYASABKAkiNAoRR2V0U291cmNlUmVzcG9uc2USHwoGc291cmNlGAEgASgLMg8ud2Vpci52MS5Tb3VyY2UiOwoSTGlzdFNvdXJjZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJIlAKE0xpc3RTb3VyY2VzUmVzcG9uc2USIAoHc291cmNlcxgBIAMoCzIPLndlaXIudjEuU291cmNlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJnChNVcGRhdGVTb3VyY2VSZXF1ZXN0Eh8KBnNvdXJjZRgBIAEoCzIPLndlaXIudjEuU291cmNlEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayI3ChRVcGRhdGVTb3VyY2VSZXNwb25zZRIfCgZzb3VyY2UYASABKAsyDy53ZWlyLnYxLlNvdXJjZSIxChNEZWxldGVTb3VyY2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEZXRhZxgCIAEoCSI3ChREZWxldGVTb3VyY2VSZXNwb25zZRIfCgZzb3VyY2UYASABKAsyDy53ZWlyLnYxLlNvdXJjZSJqChlSb3RhdGVTb3VyY2VTZWNyZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSEwoGc2VjcmV0GAIgASgJQgOAAQESKgoHb3ZlcmxhcBgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiI9ChpSb3RhdGVTb3VyY2VTZWNyZXRSZXNwb25zZRIfCgZzb3VyY2UYASABKAsyDy53ZWlyLnYxLlNvdXJjZSJOChVMaXN0UmVqZWN0aW9uc1JlcXVlc3QSDgoGcGFyZW50GAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJIlkKFkxpc3RSZWplY3Rpb25zUmVzcG9uc2USJgoKcmVqZWN0aW9ucxgBIAMoCzISLndlaXIudjEuUmVqZWN0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCTLBBQoNU291cmNlU2VydmljZRJeCgxDcmVhdGVTb3VyY2USHC53ZWlyLnYxLkNyZWF0ZVNvdXJjZVJlcXVlc3QaHS53ZWlyLnYxLkNyZWF0ZVNvdXJjZVJlc3BvbnNlIhGK5xgNc291cmNlcy53cml0ZRJXCglHZXRTb3VyY2USGS53ZWlyLnYxLkdldFNvdXJjZVJlcXVlc3QaGi53ZWlyLnYxLkdldFNvdXJjZVJlc3BvbnNlIhOQAgGK5xgMc291cmNlcy5yZWFkEl0KC0xpc3RTb3VyY2VzEhsud2Vpci52MS5MaXN0U291cmNlc1JlcXVlc3QaHC53ZWlyLnYxLkxpc3RTb3VyY2VzUmVzcG9uc2UiE5ACAYrnGAxzb3VyY2VzLnJlYWQSXgoMVXBkYXRlU291cmNlEhwud2Vpci52MS5VcGRhdGVTb3VyY2VSZXF1ZXN0Gh0ud2Vpci52MS5VcGRhdGVTb3VyY2VSZXNwb25zZSIRiucYDXNvdXJjZXMud3JpdGUSXgoMRGVsZXRlU291cmNlEhwud2Vpci52MS5EZWxldGVTb3VyY2VSZXF1ZXN0Gh0ud2Vpci52MS5EZWxldGVTb3VyY2VSZXNwb25zZSIRiucYDXNvdXJjZXMud3JpdGUScAoSUm90YXRlU291cmNlU2VjcmV0EiIud2Vpci52MS5Sb3RhdGVTb3VyY2VTZWNyZXRSZXF1ZXN0GiMud2Vpci52MS5Sb3RhdGVTb3VyY2VTZWNyZXRSZXNwb25zZSIRiucYDXNvdXJjZXMud3JpdGUSZgoOTGlzdFJlamVjdGlvbnMSHi53ZWlyLnYxLkxpc3RSZWplY3Rpb25zUmVxdWVzdBofLndlaXIudjEuTGlzdFJlamVjdGlvbnNSZXNwb25zZSITkAIBiucYDHNvdXJjZXMucmVhZGIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_options, file_weir_v1_signature]);
+  fileDesc("ChR3ZWlyL3YxL3NvdXJjZS5wcm90bxIHd2Vpci52MSLWAwoGU291cmNlEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSKAoGc2NoZW1lGAMgASgLMhgud2Vpci52MS5TaWduYXR1cmVTY2hlbWUSDgoGdGVuYW50GAQgASgJEi4KCWxvY2F0aW9ucxgFIAEoCzIbLndlaXIudjEuQXR0cmlidXRlTG9jYXRpb25zEgwKBGV0YWcYBiABKAkSCwoDdXJsGAcgASgJEiUKBmhlYWx0aBgIIAEoCzIVLndlaXIudjEuU291cmNlSGVhbHRoEi8KC2NyZWF0ZV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgt1cGRhdGVfdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASOgoWb2xkX3NlY3JldF9leHBpcmVfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMa2VwdF9oZWFkZXJzGAwgAygJEh0KFWtlcHRfcXVlcnlfcGFyYW1ldGVycxgNIAMoCRIUCgxsYWNrc19zZWNyZXQYDiABKAgSFAoMdmVyaWZ5X3Rva2VuGA8gASgJIj8KEkF0dHJpYnV0ZUxvY2F0aW9ucxIKCgJpZBgBIAEoCRIMCgR0eXBlGAIgASgJEg8KB3N1YmplY3QYAyABKAkiuwMKDFNvdXJjZUhlYWx0aBIWCg5hY2NlcHRlZF9jb3VudBgBIAEoAxI0ChBsYXN0X2FjY2VwdF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCg5yZWplY3RlZF9jb3VudBgDIAEoAxJCCg9yZWplY3RlZF9jb3VudHMYBCADKAsyKS53ZWlyLnYxLlNvdXJjZUhlYWx0aC5SZWplY3RlZENvdW50c0VudHJ5EioKDmxhc3RfcmVqZWN0aW9uGAUgASgLMhIud2Vpci52MS5SZWplY3Rpb24SNwoTbGFzdF9oYW5kc2hha2VfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFwoPZHVwbGljYXRlX2NvdW50GAcgASgDEhYKDmNvbmZsaWN0X2NvdW50GAggASgDEhgKEG1pc3NpbmdfaWRfY291bnQYCSABKAMSGgoSbWlzc2luZ190eXBlX2NvdW50GAogASgDGjUKE1JlamVjdGVkQ291bnRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgDOgI4ASKCAQoJUmVqZWN0aW9uEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgCIAEoCRITCgtkZWxpdmVyeV9pZBgDIAEoCRIUCgxsaWtlbHlfY2F1c2UYBCABKAkSEAoIdmVyaWZpZWQYBSABKAgidgoTQ3JlYXRlU291cmNlUmVxdWVzdBIRCglzb3VyY2VfaWQYASABKAkSHwoGc291cmNlGAIgASgLMg8ud2Vpci52MS5Tb3VyY2USEwoGc2VjcmV0GAMgASgJQgOAAQESFgoOd2l0aG91dF9zZWNyZXQYBCABKAgiSQoUQ3JlYXRlU291cmNlUmVzcG9uc2USHwoGc291cmNlGAEgASgLMg8ud2Vpci52MS5Tb3VyY2USEAoId2FybmluZ3MYAiADKAkiIAoQR2V0U291cmNlUmVxdWVzdBIMCgRuYW1lGAEgASgJIjQKEUdldFNvdXJjZVJlc3BvbnNlEh8KBnNvdXJjZRgBIAEoCzIPLndlaXIudjEuU291cmNlIjsKEkxpc3RTb3VyY2VzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCSJQChNMaXN0U291cmNlc1Jlc3BvbnNlEiAKB3NvdXJjZXMYASADKAsyDy53ZWlyLnYxLlNvdXJjZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiZwoTVXBkYXRlU291cmNlUmVxdWVzdBIfCgZzb3VyY2UYASABKAsyDy53ZWlyLnYxLlNvdXJjZRIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siNwoUVXBkYXRlU291cmNlUmVzcG9uc2USHwoGc291cmNlGAEgASgLMg8ud2Vpci52MS5Tb3VyY2UiMQoTRGVsZXRlU291cmNlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBGV0YWcYAiABKAkiNwoURGVsZXRlU291cmNlUmVzcG9uc2USHwoGc291cmNlGAEgASgLMg8ud2Vpci52MS5Tb3VyY2UiagoZUm90YXRlU291cmNlU2VjcmV0UmVxdWVzdBIMCgRuYW1lGAEgASgJEhMKBnNlY3JldBgCIAEoCUIDgAEBEioKB292ZXJsYXAYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iTwoaUm90YXRlU291cmNlU2VjcmV0UmVzcG9uc2USHwoGc291cmNlGAEgASgLMg8ud2Vpci52MS5Tb3VyY2USEAoId2FybmluZ3MYAiADKAkiTgoVTGlzdFJlamVjdGlvbnNSZXF1ZXN0Eg4KBnBhcmVudBgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJZChZMaXN0UmVqZWN0aW9uc1Jlc3BvbnNlEiYKCnJlamVjdGlvbnMYASADKAsyEi53ZWlyLnYxLlJlamVjdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkywQUKDVNvdXJjZVNlcnZpY2USXgoMQ3JlYXRlU291cmNlEhwud2Vpci52MS5DcmVhdGVTb3VyY2VSZXF1ZXN0Gh0ud2Vpci52MS5DcmVhdGVTb3VyY2VSZXNwb25zZSIRiucYDXNvdXJjZXMud3JpdGUSVwoJR2V0U291cmNlEhkud2Vpci52MS5HZXRTb3VyY2VSZXF1ZXN0Ghoud2Vpci52MS5HZXRTb3VyY2VSZXNwb25zZSITkAIBiucYDHNvdXJjZXMucmVhZBJdCgtMaXN0U291cmNlcxIbLndlaXIudjEuTGlzdFNvdXJjZXNSZXF1ZXN0Ghwud2Vpci52MS5MaXN0U291cmNlc1Jlc3BvbnNlIhOQAgGK5xgMc291cmNlcy5yZWFkEl4KDFVwZGF0ZVNvdXJjZRIcLndlaXIudjEuVXBkYXRlU291cmNlUmVxdWVzdBodLndlaXIudjEuVXBkYXRlU291cmNlUmVzcG9uc2UiEYrnGA1zb3VyY2VzLndyaXRlEl4KDERlbGV0ZVNvdXJjZRIcLndlaXIudjEuRGVsZXRlU291cmNlUmVxdWVzdBodLndlaXIudjEuRGVsZXRlU291cmNlUmVzcG9uc2UiEYrnGA1zb3VyY2VzLndyaXRlEnAKElJvdGF0ZVNvdXJjZVNlY3JldBIiLndlaXIudjEuUm90YXRlU291cmNlU2VjcmV0UmVxdWVzdBojLndlaXIudjEuUm90YXRlU291cmNlU2VjcmV0UmVzcG9uc2UiEYrnGA1zb3VyY2VzLndyaXRlEmYKDkxpc3RSZWplY3Rpb25zEh4ud2Vpci52MS5MaXN0UmVqZWN0aW9uc1JlcXVlc3QaHy53ZWlyLnYxLkxpc3RSZWplY3Rpb25zUmVzcG9uc2UiE5ACAYrnGAxzb3VyY2VzLnJlYWRiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_options, file_weir_v1_signature]);
 
 /**
  * A URL at which a provider's webhooks become events.
@@ -99,6 +99,37 @@ export type Source = Message<"weir.v1.Source"> & {
    * @generated from field: google.protobuf.Timestamp old_secret_expire_time = 11;
    */
   oldSecretExpireTime?: Timestamp | undefined;
+
+  /**
+   * Up to 10 headers to keep on each event, besides those that Weir keeps for the provider. Webhooks in the binary format
+   * send them on. Signatures, credentials and headers that route a request are not allowed. A value is kept if it is
+   * printable ASCII of at most 512 bytes. Fails with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.4 is running.
+   *
+   * @generated from field: repeated string kept_headers = 12;
+   */
+  keptHeaders: string[];
+
+  /**
+   * Up to 10 query parameters to keep and send on, likewise, unless the webhook's URL has them. If the provider signs the
+   * URL, the whole query is kept. A request is rejected if more than 2,048 bytes of its query would be kept.
+   *
+   * @generated from field: repeated string kept_query_parameters = 13;
+   */
+  keptQueryParameters: string[];
+
+  /**
+   * Output only. It has no secret yet, and rejects every event until RotateSourceSecret gives it one.
+   *
+   * @generated from field: bool lacks_secret = 14;
+   */
+  lacksSecret: boolean;
+
+  /**
+   * Output only. For PROVIDER_META, the verify token to give Meta with the URL. It passes the handshake, and signs nothing.
+   *
+   * @generated from field: string verify_token = 15;
+   */
+  verifyToken: string;
 };
 
 /**
@@ -245,8 +276,9 @@ export type Rejection = Message<"weir.v1.Rejection"> & {
   time?: Timestamp | undefined;
 
   /**
-   * Why, such as SIGNATURE_MISSING, SIGNATURE_MALFORMED, SIGNATURE_MISMATCH, TIME_OUT_OF_WINDOW, TOO_LARGE,
-   * UNSUPPORTED_MEDIA_TYPE, BODY_CAPACITY, DEADLINE_EXCEEDED, PRODUCER_UNAVAILABLE or PUBLISH_OUTCOME_UNKNOWN.
+   * Why, such as SIGNATURE_MISSING, SIGNATURE_MALFORMED, SIGNATURE_MISMATCH, TIME_OUT_OF_WINDOW, HANDSHAKE_REJECTED,
+   * METHOD_NOT_ALLOWED, NOT_FOUND, TOO_LARGE, UNSUPPORTED_MEDIA_TYPE, BODY_CAPACITY,
+   * DEADLINE_EXCEEDED, PRODUCER_UNAVAILABLE or PUBLISH_OUTCOME_UNKNOWN.
    *
    * @generated from field: string reason = 2;
    */
@@ -304,11 +336,18 @@ export type CreateSourceRequest = Message<"weir.v1.CreateSourceRequest"> & {
   source?: Source | undefined;
 
   /**
-   * Required. The secret with which the provider signs, or the token. At most 1,024 bytes. It is never shown again.
+   * Required, unless without_secret is set. The secret with which the provider signs, or the token. At most 1,024 bytes. It is never shown again.
    *
    * @generated from field: string secret = 3;
    */
   secret: string;
+
+  /**
+   * Create it without a secret, for a provider that shows its secret only once it has the URL.
+   *
+   * @generated from field: bool without_secret = 4;
+   */
+  withoutSecret: boolean;
 };
 
 /**
@@ -330,6 +369,13 @@ export type CreateSourceResponse = Message<"weir.v1.CreateSourceResponse"> & {
    * @generated from field: weir.v1.Source source = 1;
    */
   source?: Source | undefined;
+
+  /**
+   * What to know about the secret, such as that a subscription that forwards the source would reject it.
+   *
+   * @generated from field: repeated string warnings = 2;
+   */
+  warnings: string[];
 };
 
 /**
@@ -451,7 +497,8 @@ export type UpdateSourceRequest = Message<"weir.v1.UpdateSourceRequest"> & {
   source?: Source | undefined;
 
   /**
-   * The fields to replace: "description", "scheme", "tenant" or "locations"; "*" replaces all. Default: those that are set.
+   * The fields to replace: "description", "scheme", "tenant", "locations", "kept_headers" or "kept_query_parameters";
+   * "*" replaces all. Default: those that are set.
    *
    * @generated from field: google.protobuf.FieldMask update_mask = 2;
    */
@@ -582,6 +629,13 @@ export type RotateSourceSecretResponse = Message<"weir.v1.RotateSourceSecretResp
    * @generated from field: weir.v1.Source source = 1;
    */
   source?: Source | undefined;
+
+  /**
+   * What to know about the secret, such as that a subscription that forwards the source would reject it.
+   *
+   * @generated from field: repeated string warnings = 2;
+   */
+  warnings: string[];
 };
 
 /**
