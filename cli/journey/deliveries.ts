@@ -1,5 +1,6 @@
 import { styleText } from "node:util";
 
+import { WHY_EXPIRED } from "../../sdk/deliveries/backlog.ts";
 import { type Attempt, AttemptOutcome, type Delivery, DeliveryState } from "../../sdk/index.ts";
 import { type Timestamp, toDate } from "../command/time.ts";
 import { withoutControls } from "../output/control-characters.ts";
@@ -11,14 +12,18 @@ const COLOURS: Readonly<Partial<Record<DeliveryState, "green" | "yellow" | "red"
   [DeliveryState.FAILED]: "red",
 };
 
-/** Describes a delivery in one line, followed by an indented line for each attempt. */
+/** Describes a delivery in one line, followed by an indented line for each attempt, and by why it expired if it did. */
 export function describeDelivery(delivery: Delivery): string {
   const { name, state, failureReason, nextAttemptTime, leased, attempts } = delivery;
   const outcome = styleText(COLOURS[state] ?? "cyan", nameIn(DeliveryState, state).toLowerCase());
   const reason = failureReason === "" ? "" : ` (${withoutControls(failureReason)})`;
   const next = nextAttemptTime && `, ${leased ? "leased until" : "due"} ${formatTime(nextAttemptTime)}`;
   const summary = `${withoutControls(name)}: ${outcome}${reason}${next ?? ""}`;
-  return [summary, ...attempts.map(attemptLine)].join("\n");
+  const advice =
+    failureReason === "EXPIRED"
+      ? [`${WHY_EXPIRED} To send it anyway, run: weir deliveries retry ${withoutControls(name)}`]
+      : [];
+  return [summary, ...attempts.map(attemptLine), ...advice].join("\n");
 }
 
 /** A delivery for JSON output, with names for enums and RFC 3339 times. */

@@ -40,6 +40,7 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ["Ordered", subscription.ordered && "yes"],
     ["Retry delays", delaysOf(subscription)],
     ["Retry statuses", describeRetriedStatuses(subscription)],
+    ["Maximum age", subscription.retry?.maxAge && formatDuration(subscription.retry.maxAge)],
     ["State", health && `${nameOf(SubscriptionState, subscription.state)}${lacking}`],
     [
       "Disabled",

@@ -100,6 +100,15 @@ export const SETTINGS: readonly Setting[] = [
     ...setting("retry.retry_all_statuses", flag("--retry-all-statuses", "retry every 4xx status but 410")),
     off: "retry only the 4xx statuses of --retry-statuses",
   },
+  setting(
+    "retry.max_age",
+    flag(
+      "--max-age <duration>",
+      "fail a delivery instead of sending it later than this after its event was accepted, from 1s to 30d (0: no limit)",
+      duration,
+    ),
+    (ms: number) => (ms === 0 ? undefined : fromMillis(ms)),
+  ),
   ...[
     flag(
       "--header <name:value>",

@@ -28,6 +28,9 @@ export const EVENT_ERASED = { state: "CANCELLED", failureReason: "EVENT_ERASED" 
 /** How a delivery ends when a caller cancels it. */
 export const CANCELLED = { state: "CANCELLED", failureReason: "CANCELLED" } as const;
 
+/** How a delivery ends when it has waited too long. */
+export const EXPIRED = { state: "FAILED", failureReason: "EXPIRED" } as const;
+
 /** See AttemptOutcome in proto/weir/v1/delivery.proto. */
 export type AttemptOutcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED" | "THROTTLED" | "GONE";
 
@@ -91,6 +94,15 @@ export function afterAttempt(
   if (scheduled === undefined) return { state: "FAILED", attemptCount, failureReason: "RETRIES_EXHAUSTED" };
   const jittered = Math.round(scheduled * (1 + JITTER * (2 * random() - 1)));
   return { state: "RETRYING", attemptCount, delayMs: Math.max(jittered, retryAfterMs) };
+}
+
+/** Whether a delivery has passed the maximum age. `now` returns milliseconds since 1970, and is not called if there is none. */
+export function isTooOld(
+  { ageFrom }: { readonly ageFrom: number },
+  { maxAgeMs }: Pick<RetryPolicy, "maxAgeMs">,
+  now: () => number = Date.now,
+): boolean {
+  return maxAgeMs !== undefined && now() - ageFrom > maxAgeMs;
 }
 
 /** Replaces the delay of a transition, as a nack may. A finished delivery stays finished. */

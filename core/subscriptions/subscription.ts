@@ -17,6 +17,8 @@ export interface RetryPolicy {
   readonly statuses: readonly number[];
   /** Every 4xx status but 410 is retried. */
   readonly allStatuses?: boolean | undefined;
+  /** A delivery that is older than this is not attempted, and fails. */
+  readonly maxAgeMs?: number | undefined;
 }
 
 const ALL_4XX: readonly number[] = Array.from({ length: 100 }, (_, index) => 400 + index);

@@ -23,6 +23,7 @@ const FEATURES = [
   "template modifiers and OAuth audiences", // level 10
   "idempotency keys, conflicts as dead letters and sources without ids", // level 11
   "the newer providers, signature schemes and forwarding", // level 12
+  "a maximum age", // level 13
 ] as const;
 
 /** A feature that needs every process to know it. */

@@ -29,11 +29,11 @@ import {
 import { extendByHolds, findHold } from "../restores/hold.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
-import { markUserEvents } from "./failures.ts";
+import { expire } from "./expiry.ts";
 import { queuesWithPrivateTypes, TYPE_NOT_PUBLIC } from "./private-types.ts";
 import { expireLeases, IS_LEASE_EXPIRED } from "./pull.ts";
 import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
-import { applyUpdates, endWithoutAttempt, finish, QUEUED_DELIVERY } from "./transitions.ts";
+import { finish, QUEUED_DELIVERY } from "./transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 
 /** How long deliveries are kept, in milliseconds. */
@@ -126,13 +126,9 @@ export async function applyRetention(
     olderThan(["PENDING", "RETRYING"], deliveries.queuedAt, await extendByHolds(db, retention.expiryMs)),
     isNull(deliveries.leasedAt),
   )!;
-  const expire = async (locked: LockedQueue): Promise<number> => {
-    const updates = (await selectBatch(locked, isExpired)).map((delivery) =>
-      endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EXPIRED" }),
-    );
-    return applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
-  };
-  await drain(db, await subscriptionsWith(db, isExpired, inPage), expire, signal);
+  const expireBatch = async (locked: LockedQueue): Promise<number> =>
+    expire(locked, store, await selectBatch(locked, isExpired));
+  await drain(db, await subscriptionsWith(db, isExpired, inPage), expireBatch, signal);
 
   for (const isOld of [
     olderThan(["DELIVERED", "COALESCED"], deliveries.finishedAt, retention.deliveredMs),

@@ -14,7 +14,7 @@ import { coalesceKey, eventHash, orderKey } from "../schema/keys.ts";
 /** An event and the subscriptions that it matches. */
 export interface Match {
   readonly stored: StoredEvent;
-  /** When the event was stored, in microseconds since 1970. Default: in this transaction. */
+  /** When the event was stored, in microseconds since 1970. Default: in this transaction. If it is given, the age of the deliveries starts now. */
   readonly storedAt?: bigint;
   readonly recipients: readonly Recipient[];
 }
@@ -29,13 +29,14 @@ const ROWS_PER_STATEMENT = 5_000;
 // unnest keeps the order of the arrays, so positions follow the order of the events.
 const INSERT = `
 insert into delivery.delivery
-  (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type)
+  (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type, age_from)
 select subscription, source, event_id, occurred_at, coalesce(stored_at, now()), event_hash::uuid, order_key, coalesce_key::uuid,
-  data_size, event_type
+  data_size, event_type, case when stored_at is null then accepted_at else now() end
 from unnest((select $1::int4[]), (select $2::text[]), (select $3::text[]), (select $4::timestamptz[]),
     (select $5::timestamptz[]), (select $6::text[]), (select $7::int8[]), (select $8::text[]), (select $9::int4[]),
-    (select $10::text[]))
-  as new (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type)
+    (select $10::text[]), (select $11::timestamptz[]))
+  as new (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type,
+    accepted_at)
 on conflict (occurred_at, event_hash, subscription) do nothing`;
 
 const INSERT_RETURNING = `${INSERT}
@@ -116,6 +117,7 @@ function toCreated({ stored, recipient }: Row, inserted: InsertedRow): CreatedDe
       scheduleStart: 0,
       coalesceKey: coalesces(recipient) ? (coalesceKey(stored.event) ?? null) : null,
       queuedAt: BigInt(inserted.queued_at),
+      ageFrom: stored.acceptTime,
       stored,
     },
   };
@@ -143,6 +145,9 @@ function inserting(rows: readonly Row[], isReturning: boolean): Statement {
   const types = column(({ stored, recipient }) =>
     recipient.tenant === null ? undefined : stored.event.type,
   );
+  const acceptTimes = column(({ stored, recipient }) =>
+    recipient.retry.maxAgeMs === undefined ? undefined : BigInt(stored.acceptTime) * 1_000n,
+  );
   return {
     name: isReturning ? "deliveries.create-returning" : "deliveries.create",
     text: isReturning ? INSERT_RETURNING : INSERT,
@@ -157,6 +162,7 @@ function inserting(rows: readonly Row[], isReturning: boolean): Statement {
       encodeArray("text", coalesceKeys),
       encodeArray("int4", sizes),
       encodeArray("text", types),
+      encodeArray("timestamptz", acceptTimes),
     ],
   };
 }

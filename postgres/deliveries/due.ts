@@ -20,6 +20,8 @@ export interface DueDelivery extends QueuedDelivery {
   readonly coalesceKey: string | null;
   /** It is never due before then. */
   readonly queuedAt: bigint;
+  /** When its event was accepted or it was recovered, in milliseconds since 1970. */
+  readonly ageFrom: number;
   readonly stored: StoredEvent;
 }
 
@@ -68,6 +70,7 @@ interface Row {
   readonly position: string;
   readonly due_at: string;
   readonly queued_at: string;
+  readonly age_from: string | null;
   readonly order_key: string | null;
   readonly coalesce_key: string | null;
   readonly event_time: string;
@@ -93,7 +96,7 @@ const EVENT_KEY = {
 const dueSql = (join: EventJoin | undefined): string => `
 select key, revision, owner, event_type, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
   due.id as delivery, position, ${microsSql("due_at")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
-  ${microsSql("due.occurred_at")} as event_time,
+  ${microsSql("due.occurred_at")} as event_time, ${microsSql("age_from")} as age_from,
   due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, fits
   ${join ? ", event.*" : ""}
 from (
@@ -111,7 +114,7 @@ from (
   ) as queue
   left join lateral (
     select id, position, due_at, queued_at, order_key, coalesce_key, occurred_at, source, event_id, state, attempt_count,
-      schedule_start, data_size, event_type, ${IS_BLOCKED} as is_blocked, ${IS_PRIVATE} as is_private
+      schedule_start, data_size, event_type, age_from, ${IS_BLOCKED} as is_blocked, ${IS_PRIVATE} as is_private
     from delivery.delivery
     where subscription = key and (due_at, position) >= (queue.time, queue.place) and due_at <= statement_timestamp()
       and leased_at is null and id not in (select unnest((select $5::int8[])))
@@ -201,7 +204,10 @@ function toBatch(
         isUserEvent: stored !== undefined && !isOwnEvent(stored),
       });
     else if (stored.eraseTime !== undefined) orphans.push(endWithoutAttempt(delivery, EVENT_ERASED));
-    else ready.push({ ...delivery, coalesceKey: row.coalesce_key, stored });
+    else {
+      const ageFrom = row.age_from === null ? stored.acceptTime : Number(row.age_from) / 1_000;
+      ready.push({ ...delivery, coalesceKey: row.coalesce_key, ageFrom, stored });
+    }
   }
   const blocked = found.find((row) => row.is_blocked);
   const [unread, last] = [found.find(({ fits }) => !fits), found[limit - 1]];

@@ -46,6 +46,9 @@ export function leaseParameters(leases: readonly QueueLease[]): [number[], bigin
 export const IS_SENDABLE = `deleted_at is null and state = 'ACTIVE' and ${IS_PUSH}
   and destination -> 'missingCredentials' is null and not ${IS_HELD}`;
 
+/** SQL: whether a row of `subscription` has a maximum age, in the form that subscription_max_age_idx serves. */
+export const HAS_MAX_AGE = "retry ? 'maxAgeMs' and deleted_at is null";
+
 // $1 is the worker, $2 the length of a lease, and $3 the worker's time, by which holds are measured. A lease that
 // outlasts a fresh one was written before the clock went back, so it counts as expired.
 const IS_CLAIMABLE = `
@@ -86,6 +89,7 @@ select
   )), '[]') as due,
   exists (select from front) or exists (select from delivery.notice) or exists (select from delivery.removal)
     or exists (${UNANNOUNCED}) as "hasWork",
+  exists (select from front) and exists (select from delivery.subscription where ${HAS_MAX_AGE}) as "mayExpire",
   date_part('epoch', statement_timestamp()) * 1000 as time,
   date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000 as "elapsedMs"
 from front
@@ -116,6 +120,8 @@ export interface Sweep {
   readonly due: readonly DueQueue[];
   /** Whether any delivery is unfinished, due or not, or a notice or a deleted tenant's subscription waits for a worker. */
   readonly hasWork: boolean;
+  /** Some delivery is unfinished, and some subscription has a maximum age. */
+  readonly mayExpire: boolean;
   /** PostgreSQL's time, in milliseconds since 1970. */
   readonly time: number;
   /** How long PostgreSQL worked on it. */

@@ -2,6 +2,8 @@ import {
   afterAttempt,
   type Attempt,
   CANCELLED,
+  EXPIRED,
+  isTooOld,
   LEASE_EXPIRED,
   withDelay,
 } from "#core/deliveries/delivery.ts";
@@ -12,6 +14,7 @@ import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { coalesce } from "./coalescing.ts";
 import { type DueDelivery, type EventSource, readDue } from "./due.ts";
+import { expire, expireTooOld } from "./expiry.ts";
 import { parkBlocked } from "./ordering.ts";
 import { markUserEvents } from "./failures.ts";
 import { FRONT } from "./position.ts";
@@ -43,16 +46,24 @@ export async function pull(
   leaseMs: number,
 ): Promise<Pulled> {
   const { tx } = locked;
-  const { key } = locked.subscription;
+  const { key, retry } = locked.subscription;
   await expireLeases(locked, store);
   for (let round = 1; ; round += 1) {
     const batch = (await readDue(tx, store, [{ key, limit: maxCount, from: FRONT, skip: [] }]))[0]!;
     const { orphans, blockedFrom } = batch;
     await applyUpdates(locked, orphans);
     if (blockedFrom !== undefined) await parkBlocked(tx, [{ key, from: blockedFrom }]);
-    const ready = await coalesce(locked, batch.ready);
+    const { late = [], timely = [] } = Object.groupBy(batch.ready, (each) =>
+      isTooOld(each, retry) ? "late" : "timely",
+    );
+    await expire(locked, store, late);
+    const ready = await coalesce(locked, timely);
     const hasChanged = orphans.length > 0 || blockedFrom !== undefined || ready.length < batch.ready.length;
-    if (hasChanged && round < MAX_ROUNDS) continue;
+    if (hasChanged && round < MAX_ROUNDS) {
+      // Otherwise a client that pulls a few at a time might never get past those that keep expiring.
+      if (late.length > 0) await expireTooOld(locked, store);
+      continue;
+    }
     if (ready.length === 0) return { leased: [], nextDueMs: hasChanged ? 0 : batch.nextDueMs };
     const [row] = await orm(tx)
       .update(deliveries)
@@ -119,12 +130,13 @@ export async function expireLeases(locked: LockedQueue, store: EventSource): Pro
 type Leased = Awaited<ReturnType<typeof selectLeased>>[number];
 
 function selectLeased({ tx, subscription }: LockedQueue, condition: SQL) {
-  const { leasedAt, dueAt } = deliveries;
+  const { leasedAt, dueAt, ageFrom, createdAt } = deliveries;
   return orm(tx)
     .select({
       ...QUEUED_DELIVERY,
       failureReason: deliveries.failureReason,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
+      ageFrom: sql<number>`date_part('epoch', coalesce(${ageFrom}, ${createdAt})) * 1000`,
       durationMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
     })
     .from(deliveries)
@@ -143,6 +155,7 @@ async function endLeases(
   leased: readonly Leased[],
   { outcome, error, delayMs }: Acknowledgement,
 ): Promise<void> {
+  const { retry } = locked.subscription;
   const updates = leased.map((delivery) => {
     const attempt = {
       time: delivery.leasedAt,
@@ -151,11 +164,13 @@ async function endLeases(
       error,
       probe: false,
     };
-    const transition =
+    const next =
       delivery.failureReason === CANCELLED.failureReason && outcome !== "SUCCEEDED"
         ? { ...CANCELLED, attemptCount: delivery.attemptCount + 1 }
-        : withDelay(afterAttempt(delivery, attempt, locked.subscription.retry), delayMs);
-    return { delivery, attempt, transition };
+        : withDelay(afterAttempt(delivery, attempt, retry), delayMs);
+    // The search for old deliveries left it out while it was leased, and may not come back to it.
+    const isOver = next.state === "RETRYING" && isTooOld(delivery, retry);
+    return { delivery, attempt, transition: isOver ? { ...EXPIRED, attemptCount: next.attemptCount } : next };
   });
   await applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
 }

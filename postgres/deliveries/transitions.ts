@@ -38,7 +38,8 @@ set state = new.state, attempt_count = new.attempt_count, failure_reason = new.f
 from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[])
   as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at)
 where delivery.id = new.id and delivery.attempt_count = new.old_attempt_count and (delivery.queued_at = new.queued_at) is not false
-  and case when delivery.finished_at is null or new.state = 'DELIVERED' and delivery.failure_reason = 'CANCELLED' and not is_erased
+  and case when delivery.finished_at is null
+      or new.state = 'DELIVERED' and delivery.failure_reason in ('CANCELLED', 'EXPIRED') and not is_erased
     then delivery.position end = new.position
 returning delivery.id`;
 
@@ -60,7 +61,7 @@ where subscription = new.key`;
  * Records attempts and moves deliveries to their next states, with the same few statements for any number of queues.
  * `tx` must hold their locks. Every state change except {@link requeue} goes through here. A delivery that was finished
  * or requeued since it was read keeps its state, but its attempt is still recorded. So the same updates can be applied
- * again after a lost commit. The exception is a success after a caller's cancellation, which makes it delivered.
+ * again after a lost commit. The exception is a success after a caller's cancellation or an expiry, which makes it delivered.
  *
  * @returns how many deliveries it changed.
  */
@@ -140,11 +141,11 @@ const REQUEUE = `
 with new as materialized (select id, nextval('delivery.position') as position from unnest($2::int8[]) as id)
 update delivery.delivery
 set position = new.position, state = 'PENDING', failure_reason = null, schedule_start = attempt_count, queued_at = now(),
-  due_at = now(), finished_at = null
+  age_from = now(), due_at = now(), finished_at = null
 from new where delivery.id = new.id and subscription = $1 and finished_at is not null and not is_erased and not ${IS_PRIVATE}`;
 
 /**
- * Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule. It leaves out deliveries
+ * Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule and age. It leaves out deliveries
  * of erased events, and a tenant's deliveries of private types. Returns how many it queued.
  */
 export async function requeue({ tx, subscription }: LockedQueue, ids: readonly bigint[]): Promise<number> {

@@ -86,7 +86,7 @@ export async function updateSubscription(
   locked: LockedQueue,
   values: Partial<SubscriptionValues>,
 ): Promise<SubscriptionRow> {
-  const { destination, filter } = locked.subscription;
+  const { destination, filter, retry } = locked.subscription;
   const next = values.destination ?? destination;
   if (
     isPush(destination) &&
@@ -94,7 +94,7 @@ export async function updateSubscription(
     (!isSameUrl(destination, next) || destination.missingCredentials !== undefined)
   )
     await resetHealth(locked);
-  if (values.filter !== undefined && values.filter !== filter)
+  if ((values.filter ?? filter) !== filter || (values.retry ?? retry).maxAgeMs !== retry.maxAgeMs)
     await changeRecipients(locked.tx, locked.subscription.tenant);
   return write(locked, values);
 }

@@ -9,7 +9,7 @@ import { createTenantGate } from "../tenants/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
 import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
-import { createDestinationGate } from "./version-gate.ts";
+import { createSubscriptionGate } from "./version-gate.ts";
 
 /** Creates, changes and tests subscriptions. */
 export function subscriptionsFeature(context: ServerContext): FeatureParts {
@@ -27,7 +27,7 @@ export function subscriptionsFeature(context: ServerContext): FeatureParts {
     tenantLimits,
     webhookDefaults: context.webhookDefaults,
     passTenantGate: createTenantGate(context),
-    passDestinationGate: createDestinationGate(context),
+    passSubscriptionGate: createSubscriptionGate(context),
     setup: createDestinationSetup(destinations, checkHold),
     findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),
   });

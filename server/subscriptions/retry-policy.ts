@@ -8,11 +8,12 @@ import { type DurationRange } from "../rpc/durations.ts";
 import { toDuration } from "../rpc/mappers.ts";
 
 export const RETRY_DELAY_RANGE: DurationRange = { min: 0, max: 24 * 3_600_000 };
+const MAX_AGE_RANGE: DurationRange = { min: 1_000, max: 30 * 24 * 3_600_000 };
 const MAX_RETRIES = 100;
 
 /** Checks a retry policy and fills in the defaults. */
 export function readRetry(message: RetryMessage | undefined, { check, duration }: FieldChecks): RetryPolicy {
-  const { delays, retryStatuses, retryAllStatuses } = message ?? create(RetryPolicySchema);
+  const { delays, retryStatuses, retryAllStatuses, maxAge } = message ?? create(RetryPolicySchema);
   if (delays.length > MAX_RETRIES) check("delays", `At most ${MAX_RETRIES} delays are allowed.`);
   const delaysMs = delays.map((delay, index) => duration(`delays[${index}]`, delay, RETRY_DELAY_RANGE)!);
   for (const [index, status] of retryStatuses.entries()) {
@@ -26,13 +27,20 @@ export function readRetry(message: RetryMessage | undefined, { check, duration }
     delaysMs: delays.length > 0 ? delaysMs : DEFAULT_RETRY_DELAYS_MS,
     statuses: [...new Set(retryStatuses)],
     allStatuses: retryAllStatuses,
+    maxAgeMs: duration("max_age", maxAge, MAX_AGE_RANGE),
   };
 }
 
-export function toRetryMessage({ delaysMs, statuses, allStatuses = false }: RetryPolicy): RetryMessage {
+export function toRetryMessage({
+  delaysMs,
+  statuses,
+  allStatuses = false,
+  maxAgeMs,
+}: RetryPolicy): RetryMessage {
   return create(RetryPolicySchema, {
     delays: delaysMs.map(toDuration),
     retryStatuses: [...statuses],
     retryAllStatuses: allStatuses,
+    maxAge: maxAgeMs === undefined ? undefined : toDuration(maxAgeMs),
   });
 }

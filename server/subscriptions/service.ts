@@ -54,7 +54,7 @@ import {
   type ReadSubscription,
   readSubscription,
 } from "./validation.ts";
-import { type DestinationGate } from "./version-gate.ts";
+import { type SubscriptionGate } from "./version-gate.ts";
 import { fillDefaults } from "./webhook-defaults.ts";
 
 export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits" | "webhookDefaults"> {
@@ -64,7 +64,7 @@ export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantL
   readonly setup: DestinationSetup;
   readonly findSample: FindSample;
   readonly passTenantGate: TenantGate;
-  readonly passDestinationGate: DestinationGate;
+  readonly passSubscriptionGate: SubscriptionGate;
 }
 
 const DAY_MS = 86_400_000;
@@ -123,8 +123,8 @@ export function createSubscriptionService(
     request: PrepareRequest,
     context: HandlerContext,
   ): Promise<Prepared> {
+    await options.passSubscriptionGate(spec, context);
     if (plain === undefined) return { destination: spec.destination, secrets: null, secret: "" };
-    await options.passDestinationGate(plain.destination, context);
     auditOrigins(context, plain.destination, request.before?.destination);
     return setup.prepare(plain, request, context.signal);
   }

@@ -1,7 +1,7 @@
 import { type HandlerContext } from "@connectrpc/connect";
 
 import { isNewerScheme } from "#core/signatures/scheme.ts";
-import { type Destination } from "#core/subscriptions/subscription.ts";
+import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { hasModifiers } from "#core/subscriptions/template.ts";
 import { type GatedFeature } from "#postgres/db/version-gate.ts";
 
@@ -9,21 +9,22 @@ import { type ServerContext } from "../context.ts";
 import { requireFeature } from "../rpc/version-gate.ts";
 
 /**
- * Call it before a destination is stored.
+ * Call it before a subscription is stored.
  *
  * @throws ConnectError OLDER_VERSION_RUNNING if a running process would mishandle it.
  */
-export type DestinationGate = (destination: Destination, call: HandlerContext) => Promise<void>;
+export type SubscriptionGate = (spec: SubscriptionSpec, call: HandlerContext) => Promise<void>;
 
-/** Creates the gate. It asks the database only about destinations that use something new. */
-export function createDestinationGate(context: ServerContext): DestinationGate {
-  return async (destination, call) => {
-    const feature = newestFeatureOf(destination);
+/** Creates the gate. It asks the database only about subscriptions that use something new. */
+export function createSubscriptionGate(context: ServerContext): SubscriptionGate {
+  return async (spec, call) => {
+    const feature = newestFeatureOf(spec);
     if (feature !== undefined) await requireFeature(context, feature, call);
   };
 }
 
-function newestFeatureOf(destination: Destination): GatedFeature | undefined {
+function newestFeatureOf({ retry, destination }: SubscriptionSpec): GatedFeature | undefined {
+  if (retry.maxAgeMs !== undefined) return "a maximum age";
   switch (destination.kind) {
     case "pull":
       return undefined;

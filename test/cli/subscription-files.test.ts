@@ -335,3 +335,13 @@ test("a tenant's token manages its own, and its export names the tenant", async 
   expect(exported).toMatch(/^tenants:\n {2}self:\n/);
   expect(await apply(exported, asTenant)).toMatchObject(NOTHING);
 });
+
+test("a maximum age is set by a file or an option, exported and removed", async () => {
+  const name = "tenants/age/subscriptions/codes";
+  expect(await apply(fileOf("age", "codes: {pull: {}, retry: {max_age: 15m}}"))).toMatchObject({ code: 0 });
+  expect((await weir(`get ${name}`)).stdout).toMatch(/Maximum age:? +15m\n/);
+  await weir(`update ${name} --max-age 2d`);
+  expect((await weir("export --tenant age")).stdout).toContain("max_age: 2d");
+  expect(await weir(`update ${name} --max-age 0`)).toMatchObject({ code: 0 });
+  expect((await stored("age"))[0]!.retry!.maxAge).toBeUndefined();
+});

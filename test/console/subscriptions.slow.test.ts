@@ -83,12 +83,14 @@ describe("subscriptions", () => {
     await button(page, "Save changes").click();
     await expectText(page, "such as 30s");
     await page.getByLabel("Retry delays").fill("90s, 2h");
+    await page.getByLabel("Maximum age").fill("2d");
     await button(page, "Save changes").click();
     await button(page, "Send test").click();
     await expectText(page.getByRole("dialog"), "HTTP 200");
     expect(receiver.requests.at(-1)?.headers["x-api-key"]).toBe("open sesame");
     const { subscription } = await clients.subscriptions.getSubscription({ name: NAME });
     expect(subscription?.retry?.delays.map(({ seconds }) => seconds)).toEqual([90n, 7200n]);
+    expect(subscription?.retry?.maxAge?.seconds).toBe(172_800n);
   });
 
   it("shows each attempt's response as text, and retries a delivery", async () => {

@@ -1,4 +1,5 @@
 import { getOption } from "@bufbuild/protobuf";
+import pg from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { DeliveryService, DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
@@ -142,4 +143,22 @@ it("the scope deliveries.pull:ID allows the pull methods on that subscription, a
   const pulled = await deliveries.pullDeliveries({ subscription: own.name, wait: millis(25_000) });
   await deliveries.ackDeliveries(leases(own, pulled.deliveries));
   expect(await own.delivery("a")).toMatchObject({ state: DeliveryState.DELIVERED });
+});
+
+describe("a maximum age", () => {
+  it.each([0, 999, 30 * 86_400_000 + 1])("cannot be %i ms", async (ms) => {
+    const error = await fixture.pull({}, { retry: { maxAge: millis(ms) } }).catch(weirErrorOf);
+    expect(error).toMatchObject({ violations: [{ field: "subscription.retry.max_age" }] });
+  });
+
+  it("waits for the last older process", async () => {
+    const older = new pg.Client({
+      connectionString: fixture.weir.databaseUrl,
+      application_name: "weir server",
+    });
+    await older.connect();
+    await using _ = { [Symbol.asyncDispose]: () => older.end() };
+    const error = await fixture.pull({}, { retry: { maxAge: millis(1_000) } }).catch(weirErrorOf);
+    expect(error).toMatchObject({ reason: "OLDER_VERSION_RUNNING" });
+  });
 });

@@ -14,8 +14,10 @@ it.each([
   const clock = createClockCheck();
   clock.observe(Date.now(), performance.now());
   vi.advanceTimersByTime(60_000);
-  vi.setSystemTime(Date.now() + stepMs);
+  const trueTime = Date.now();
+  vi.setSystemTime(trueTime + stepMs);
   expect(clock.offsetMs).toBe(offsetMs);
+  expect(clock.now()).toBe(trueTime);
 });
 
 it.each([0, 60_000])(

@@ -2,6 +2,8 @@
 export interface ClockCheck {
   /** How far it is ahead, or if negative behind. 0 if that is too little to matter, or not known yet. */
   readonly offsetMs: number;
+  /** The time in milliseconds since 1970, corrected by however much it is known to differ from PostgreSQL's. */
+  readonly now: () => number;
   /**
    * Notes a reading of PostgreSQL's clock that has just arrived.
    *
@@ -18,11 +20,17 @@ const TOLERANCE_MS = 30_000;
 export function createClockCheck(): ClockCheck {
   /** PostgreSQL's time is `performance.now()` plus something in this range. */
   let origin = { min: -Infinity, max: Infinity };
+
+  function certainOffsetMs(): number {
+    const own = Date.now() - performance.now();
+    // PostgreSQL read its clock at some point during the round trip, so only the excess is certain.
+    return Math.max(0, own - origin.max) + Math.min(0, own - origin.min);
+  }
+
   return {
+    now: () => Date.now() - certainOffsetMs(),
     get offsetMs() {
-      const own = Date.now() - performance.now();
-      // PostgreSQL read its clock at some point during the round trip, so only the excess is certain.
-      const offsetMs = Math.max(0, own - origin.max) + Math.min(0, own - origin.min);
+      const offsetMs = certainOffsetMs();
       return Math.abs(offsetMs) > TOLERANCE_MS ? offsetMs : 0;
     },
     observe(databaseTime, askedAt) {

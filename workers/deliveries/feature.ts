@@ -11,7 +11,7 @@ import { createNoticeTasks } from "../notices/tasks.ts";
 import { createRecoveryTasks } from "../recoveries/tasks.ts";
 import { type Role } from "../role.ts";
 import { createClockCheck } from "./clock-check.ts";
-import { createHousekeeping } from "./housekeeping.ts";
+import { createHousekeeping, createMaxAgeTask } from "./housekeeping.ts";
 import { createOriginLimiter } from "./origins.ts";
 import { createDeliverRole } from "./role.ts";
 import { createScheduler } from "./scheduler.ts";
@@ -76,6 +76,7 @@ export function deliverFeature(context: WorkerContext): {
     scheduler,
     tasks: [
       ...createHousekeeping(db, context.store, settings, destinations.keyring, log, backOff),
+      createMaxAgeTask(db, context.store, scheduler, log),
       ...createRecoveryTasks(context, db, log, backOff),
       ...createNoticeTasks(context, db, log, backOff),
     ],

@@ -9,9 +9,12 @@ import {
   removeDeletedTenants,
 } from "#postgres/deliveries/cleanup.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
+import { applyMaxAges } from "#postgres/deliveries/expiry.ts";
 import { reencryptSecrets, type SecretsKind } from "#postgres/subscriptions/reencrypt.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type BackOff, createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
+
+import { type Scheduler } from "./scheduler.ts";
 
 const MINUTE_MS = 60_000;
 /** Nothing waits for these tasks: a pull expires its own leases, and what is to be cancelled is not sent. */
@@ -60,4 +63,22 @@ export function createHousekeeping(
       if (keyId !== undefined) await reencryptSecrets(db, keyId, reencrypt);
     }),
   ];
+}
+
+/** Fails the deliveries that pass their maximum age while they wait. It runs no statement unless there may be any. */
+export function createMaxAgeTask(
+  db: Database,
+  store: EventSource,
+  scheduler: Pick<Scheduler, "mayExpire">,
+  log: Logger,
+): PeriodicTask {
+  // The first pass goes back to 1970.
+  let lastPassAt = -performance.timeOrigin;
+  return createPeriodicTask("Expiring deliveries past their maximum age", POLL_MS, log, async (signal) => {
+    if (!scheduler.mayExpire) return false;
+    const startedAt = performance.now();
+    const isComplete = await applyMaxAges(db, store, startedAt - lastPassAt, signal);
+    if (isComplete) lastPassAt = startedAt;
+    return !isComplete;
+  });
 }

@@ -42,6 +42,8 @@ export interface Scheduler extends LocalScheduler, Activity {
   wake(key: number): void;
   /** Subscriptions or workers have changed, or notifications were missed. */
   readonly sweep: () => void;
+  /** The last sweep found that some delivery may have a maximum age. */
+  readonly mayExpire: boolean;
   /** Why it cannot deliver, if it cannot. */
   readonly error: string | undefined;
   /** Why it has not been able to find, read or record deliveries for a while. */
@@ -60,6 +62,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   const assignment = createAssignment(workerId);
   let isStopping = false;
   let workSeenAt = -Infinity;
+  let mayExpire = false;
   const allClosed = Promise.withResolvers<void>();
 
   const isOwn = (key: number): boolean => !isStopping && assignment.isOwn(key);
@@ -104,6 +107,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     const askedAt = performance.now();
     const found = await sweepQueues(db, options);
     if (found.hasWork) workSeenAt = performance.now();
+    mayExpire = found.mayExpire;
     // No webhook is this worker's before the first sweep, so none is sent before the clock is checked.
     clock.observe(found.time, askedAt);
     assignment.update(found, (key) => dispatchers.has(key));
@@ -175,6 +179,9 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     },
     get quietSince() {
       return activity.quietSince;
+    },
+    get mayExpire() {
+      return mayExpire;
     },
     get error() {
       return sweeping.error ?? reader.task.error;

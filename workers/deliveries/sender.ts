@@ -1,5 +1,5 @@
 import { occurredAt } from "#core/event-time.ts";
-import { afterAttempt } from "#core/deliveries/delivery.ts";
+import { afterAttempt, EXPIRED, isTooOld } from "#core/deliveries/delivery.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
 import { isOwnEvent } from "#core/own-events.ts";
@@ -12,6 +12,7 @@ import { type HealthReport, type SentUpdate } from "#postgres/deliveries/dispatc
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
 import { type DispatchState } from "#postgres/deliveries/leases.ts";
 import { type ProbeRequest } from "#postgres/deliveries/probe.ts";
+import { endWithoutAttempt } from "#postgres/deliveries/transitions.ts";
 import { createInFlight } from "#runtime/in-flight.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
@@ -48,7 +49,7 @@ export interface Sender {
   waitMs(): number;
   /** Its access to the server, which other subscriptions may share. `onChange` follows when it gets a permit. */
   readonly origin: Omit<OriginClient, "start">;
-  /** Starts a request. Call it only if `waitMs` is 0 and it has a permit. */
+  /** Starts a request, or fails the delivery if it is too old. Call it only if `waitMs` is 0 and it has a permit. */
   send(delivery: DueDelivery): void;
   /** Notes that nothing is due. */
   idle(): void;
@@ -66,7 +67,7 @@ export interface Sender {
 }
 
 export interface SenderEvents {
-  /** An attempt has ended. */
+  /** An attempt has ended, or a delivery has expired. */
   readonly onUpdate: (update: SentUpdate) => void;
   /** A slot may have become free, or a permit was granted. */
   readonly onChange: () => void;
@@ -97,6 +98,9 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     const { subscription, post, origin, health, tracker, perSecond } = current;
     // Without the event, so that its payload is not kept until the update is recorded.
     const { stored, ...queued } = delivery;
+    const isUserEvent = !isOwnEvent(stored);
+    if (isTooOld(delivery, subscription.retry, options.clock.now))
+      return events.onUpdate({ ...endWithoutAttempt(queued, EXPIRED), isUserEvent });
     const now = performance.now();
     const lane = tracker.lane(now);
     const slots = slotsFor(stored.event.data?.bytes.byteLength ?? 0);
@@ -121,7 +125,6 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       tracker.finished(attempt.durationMs);
       telemetry.record("weir.webhook.duration", { outcome: attempt.outcome }, attempt.durationMs / 1_000);
       const transition = afterAttempt(delivery, attempt, subscription.retry, sent.retryAfterMs);
-      const isUserEvent = !isOwnEvent(stored);
       events.onUpdate({
         delivery: queued,
         attempt,

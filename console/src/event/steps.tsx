@@ -6,6 +6,7 @@ import { Link } from "wouter";
 
 import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Station_Recorded } from "#gen/weir/v1/search_pb.ts";
+import { WHY_EXPIRED } from "#sdk/deliveries/backlog.ts";
 import { type InFlight, type LogPosition, type Station } from "#sdk/index.ts";
 import { EventLink } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
@@ -183,5 +184,6 @@ export function deliveryStep({ state, failureReason, nextAttemptTime }: Delivery
       Next attempt: <Time value={nextAttemptTime} relative />
     </>
   );
-  return { ...look, title, notes: [failureReason, next] };
+  const why = failureReason === "EXPIRED" && WHY_EXPIRED;
+  return { ...look, title, notes: [failureReason, why, next] };
 }

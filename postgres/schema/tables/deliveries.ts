@@ -94,6 +94,7 @@ export const deliveries = schema.table("delivery", {
   leasedAt: timestampMicros("leased_at"),
   finishedAt: timestampMicros("finished_at"),
   isErased: boolean("is_erased").notNull().default(false),
+  ageFrom: timestampMicros("age_from"),
 });
 
 export const attempts = schema.table(

@@ -41,6 +41,7 @@ export function draftOf(subscription?: Subscription) {
     delays: retry?.delays.map(formatExact).join(", ") ?? "",
     retryStatuses: retry?.retryStatuses.join(", ") ?? "",
     retryAllStatuses: retry?.retryAllStatuses ?? false,
+    maxAge: formatExact(retry?.maxAge),
 
     url: webhook?.url ?? "",
     secretUrl: webhook?.secretUrl ?? false,

@@ -1,6 +1,7 @@
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 
 const UNITS = new Map([
+  ["d", 86_400_000],
   ["h", 3_600_000],
   ["m", 60_000],
   ["s", 1000],
@@ -25,8 +26,8 @@ export function createParser() {
     return Number(text);
   };
   const duration = (path: string, text: string): Duration => {
-    const [, amount = 0, unit = ""] = /^(\d{1,9}(?:\.\d+)?) ?(ms|s|m|h)$/.exec(text.trim()) ?? [];
-    if (unit === "") problems.set(path, "Use a number with ms, s, m or h, such as 30s.");
+    const [, amount = 0, unit = ""] = /^(\d{1,9}(?:\.\d+)?) ?(ms|s|m|h|d)$/.exec(text.trim()) ?? [];
+    if (unit === "") problems.set(path, "Use a number with ms, s, m, h or d, such as 30s.");
     return durationFromMs(Math.round(Number(amount) * (UNITS.get(unit) ?? 0)));
   };
   return { problems, integer, duration };

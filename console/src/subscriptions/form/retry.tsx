@@ -14,6 +14,7 @@ export function readRetry(draft: Draft, { integer, duration }: Parser) {
       ? items(draft.retryStatuses).map((item) => integer("retry.retry_statuses", item))
       : [],
     retryAllStatuses: isPush && draft.retryAllStatuses,
+    ...(draft.maxAge.trim() !== "" && { maxAge: duration("retry.max_age", draft.maxAge) }),
   };
 }
 
@@ -21,6 +22,7 @@ export function retryDetails(retry: RetryPolicy) {
   return [
     ["Retry delays", formatDelays(retry)],
     ["Also retries", retry.retryAllStatuses ? "Every 4xx status but 410" : retry.retryStatuses.join(", ")],
+    ["Maximum age", formatExact(retry.maxAge)],
   ] as const;
 }
 
@@ -67,6 +69,14 @@ export function RetryFields({ draft, isNew, change, errorAt }: FieldsProps) {
           onChange={(retryAllStatuses) => change({ retryAllStatuses })}
         />
       )}
+      <TextField
+        label="Maximum age"
+        placeholder="None"
+        hint="Such as 15m. A delivery fails instead of being sent later than this after its event was accepted. This includes those that already wait."
+        value={draft.maxAge}
+        onChange={(maxAge) => change({ maxAge })}
+        error={errorAt("retry.max_age")}
+      />
       {isNew && (
         <Checkbox
           label="Deliver in order for each partition key (cannot be changed later)"

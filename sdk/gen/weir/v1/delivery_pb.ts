@@ -45,8 +45,9 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   state: DeliveryState;
 
   /**
-   * Why it failed or was cancelled: REJECTED (a 4xx status), RETRIES_EXHAUSTED, EXPIRED (unfinished for 30 days),
-   * EVENT_REMOVED, EVENT_ERASED, CANCELLED, SUBSCRIPTION_DELETED or TYPE_NOT_PUBLIC (a tenant may no longer see the event).
+   * Why it failed or was cancelled: REJECTED (a 4xx status), RETRIES_EXHAUSTED, EXPIRED (older than retry.max_age, or
+   * unfinished for 30 days), EVENT_REMOVED, EVENT_ERASED, CANCELLED, SUBSCRIPTION_DELETED or TYPE_NOT_PUBLIC (a tenant may
+   * no longer see the event).
    * A leased delivery has CANCELLED if CancelDeliveries selected it: it is cancelled unless the client acknowledges it.
    *
    * @generated from field: string failure_reason = 4;

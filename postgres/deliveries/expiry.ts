@@ -1,0 +1,95 @@
+import { EXPIRED } from "#core/deliveries/delivery.ts";
+
+import { sql } from "../db/drizzle.ts";
+import { orm } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { deliveries } from "../schema/tables/deliveries.ts";
+import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
+import { wakeQueues } from "../subscriptions/wakeups.ts";
+import { type EventSource } from "./due.ts";
+import { markUserEvents } from "./failures.ts";
+import { HAS_MAX_AGE, QUEUE_FRONTS } from "./leases.ts";
+import { applyUpdates, endWithoutAttempt, QUEUED_DELIVERY } from "./transitions.ts";
+import { type QueuedDelivery } from "./updates.ts";
+
+// Whoever sends or hands out a delivery checks its age at that moment. This file fails those that nobody reaches.
+
+const BATCH = 1_000;
+/** Leaves time to poll within the minute in which a delivery must fail. */
+const MAX_REQUEST_MS = 45_000;
+const RECORDING_MS = 2_000;
+/** Passes overlap by this much, which covers the wait for requests, and transactions that commit late. */
+const OVERLAP_MS = 120_000;
+
+// While a worker holds the queue, a request that began in time may still succeed, so the cutoff waits for it.
+//
+// A delivery from before its subscription had a maximum age has no age_from, and is found by created_at. Recovered
+// deliveries are among those in that index, so only the part that has aged since the last pass is read, unless the
+// subscription has changed.
+const tooOld = (key: string, sinceLastPassMs: number): string => `
+select old.id from (
+  select key, cutoff, case when updated_at > now() - span then '-infinity' else cutoff - span end as earliest
+  from delivery.subscription join delivery.queue on queue.subscription = key, lateral (
+    select (${Math.ceil(sinceLastPassMs)} + ${OVERLAP_MS}) * interval '1 ms' as span,
+      statement_timestamp() - interval '1 ms' * ((retry ->> 'maxAgeMs')::float8 + case when lease_until > now()
+        then least((destination ->> 'timeoutMs')::float8, ${MAX_REQUEST_MS}) + ${RECORDING_MS} else 0 end) as cutoff
+  ) as times
+  where key = ${key} and ${HAS_MAX_AGE} offset 0
+) as limits, lateral (
+  (select id from delivery.delivery
+    where subscription = key and finished_at is null and age_from < cutoff and leased_at is null order by age_from)
+  union all
+  (select id from delivery.delivery
+    where subscription = key and state in ('PENDING', 'RETRYING') and created_at >= earliest and created_at < cutoff
+      and age_from is null and leased_at is null)
+  limit ${BATCH}
+) as old`;
+
+/** Fails unfinished deliveries as EXPIRED, without an attempt. Returns how many it changed. */
+export async function expire(
+  locked: LockedQueue,
+  store: EventSource,
+  unfinished: readonly QueuedDelivery[],
+): Promise<number> {
+  const updates = unfinished.map((delivery) => endWithoutAttempt(delivery, EXPIRED));
+  return applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
+}
+
+/** Fails a batch of the deliveries that have passed the subscription's maximum age and are not leased. Returns how many. */
+export async function expireTooOld(
+  locked: LockedQueue,
+  store: EventSource,
+  sinceLastPassMs = 0,
+): Promise<number> {
+  const ids = sql.raw(tooOld(String(locked.subscription.key), sinceLastPassMs));
+  const found = await orm(locked.tx)
+    .select(QUEUED_DELIVERY)
+    .from(deliveries)
+    .where(sql`${deliveries.id} = any(array(${ids}))`);
+  return expire(locked, store, found);
+}
+
+/**
+ * Fails one batch for each subscription that has deliveries past its maximum age, so that a large backlog holds up no other.
+ * Returns whether that completes a pass. Its cost does not grow with idle subscriptions, or with deliveries that are young enough.
+ *
+ * @param sinceLastPassMs the time since the start of the last call that completed a pass.
+ */
+export async function applyMaxAges(
+  db: Database,
+  store: EventSource,
+  sinceLastPassMs: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { rows } = await db.pool.query<{ key: number }>(`
+    with recursive ${QUEUE_FRONTS}
+    select subscription as key from front, lateral (${tooOld("front.subscription", sinceLastPassMs)} limit 1) as first`);
+  let isComplete = true;
+  for (const { key } of rows) {
+    if (signal.aborted) return false;
+    const count = await withQueue(db, key, (locked) => expireTooOld(locked, store, sinceLastPassMs));
+    if (count === BATCH) isComplete = false;
+    wakeQueues(db, [key]);
+  }
+  return isComplete;
+}

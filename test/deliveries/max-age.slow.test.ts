@@ -1,0 +1,47 @@
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { CircuitState } from "#gen/weir/v1/subscription_pb.ts";
+
+import { describeDelivery } from "../../cli/journey/deliveries.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
+import { startReceiver } from "./receiver.ts";
+
+// test/postgres/deliveries/max-age.test.ts has the rules. These cases need a worker.
+
+let fixture: DeliveryFixture;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture();
+});
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+test("what waits for a rate limit expires instead of being sent late", async () => {
+  await using receiver = await startReceiver();
+  const hook = await fixture.webhook(
+    { url: receiver.url, maxPerSecond: 1 },
+    { retry: { maxAge: millis(2_000) } },
+  );
+  await hook.publish("a", "b", "c", "d", "e", "f");
+  expect(await hook.until("f", "FAILED")).toMatchObject({ failureReason: "EXPIRED", attempts: [] });
+  expect(receiver.requests.length).toBeLessThanOrEqual(3);
+  const { subscription } = await fixture.clients.subscriptions.getSubscription({ name: hook.name });
+  expect(subscription!.health).toMatchObject({ circuit: CircuitState.CLOSED, lastError: "" });
+});
+
+test("a paused webhook's delivery expires, the journey says why, and a retry sends it", async () => {
+  await using receiver = await startReceiver();
+  const { subscriptions, deliveries } = fixture.clients;
+  const hook = await fixture.webhook({ url: receiver.url }, { retry: { maxAge: millis(1_000) } });
+  await subscriptions.pauseSubscription({ name: hook.name });
+  await hook.publish("a");
+  const expired = await hook.until("a", "FAILED");
+  expect(describeDelivery(expired)).toMatch(new RegExp(`maximum age.*weir deliveries retry ${expired.name}`));
+
+  // A second could run out on a busy machine.
+  await subscriptions.updateSubscription({
+    subscription: { name: hook.name, retry: { maxAge: millis(60_000) } },
+    updateMask: { paths: ["retry.max_age"] },
+  });
+  await subscriptions.resumeSubscription({ name: hook.name });
+  await deliveries.retryDelivery({ name: expired.name });
+  await hook.until("a", "DELIVERED");
+});
