@@ -1,4 +1,5 @@
 import { CircuitState, Lane, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
+import { BACKLOG_STAYS, cancelUnmatchedCommand, mayLeaveUnmatched } from "../../sdk/deliveries/backlog.ts";
 import { tenantIdIn } from "../../sdk/tenants.ts";
 import { formatDuration } from "../command/duration.ts";
 import { excerpt, fields, nameOf, table, time } from "../command/layout.ts";
@@ -89,6 +90,21 @@ export function describeWait(subscription: Subscription): string {
   const until = health?.holdTime === undefined ? "" : ` Nothing is sent before ${time(health.holdTime)}.`;
   if (health?.circuit === CircuitState.OPEN) return `${waits} its subscription's circuit is open.${until}\n`;
   return until === "" ? "" : `${waits} the endpoint sent Retry-After or is throttling.${until}\n`;
+}
+
+/**
+ * Says that the backlog stays after a change of the filter, and how to cancel what no longer matches. Returns "" if it all does.
+ *
+ * @param shown what the command has in place of the filter.
+ */
+export function describeKeptBacklog(
+  before: Subscription,
+  after: Subscription,
+  shown: string = after.filter,
+): string {
+  return mayLeaveUnmatched({ ...after, filter: before.filter }, after.filter)
+    ? `${BACKLOG_STAYS}\n  ${cancelUnmatchedCommand(after.name, shown)}\n`
+    : "";
 }
 
 /** What to do about credentials that a change of origin erased, or "" if there are none. */

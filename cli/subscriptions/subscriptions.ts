@@ -26,6 +26,7 @@ import { defineFileCommands } from "./apply/commands.ts";
 import { type ExtraSignatureOptions, readExtraSecret } from "./extra-signature.ts";
 import {
   backlogOf,
+  describeKeptBacklog,
   describeMissingCredentials,
   describeSubscription,
   describeSubscriptions,
@@ -203,6 +204,7 @@ async function update(
   await print([subscription!], describeSubscription(subscription!));
   if (paths.includes("filter"))
     await warnOfUnknownTypes(options, subscription!.filter, { subscription: name });
+  process.stderr.write(describeKeptBacklog(current.subscription!, subscription!));
   process.stderr.write(describeMissingCredentials(subscription!));
 }
 

@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -344,4 +345,22 @@ test("a maximum age is set by a file or an option, exported and removed", async 
   expect((await weir("export --tenant age")).stdout).toContain("max_age: 2d");
   expect(await weir(`update ${name} --max-age 0`)).toMatchObject({ code: 0 });
   expect((await stored("age"))[0]!.retry!.maxAge).toBeUndefined();
+});
+
+test("another filter says how to cancel the rest of a backlog, in a command that a shell reads back", async () => {
+  const queue = await fixture.pull();
+  const narrow = (id: string) => weir(`update ${queue.name} --filter source="${queue.source}"\tid!=${id}`);
+  expect((await narrow("x")).stderr).toBe("");
+  await queue.publish("a");
+  expect((await narrow("y")).stderr).toContain("The backlog stays");
+  expect((await narrow("y")).stderr).toBe("");
+
+  const file = (filter: string) =>
+    `subscriptions: {${queue.name.split("/")[1]}: {pull: {}, filter: ${filter}}}`;
+  const filter = 'subject = "it\'s $HOME `id`" OR id = b';
+  const [, command] = /run:\n +weir (.*)\n/.exec((await apply(file(JSON.stringify(filter)))).stderr)!;
+  const words = execFileSync("sh", ["-c", `printf '%s\\n' ${command}`], { encoding: "utf8" });
+  expect(words).toBe(`deliveries\ncancel\n${queue.name}\n--filter\nNOT (${filter})\n`);
+  expect((await apply(file("{env: FILTER}"), { FILTER: "id = s3cret" })).stderr).toContain("THE NEW FILTER");
+  await client.subscriptions.deleteSubscription({ name: queue.name });
 });

@@ -235,4 +235,15 @@ describe("a subscription that misses events", () => {
     await expectText(page, 'No known event type matches "com.acme.invoice.payed".');
     await review(page, "subscription-unknown-type");
   });
+
+  it("is told in its form that its backlog stays when the filter changes", async () => {
+    const subscription = { filter: 'source = "/kept"', destination: { case: "pull", value: {} } } as const;
+    await clients.subscriptions.createSubscription({ subscriptionId: "kept", subscription });
+    await send("/kept", "waiting");
+    const page = await suite.open("subscriptions?name=subscriptions/kept");
+    await button(page, "Edit").click();
+    await page.getByRole("textbox", { name: "Filter" }).fill("id = a");
+    await expectText(page, "weir deliveries cancel subscriptions/kept --filter 'NOT (id = a)'");
+    await review(page, "subscription-backlog-stays");
+  });
 });

@@ -5,10 +5,10 @@ import { Code, hasCode } from "../../command/failure.ts";
 import { toText } from "../../command/layout.ts";
 import { type PlanOptions, runPlan } from "../../command/subcommand.ts";
 import { type Context } from "../../deliveries/subcommand.ts";
-import { backlogOf } from "../format.ts";
+import { backlogOf, describeKeptBacklog } from "../format.ts";
 import { create, remove, update } from "./calls.ts";
 import { concealed, describePlan } from "./describe.ts";
-import { hasSigningSecret } from "./fields.ts";
+import { hasSigningSecret, includesPath } from "./fields.ts";
 import { type Change, type Plan } from "./plan.ts";
 
 /** After any other error, such as a timeout, the change may have been made. */
@@ -34,9 +34,10 @@ export function applyPlan(context: Context<PlanOptions>, plan: Plan, word: strin
     let made = 0;
     try {
       for (const change of changes) {
-        const [result, lines] = await make(context.client, change);
+        const [result, lines, note = ""] = await make(context.client, change);
         made += 1;
         await context.print([result], toText(lines));
+        process.stderr.write(note);
       }
     } catch (error) {
       const cause = weirErrorOf(error);
@@ -51,7 +52,9 @@ export function applyPlan(context: Context<PlanOptions>, plan: Plan, word: strin
 async function make(
   client: WeirDeliveryClient,
   change: Change,
-): Promise<readonly [result: Subscription | DeleteSubscriptionResponse, lines: readonly string[]]> {
+): Promise<
+  readonly [result: Subscription | DeleteSubscriptionResponse, lines: readonly string[], note?: string]
+> {
   const { name } = change;
   if (change.action === "delete") {
     const response = await remove(client, change.before);
@@ -62,8 +65,15 @@ async function make(
     ];
   }
   const { wanted } = change;
-  if (change.action === "update")
-    return [concealed(await update(client, wanted.subscription), wanted.hidden), [`Changed ${name}`]];
+  if (change.action === "update") {
+    const updated = await update(client, wanted.subscription);
+    const filter = includesPath(wanted.hidden ?? [], ["filter"]) ? "THE NEW FILTER" : updated.filter;
+    return [
+      concealed(updated, wanted.hidden),
+      [`Changed ${name}`],
+      describeKeptBacklog(change.before, updated, filter),
+    ];
+  }
   const created = await create(client, wanted);
   const advice = `  Its signing secret is not shown. To get one, run: weir subscriptions rotate-secret ${name} --overlap 0`;
   return [

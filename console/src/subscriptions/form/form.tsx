@@ -17,6 +17,7 @@ import { Page } from "../../ui/page.tsx";
 import { Loaded, Panel } from "../../ui/panel.tsx";
 import { type Kind, KINDS } from "../destinations/kinds.ts";
 import { type Draft, draftOf, type FieldsProps } from "../destinations/draft.ts";
+import { BacklogStays } from "./backlog-stays.tsx";
 import { DroppedSource } from "./dropped-source.tsx";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";
@@ -92,7 +93,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
       />
       <div className="admin-split">
         <form id={formId} className="stack" onSubmit={onSubmit}>
-          <EventFields {...fields} storedFilter={original?.filter ?? ""} isForTenant={tenant !== undefined} />
+          <EventFields {...fields} original={original} isForTenant={tenant !== undefined} />
           <Panel
             title={original ? `${label} destination` : "Destination"}
             actions={
@@ -123,9 +124,9 @@ function EventFields({
   isNew,
   change,
   errorAt,
-  storedFilter,
+  original,
   isForTenant,
-}: FieldsProps & { readonly storedFilter: string; readonly isForTenant: boolean }) {
+}: FieldsProps & { readonly original: Subscription | undefined; readonly isForTenant: boolean }) {
   const filterError = errorAt("filter");
   return (
     <Panel title="Subscription">
@@ -153,7 +154,8 @@ function EventFields({
         <p className={filterError === undefined ? "muted" : "text-danger"}>
           {filterError ?? "Applies to events stored from now on. An empty filter matches every event."}
         </p>
-        <DroppedSource stored={storedFilter} filter={draft.filter} />
+        <DroppedSource stored={original?.filter ?? ""} filter={draft.filter} />
+        {original && <BacklogStays stored={original} filter={draft.filter} />}
         <UnknownTypes filter={draft.filter} isForTenant={isForTenant} />
       </div>
     </Panel>
