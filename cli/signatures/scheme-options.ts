@@ -30,7 +30,7 @@ export const SCHEME_OPTIONS: Readonly<Record<keyof SchemeOptions, Option>> = {
   ),
   signedText: new Option(
     "--signed-text <text>",
-    "custom scheme: what is signed, such as '${timestamp}.${body}' (default: '${body}')",
+    "custom scheme: what is signed, such as '${timestamp}.${body}'. It may also have ${timestamp_ms}, ${method}, ${url} and ${header.NAME} (default: '${body}')",
   ),
   signatureHash: new Option(
     "--signature-hash <hash>",

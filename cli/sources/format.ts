@@ -1,5 +1,5 @@
 import { Provider, type Rejection, type Source } from "../../sdk/admin.ts";
-import { describeIds, hasLocalUrl, notableCounts } from "../../sdk/sources/hints.ts";
+import { describeIds, describeReach, notableCounts } from "../../sdk/sources/hints.ts";
 import { fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeScheme } from "../signatures/scheme-options.ts";
@@ -76,11 +76,9 @@ export function describeWarnings(warnings: readonly string[]): string {
 /** What to do with a new source. */
 export function describeNextSteps(source: Source): string {
   const id = sourceId(source.name);
-  const reach = hasLocalUrl(source)
-    ? " A provider cannot reach this host, so put a tunnel's or a proxy's in its place."
-    : "";
+  const reach = describeReach(source);
   const steps = [
-    `Give the provider the URL${source.verifyToken && " and the verify token"}.${reach}`,
+    `Give the provider the URL${source.verifyToken && " and the verify token"}.${reach === undefined ? "" : ` ${reach}`}`,
     ...(!source.lacksSecret
       ? []
       : [

@@ -1,4 +1,4 @@
-import { hash, randomBytes } from "node:crypto";
+import crypto, { hash, randomBytes } from "node:crypto";
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 
@@ -75,9 +75,8 @@ export async function forward(
   let isSent = false;
   const ended = () => ({ webhookId, durationMs: Math.round(performance.now() - started), isSent });
   try {
-    const content = target.encode(delivery.message);
-    const url = new URL(withQuery(target.url.href, content.query));
-    const request = sign(content, webhookId, target.signings);
+    const request = sign(target.encode(delivery.message), webhookId, target);
+    const url = new URL(withQuery(target.url.href, request.query));
     isSent = true;
     const response = await post({ ...target, url }, request, AbortSignal.any([stop, timeout]));
     const preview = await readStart(response);
@@ -93,9 +92,17 @@ export async function forward(
   }
 }
 
-function sign({ headers, body }: WebhookRequest, id: string, signings: readonly Signing[]): WebhookRequest {
-  const signed = { id, timestamp: String(Math.floor(Date.now() / 1_000)), body };
-  return { headers: Object.fromEntries(withSignatures(Object.entries(headers), signings, signed)), body };
+function sign(request: WebhookRequest, id: string, target: Target): WebhookRequest {
+  const fixed = [["user-agent", target.userAgent] as const, ...target.headers];
+  const fixedHeaders = new Map(fixed.map(([name, value]) => [name.toLowerCase(), value]));
+  const posting = { id, now: Date.now(), url: target.url.href, fixedHeaders };
+  const signed = withSignatures(
+    { ...request, headers: Object.entries(request.headers) },
+    target.signings,
+    posting,
+    crypto,
+  );
+  return { ...signed, headers: Object.fromEntries(signed.headers) };
 }
 
 /** Not fetch, which adds headers of its own. A development server restarts often, so no connection is reused. */

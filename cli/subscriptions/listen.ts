@@ -1,4 +1,4 @@
-import { createHmac } from "node:crypto";
+import crypto from "node:crypto";
 import { styleText } from "node:util";
 
 import { create } from "@bufbuild/protobuf";
@@ -7,6 +7,7 @@ import { Option } from "commander";
 import { createWeirDeliveryClient } from "../../sdk/deliveries.ts";
 import {
   checkCustomHeader,
+  checkKey,
   checkSecret,
   classifyResponse,
   createSigner,
@@ -197,15 +198,16 @@ function signingsOf(
   const extraSecret = readExtraSecret(options);
   const signing = (format: Signing["format"], key: string): Signing => ({
     format,
-    signers: [createSigner(format, key, createHmac)],
+    signers: [createSigner(format, key, crypto)],
   });
   const standard = signing(PROVIDERS.standard.format, secret);
   if (scheme === undefined) {
     if (extraSecret !== undefined) throw new UsageError("--extra-secret-env needs --extra-signature.");
     return [standard];
   }
-  check("--extra-secret-env", checkSecret(formatOf(scheme), extraSecret ?? secret));
-  return [standard, signing(formatOf(scheme), extraSecret ?? secret)];
+  const [format, key] = [formatOf(scheme), extraSecret ?? secret];
+  check("--extra-secret-env", checkKey(format, key, "private", crypto) ?? checkSecret(format, key));
+  return [standard, signing(format, key)];
 }
 
 function encoderOf({ format, template, eventHeaders }: Webhook): Target["encode"] {

@@ -10,16 +10,25 @@ import {
 export interface SignatureFormat {
   /** The header with the signature. */
   readonly header: string;
-  /** That header's value, with `${signature}` and perhaps `${timestamp}`. */
+  /** That header's value, with `${signature}` and perhaps `${timestamp}` or `${timestamp_ms}`. */
   readonly value: string;
   /** Set if the value is a list, whose item with the signature is repeated for each secret. */
   readonly separator?: string;
-  /** What the HMAC covers, with `${body}`, and perhaps `${timestamp}` and `${id}`. */
+  /** What is signed, with `${body}`, and perhaps the timestamp, `${id}`, `${method}`, `${url}` and `${header.NAME}`. */
   readonly signedText: string;
+  /** Set if `${body}` does not stand for the body's bytes, but for what twilio.ts makes of them. */
+  readonly body?: "twilio";
+  /** How the URL that the provider signs may differ from the one that it requests. */
+  readonly urlMayDiffer?: "in its port" | "in escapes";
+  /** A signed timestamp may have any age. The event's id must then be a hash of the body, so that a replay is a duplicate. */
+  readonly anyAge?: true;
   readonly hash: (typeof HASHES)[number];
   readonly encoding: (typeof ENCODINGS)[number];
-  /** The key is the secret's text, or the base64 after its `whsec_`. A token is sent as it is, with no HMAC. */
-  readonly secret: "text" | "base64" | "token";
+  /**
+   * The HMAC's key is the secret's text, or the base64 after its `whsec_`. The others have no HMAC: a token is sent as it is,
+   * and with ECDSA the secret is one half of a key pair.
+   */
+  readonly secret: "text" | "base64" | "token" | "ecdsa";
   readonly timestampHeader?: string | undefined;
   /** The header with the signed id. */
   readonly idHeader?: string;
@@ -53,11 +62,6 @@ export const PROVIDER_NAMES = [
 
 export type ProviderName = (typeof PROVIDER_NAMES)[number];
 
-/** The providers of an extra signature. */
-export const EXTRA_PROVIDERS: readonly ProviderName[] = PROVIDER_NAMES.filter(
-  (name) => name !== "standard" && name !== "token" && name !== "gitlab",
-);
-
 /** A provider's row in {@link PROVIDERS}. */
 export interface ProviderRow {
   /** The name in messages and forms. */
@@ -72,6 +76,8 @@ export interface ProviderRow {
 export interface InboundFormat {
   readonly id: readonly Location[];
   readonly type: readonly Location[];
+  /** Stands for a type that the request does not have. Default: "unknown". */
+  readonly defaultType?: string;
   /** Follows the type, after a dot. */
   readonly action?: Location;
   readonly subject: readonly Location[];
@@ -87,6 +93,8 @@ export interface InboundFormat {
   readonly keptQuery?: readonly string[] | "all";
   /** The provider sends one event with different bodies. Its events are recognised by `typePrefix`. */
   readonly bodyVaries?: true;
+  /** Distinct events can have equal bodies, so a request without an id gets a new one instead of its body's hash. */
+  readonly bodiesRepeat?: true;
   /** How long the provider waits for an answer. */
   readonly waitSeconds: number;
   /** A header that begins with the first prefix may begin with the second instead. Both are in lower case. */
@@ -106,8 +114,8 @@ const PLAIN_HMAC = {
 
 const CHOSEN_BY_USER: InboundFormat = { id: [], type: [], subject: [], headers: {}, waitSeconds: 10 };
 
-/** No element speaks for the others, so the array's id is the hash of the body. */
-const ARRAY_OF_EVENTS = { id: [], type: [], subject: [], headers: {} } as const;
+/** No element speaks for the others, so the array has a fixed type, and its id is the hash of the body. */
+const ARRAY_OF_EVENTS = { id: [], type: [], defaultType: "events", subject: [], headers: {} } as const;
 
 const NEWER_SHOPIFY_HEADERS =
   "Topic Shop-Domain API-Version Webhook-Id Event-Id Triggered-At Handle Action Resource-Id"
@@ -248,6 +256,8 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       ...PLAIN_HMAC,
       header: "X-Twilio-Signature",
       signedText: "${url}${body}",
+      body: "twilio",
+      urlMayDiffer: "in its port",
       hash: "sha1",
       encoding: "base64",
     },
@@ -257,7 +267,12 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       type: ["body:EventType", "body:MessageStatus", "body:SmsStatus", "body:CallStatus"],
       subject: ["body:MessageSid", "body:CallSid"],
       typePrefix: "twilio",
-      headers: { "I-Twilio-Idempotency-Token": "twiliorequestid" },
+      // A caller who presses the same key twice causes the same form.
+      bodiesRepeat: true,
+      headers: {
+        "I-Twilio-Idempotency-Token": "twiliorequestid",
+        "X-Twilio-Webhooks-Signature-Settings": "twiliosettings",
+      },
       acknowledgement: { contentType: "text/xml", body: '<?xml version="1.0" encoding="UTF-8"?><Response/>' },
       waitSeconds: 15,
     },
@@ -269,7 +284,10 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       header: "X-Twilio-Email-Event-Webhook-Signature",
       signedText: "${timestamp}${body}",
       encoding: "base64",
+      secret: "ecdsa",
       timestampHeader: "X-Twilio-Email-Event-Webhook-Timestamp",
+      // Its library does not check the time, so nothing says that a retry has a new one.
+      anyAge: true,
     },
     inbound: { ...ARRAY_OF_EVENTS, typePrefix: "sendgrid", waitSeconds: 10 },
   },
@@ -279,6 +297,7 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       ...PLAIN_HMAC,
       header: "X-HubSpot-Signature-v3",
       signedText: "${method}${url}${body}${timestamp_ms}",
+      urlMayDiffer: "in escapes",
       encoding: "base64",
       timestampHeader: "X-HubSpot-Request-Timestamp",
     },
@@ -345,6 +364,7 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       action: "body:object_attributes.action",
       subject: ["body:project.path_with_namespace"],
       typePrefix: "gitlab",
+      bodiesRepeat: true,
       headers: {
         "Idempotency-Key": "gitlabidempotencykey",
         "X-Gitlab-Event": "gitlabevent",
@@ -395,3 +415,8 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
     inbound: CHOSEN_BY_USER,
   },
 };
+
+/** The providers of an extra signature. */
+export const EXTRA_PROVIDERS: readonly ProviderName[] = PROVIDER_NAMES.filter(
+  (name) => name !== "standard" && PROVIDERS[name].format.secret !== "token",
+);

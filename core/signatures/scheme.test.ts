@@ -1,7 +1,14 @@
 import { expect, it } from "vitest";
 
 import { PROVIDER_NAMES, type ProviderName, PROVIDERS } from "./providers.ts";
-import { checkSecret, keyOf, readScheme, type SchemeMessage, toSchemeMessage } from "./scheme.ts";
+import {
+  checkSecret,
+  isNewerScheme,
+  keyOf,
+  readScheme,
+  type SchemeMessage,
+  toSchemeMessage,
+} from "./scheme.ts";
 
 function read(provider: ProviderName, fields: Partial<SchemeMessage> = {}) {
   const problems: string[] = [];
@@ -55,7 +62,21 @@ it.each<[ProviderName, Partial<SchemeMessage>, RegExp]>([
     /^signed_text: Must contain \$\{body\}/,
   ],
   ["custom", { signedText: "${body}${body}" }, /^signed_text: Use each placeholder only once/],
-  ["custom", { signedText: "${url}${body}" }, /^signed_text: The only placeholders/],
+  ["custom", { signedText: "${host}${body}" }, /^signed_text: The only placeholders/],
+  ["custom", { signedText: "${header.}${body}" }, /^signed_text: The only placeholders/],
+  ["custom", { value: "${header.A}:${signature}" }, /^value: The only placeholders/],
+  ["custom", { signedText: "${header.x-sig}${body}" }, /^signed_text: This signs one of the scheme's own/],
+  ["custom", { signedText: "${timestamp_ms}${body}" }, /^timestamp_header: The timestamp is signed but/],
+  [
+    "custom",
+    { signedText: "${timestamp_ms}${body}", value: "${timestamp},${signature}" },
+    /^signed_text: A scheme has one timestamp/,
+  ],
+  [
+    "custom",
+    { value: "${timestamp},${timestamp_ms},${signature}" },
+    /^signed_text: A scheme has one timestamp/,
+  ],
   ["custom", { signedText: "${body} ${timestamp" }, /^signed_text: The only placeholders/],
   ["custom", { signedText: "${body}\0" }, /^signed_text: Must not contain a NUL/],
   ["custom", { signedText: "${body}".padEnd(257) }, /^signed_text: Must be at most 256/],
@@ -69,6 +90,19 @@ it.each<[ProviderName, Partial<SchemeMessage>, RegExp]>([
   ["custom", { encoding: -1 }, /^encoding: Must be one of/],
 ])("rejects %s with %j", (provider, fields, problem) => {
   expect(read(provider, { header: "X-Sig", ...fields }).problems).toEqual([expect.stringMatching(problem)]);
+});
+
+it.each<[ProviderName, Partial<SchemeMessage>, boolean]>([
+  ["paddle", {}, false],
+  ["token", { header: "X-Token" }, false],
+  ["twilio", {}, true],
+  ["custom", { header: "X-Sig", value: "${timestamp},${signature}" }, false],
+  ["custom", { header: "X-Sig", value: "${timestamp_ms},${signature}" }, true],
+  ["custom", { header: "X-Sig", value: "${signature},..." }, true],
+  ["custom", { header: "X-Sig", signedText: "${header.A}${header.B}${body}" }, true],
+])("whether %s with %j is new to Weir 0.4: %s", (provider, fields, isNewer) => {
+  const { scheme, problems } = read(provider, fields);
+  expect([isNewerScheme(scheme), problems]).toEqual([isNewer, []]);
 });
 
 it("decodes a Svix secret, with or without its prefix and padding, and takes Stripe's as text", () => {

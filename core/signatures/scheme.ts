@@ -8,6 +8,7 @@ import {
   PROVIDERS,
   type SignatureFormat,
 } from "./providers.ts";
+import { isTimestamp, placeholdersOf, signedHeadersOf } from "./signed-text.ts";
 
 /** A scheme as it is stored: a provider, and what the user chose if that is "custom" or "token". */
 export interface Scheme extends Partial<Pick<SignatureFormat, Choice>> {
@@ -30,8 +31,21 @@ export interface SchemeMessage {
 const MAX_TEXT_LENGTH = 256;
 const MAX_SECRET_BYTES = 1_024;
 
+/** Ends a custom value that is a list, and has its separator, as in "v1=${signature},...". */
+const LIST_END = /([,; ])\.\.\.$/;
+const TIMESTAMPS = ["timestamp", "timestamp_ms"];
+
 export function formatOf({ provider, ...chosen }: Scheme): SignatureFormat {
-  return { ...PROVIDERS[provider].format, ...chosen };
+  const format = { ...PROVIDERS[provider].format, ...chosen };
+  const separator = provider === "custom" ? LIST_END.exec(format.value)?.[1] : undefined;
+  return separator === undefined
+    ? format
+    : { ...format, separator, value: format.value.replace(LIST_END, "") };
+}
+
+/** Whether a format's signature covers a timestamp. */
+export function signsTimestamp({ signedText }: SignatureFormat): boolean {
+  return placeholdersOf(signedText).some(isTimestamp);
 }
 
 /** Whether a format's signature covers the request's URL, with its query. */
@@ -40,10 +54,9 @@ export function signsUrl({ signedText }: SignatureFormat): boolean {
 }
 
 /** Whether a scheme has a provider or a form that Weir 0.4 does not know. */
-export function isNewerScheme(scheme: Scheme): boolean {
-  return (
-    PROVIDER_NAMES.indexOf(scheme.provider) > PROVIDER_NAMES.indexOf("token") || signsUrl(formatOf(scheme))
-  );
+export function isNewerScheme({ provider, signedText = "", value = "" }: Scheme): boolean {
+  if (provider !== "custom") return PROVIDER_NAMES.indexOf(provider) > PROVIDER_NAMES.indexOf("token");
+  return LIST_END.test(value) || /\$\{(?!(body|signature|timestamp)\})/.test(signedText + value);
 }
 
 /** The headers that a format's signer sets. */
@@ -96,12 +109,12 @@ export function readScheme(
 
   const value = message.value || format.value;
   check("header", checkHeaderName(header));
-  check("value", checkValue(value, provider === "custom" ? ["timestamp"] : []));
+  check("value", checkValue(value, provider === "custom" ? TIMESTAMPS : []));
   if (provider === "token") return { provider, header, value };
 
   const signedText = message.signedText || format.signedText;
   const [hash, encoding] = [HASHES[(message.hash || 1) - 1], ENCODINGS[(message.encoding || 1) - 1]];
-  check("signed_text", checkPlaceholders(signedText, "body", ["timestamp"]));
+  check("signed_text", checkSignedText(signedText, value, [header, timestampHeader]));
   if (hash === undefined) check("hash", `Must be one of: ${HASHES.join(", ")}.`);
   if (encoding === undefined) check("encoding", `Must be one of: ${ENCODINGS.join(", ")}.`);
   if (timestampHeader !== "") {
@@ -110,7 +123,7 @@ export function readScheme(
       ? "This is the signature's header. Put ${timestamp} in the value instead."
       : undefined;
     check("timestamp_header", problem ?? checkHeaderName(timestampHeader));
-  } else if (signedText.includes("${timestamp}") && !value.includes("${timestamp}"))
+  } else if (placeholdersOf(signedText).some(isTimestamp) && !placeholdersOf(value).some(isTimestamp))
     check(
       "timestamp_header",
       "The timestamp is signed but not sent. Name its header, or put ${timestamp} in the value.",
@@ -124,6 +137,21 @@ export function readScheme(
     value,
     ...(timestampHeader && { timestampHeader }),
   };
+}
+
+function checkSignedText(
+  signedText: string,
+  value: string,
+  ownHeaders: readonly string[],
+): string | undefined {
+  const problem = checkPlaceholders(signedText, "body", [...TIMESTAMPS, "url", "method", "header.NAME"]);
+  if (problem !== undefined) return problem;
+  if (TIMESTAMPS.every((name) => (signedText + value).includes(`\${${name}}`)))
+    return "A scheme has one timestamp. Use either ${timestamp} or ${timestamp_ms}, here and in the value.";
+  const own = ownHeaders.map((name) => name.toLowerCase());
+  return signedHeadersOf({ signedText }).some((name) => own.includes(name.toLowerCase()))
+    ? "This signs one of the scheme's own headers. For the timestamp, write ${timestamp} or ${timestamp_ms}."
+    : undefined;
 }
 
 function checkHeaderName(name: string): string | undefined {
@@ -143,7 +171,10 @@ function checkPlaceholders(text: string, required: string, optional: readonly st
   if (/\0/.test(text) || !text.isWellFormed()) return "Must not contain a NUL or an unpaired surrogate.";
   const allowed = [required, ...optional].map((name) => `\${${name}}`);
   const used: readonly string[] = text.match(/\$\{[^}]*\}?/g) ?? [];
-  if (used.some((each) => !allowed.includes(each)))
+  const kinds = used.map((each) =>
+    each.replace(/^\$\{header\.[A-Za-z0-9][\w.-]*\}$/, () => "${header.NAME}"),
+  );
+  if (kinds.some((each) => !allowed.includes(each)))
     return `The only placeholders are: ${allowed.join(", ")}.`;
   if (new Set(used).size < used.length) return "Use each placeholder only once.";
   return used.includes(allowed[0]!) ? undefined : `Must contain ${allowed[0]}.`;

@@ -1,38 +1,32 @@
+import { withQuery } from "../sources/kept.ts";
+import { type Crypto } from "./crypto.ts";
+import { readKey } from "./key-pair.ts";
 import { type SignatureFormat } from "./providers.ts";
 import { keyOf } from "./scheme.ts";
-
-/** `createHmac` of node:crypto, which this layer cannot import. */
-export type CreateHmac = (
-  hash: string,
-  key: Uint8Array,
-) => { update(data: string | Uint8Array): unknown; digest(encoding: "hex" | "base64"): string };
+import { compileSignedText, type Covered, type HeaderOf, timestampUnitOf } from "./signed-text.ts";
+import { hashOf, twilioBodyOf, withBodyHash } from "./twilio.ts";
 
 /** What a signature can cover. */
-export interface Signed {
-  readonly id: string;
-  /** Seconds since 1970, as the request writes them. */
-  readonly timestamp: string;
+export interface Signed extends Covered {
   readonly body: Uint8Array;
 }
 
 /** Returns one secret's signature, as it is written in the header. */
 export type Signer = (signed: Signed) => string;
 
-/** Splits a format's text at its placeholders, whose names are at the odd positions of the result. */
-export function partsOf(text: string): string[] {
-  return text.split(/\$\{(\w+)\}/);
-}
-
-/** @param secret one that `checkSecret` accepts. */
-export function createSigner(format: SignatureFormat, secret: string, createHmac: CreateHmac): Signer {
+/** @param secret one that `checkSecret` accepts, and `checkKey` as a private half. */
+export function createSigner(format: SignatureFormat, secret: string, crypto: Crypto): Signer {
   if (format.secret === "token") return () => secret;
+  const { before, after } = compileSignedText(format);
+  const privateKey = format.secret === "ecdsa" ? readKey(secret, "private", crypto) : undefined;
   const key = keyOf(format, secret)!;
-  const parts = partsOf(format.signedText);
   return (signed) => {
-    const hmac = createHmac(format.hash, key);
-    for (const [at, part] of parts.entries())
-      if (part !== "") hmac.update(at % 2 === 0 ? part : signed[part as keyof Signed]);
-    return hmac.digest(format.encoding);
+    const hash = hashOf(format, signed.header);
+    const to = privateKey ? crypto.createSign(hash) : crypto.createHmac(hash, key);
+    before(signed, to);
+    to.update(format.body === "twilio" ? (twilioBodyOf(signed.url, signed.body, crypto) ?? "") : signed.body);
+    after(signed, to);
+    return "sign" in to ? to.sign(privateKey, format.encoding) : to.digest(format.encoding);
   };
 }
 
@@ -48,7 +42,7 @@ export function signHeaders(
   signed: Signed,
 ): [name: string, value: string][] {
   const { header, separator, idHeader, timestampHeader } = format;
-  const value = format.value.replace("${timestamp}", signed.timestamp);
+  const value = format.value.replace(/\$\{timestamp(_ms)?\}/, signed.timestamp);
   const used = separator === undefined ? signers.slice(-1) : signers;
   const items = (separator === undefined ? [value] : value.split(separator)).flatMap((item) =>
     item.includes("${signature}")
@@ -69,17 +63,47 @@ export interface Signing {
   readonly signers: readonly Signer[];
 }
 
-/** Returns a request's headers with those of its signatures. If it has a format's id header already, that id is signed. */
+type Headers = readonly (readonly [name: string, value: string])[];
+
+/** What signing can add to. */
+interface Content {
+  readonly headers: Headers;
+  readonly body: Uint8Array;
+  /** What `withQuery` adds to the URL. */
+  readonly query?: string | undefined;
+}
+
+/** The rest of a POST request. */
+export interface Posting {
+  readonly id: string;
+  /** In milliseconds since 1970. */
+  readonly now: number;
+  /** A parsed URL's `href`. */
+  readonly url: string;
+  /** The headers that it has beside those of its content, by lower-case name. */
+  readonly fixedHeaders: ReadonlyMap<string, string>;
+}
+
+/** Returns a request's content with its signatures. If it has a format's id header already, that id is signed. */
 export function withSignatures(
-  headers: readonly (readonly [name: string, value: string])[],
+  content: Content,
   signings: readonly Signing[],
-  signed: Signed,
-): (readonly [name: string, value: string])[] {
-  const all = [...headers];
+  { id: ownId, now, url: href, fixedHeaders }: Posting,
+  crypto: Crypto,
+): Content {
+  const { body } = content;
+  const headers = [...content.headers];
+  const indexOf = (wanted?: string): number => headers.findIndex(([name]) => name.toLowerCase() === wanted);
+  const header: HeaderOf = (name) =>
+    fixedHeaders.get(name.toLowerCase()) ?? headers[indexOf(name.toLowerCase())]?.[1];
+  let { query } = content;
   for (const { format, signers } of signings) {
-    const at = all.findIndex(([name]) => name.toLowerCase() === format.idHeader);
-    const id = at < 0 ? signed.id : all.splice(at, 1)[0]![1];
-    all.push(...signHeaders(format, signers, { ...signed, id }));
+    const at = indexOf(format.idHeader);
+    const id = at < 0 ? ownId : headers.splice(at, 1)[0]![1];
+    query = withBodyHash(format, { query, header, body }, crypto);
+    const url = withQuery(href.split("#", 1)[0]!, query);
+    const timestamp = String(Math.floor(now / timestampUnitOf(format)));
+    headers.push(...signHeaders(format, signers, { id, timestamp, method: "POST", url, header, body }));
   }
-  return all;
+  return { headers, body, query };
 }

@@ -24,7 +24,7 @@ export interface InboundSource {
   readonly id: string;
   readonly tenant: string | null;
   readonly inbound: InboundFormat;
-  /** If each request is an event of its own, this returns a new id. */
+  /** Returns the id of a request that has none, if the hash of its body will not do. */
   readonly newId?: (() => string) | undefined;
 }
 
@@ -48,7 +48,7 @@ export function readRequest(
 ): { readonly event: CloudEvent; readonly missing: Missing } {
   const find = createFinder(request);
   const ownType = find(inbound.type);
-  const { action, typeSeparator, typePrefix = sourceId } = inbound;
+  const { action, typeSeparator, typePrefix = sourceId, defaultType = "unknown" } = inbound;
   const ownId = toId(find(inbound.id), sha256);
   const id = ownId ?? newId?.() ?? `sha256:${sha256(request.body)}`;
   const subject = usable(find(inbound.subject), subjectBytes);
@@ -62,14 +62,18 @@ export function readRequest(
     if (value !== undefined) extensions.push([name, value]);
   }
   // Otherwise all such events of a source would share one partition. Those with new ids do, so that "on, off, on" stays in order.
-  if (subject === undefined && newId === undefined) extensions.push(["partitionkey", id]);
+  if (subject === undefined && (ownId !== undefined || newId === undefined))
+    extensions.push(["partitionkey", id]);
   if (tenant !== null) extensions.push([TENANT_EXTENSION, tenant]);
 
   return {
     event: {
       id,
       source: eventSourceOf(sourceId),
-      type: type === undefined ? `${typePrefix}.unknown` : (extend(type, action && find([action])) ?? type),
+      type:
+        type === undefined
+          ? `${typePrefix}.${defaultType}`
+          : (extend(type, action && find([action])) ?? type),
       subject,
       time: undefined,
       datacontenttype: contentType !== undefined && isMediaType(contentType) ? contentType : undefined,

@@ -67,8 +67,9 @@ function readExtraScheme(message: SchemeMessage, check: Check): Scheme | undefin
   const provider = PROVIDER_NAMES[message.provider - 1];
   if (provider === "standard")
     report("provider", "Every request has this signature already. Choose another, or remove it.");
-  else if (provider === "token") report("provider", "A token is no signature. Send it in a custom header.");
   else if (provider === undefined) report("provider", `Choose one of: ${EXTRA_PROVIDERS.join(", ")}.`);
+  else if (!EXTRA_PROVIDERS.includes(provider))
+    report("provider", "A token is no signature. Send it in a custom header.");
   const scheme = isValid ? readScheme(message, report) : undefined;
   return isValid ? scheme : undefined;
 }

@@ -4,7 +4,7 @@ import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 
 import { startAttempt } from "../attempt.ts";
 import { type Endpoint, type Outbound } from "../driver.ts";
-import { requesterFor } from "./requester.ts";
+import { requesterFor, targetOf } from "./requester.ts";
 import { type PlainWebhook } from "./secrets.ts";
 import { createRequestSigner } from "./signing.ts";
 
@@ -15,14 +15,14 @@ export function createEndpoint(webhook: PlainWebhook, outbound: Outbound, retry:
   const retryStatuses = retriedStatuses(retry);
   const encoder = createEncoder(destination);
   const request = requesterFor(webhook, outbound);
-  const sign = createRequestSigner(secrets, destination.extraSignature?.scheme);
+  const sign = createRequestSigner(secrets, destination.extraSignature?.scheme, targetOf(webhook));
 
   return (id, event) => {
     const attempt = startAttempt();
     const content = encoder.ok ? encoder.value(event) : encoder;
     if (!content.ok) return attempt.reject(content.violations[0].description);
-    const { body, query } = content.value;
-    const headers = sign(id, content.value, attempt.now).flat();
+    const { headers: signed, body, query } = sign(id, content.value, attempt.now);
+    const headers = signed.flat();
     if (event.traceParent !== undefined && tenant === undefined)
       headers.push("traceparent", event.traceParent);
     if (destination.handshake) headers.push("webhook-request-origin", origin);

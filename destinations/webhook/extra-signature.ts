@@ -1,5 +1,7 @@
+import crypto from "node:crypto";
 import { create, equals } from "@bufbuild/protobuf";
 
+import { checkKey } from "#core/signatures/key-pair.ts";
 import { checkSecret, formatOf, type Scheme } from "#core/signatures/scheme.ts";
 import { readAddedHeaders } from "#core/subscriptions/added-headers.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
@@ -36,21 +38,27 @@ export function readExtraKeys(
 ): readonly SigningKey[] | undefined {
   const secret = extraSignature?.secret || stored?.[0]!.secret;
   if (secret === undefined) {
-    if (signature === Signature.ED25519)
-      check("extra_signature.secret", "Give a secret. With Ed25519, there is no signing secret to use.");
+    // A signing secret is never a private key.
+    const problem = checkKey(formatOf(scheme), "", "private", crypto);
+    const withEd25519 = "Give a secret. With Ed25519, there is no signing secret to use.";
+    check("extra_signature.secret", problem ?? (signature === Signature.ED25519 ? withEd25519 : undefined));
     return undefined;
   }
-  const format = formatOf(scheme);
-  const problem = checkSecret(format, secret);
+  const problem = checkFor(scheme, secret);
   const isKept = !extraSignature?.secret;
   check("extra_signature.secret", problem && isKept ? `The stored secret does not fit. ${problem}` : problem);
   if (secret !== stored?.[0]!.secret) return [{ secret }];
-  return stored.filter((key) => checkSecret(format, key.secret) === undefined);
+  return stored.filter((key) => checkFor(scheme, key.secret) === undefined);
 }
 
 /** Implements `Driver.signing.checkExtraSecret`. */
 export function checkExtraSecret({ extraSignature }: WebhookDestination, secret: string): string | undefined {
   return extraSignature === undefined
     ? "The webhook has no extra signature. Add one with an update."
-    : checkSecret(formatOf(extraSignature.scheme), secret);
+    : checkFor(extraSignature.scheme, secret);
+}
+
+function checkFor(scheme: Scheme, secret: string): string | undefined {
+  const format = formatOf(scheme);
+  return checkKey(format, secret, "private", crypto) ?? checkSecret(format, secret);
 }

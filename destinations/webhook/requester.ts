@@ -19,10 +19,24 @@ export function requesterFor(webhook: PlainWebhook, { client, cache, tenant }: O
   return cache(tenant, [kind, url, timeoutMs, oauth, tls, userAgent, webhook.secrets], create);
 }
 
-function createRequester(client: HttpClient, { destination, secrets }: PlainWebhook): Requester {
+/** The URL of a webhook's requests, and the headers that all of them have, by lower-case name. */
+export function targetOf({ destination, secrets }: PlainWebhook): {
+  readonly url: string;
+  readonly fixedHeaders: ReadonlyMap<string, string>;
+} {
+  return {
+    url: new URL(completeDiscordUrl(secrets.url ?? destination.url)).href,
+    fixedHeaders: new Map(
+      Object.entries({ "user-agent": destination.userAgent ?? USER_AGENT, ...secrets.headers }),
+    ),
+  };
+}
+
+function createRequester(client: HttpClient, webhook: PlainWebhook): Requester {
+  const { destination, secrets } = webhook;
   const { timeoutMs, oauth, tls, userAgent = USER_AGENT } = destination;
   const { headers: custom, url = destination.url, clientSecret, clientKey } = secrets;
-  const fixedHeaders = Object.entries({ "user-agent": userAgent, ...custom }).flat();
+  const fixedHeaders = [...targetOf(webhook).fixedHeaders].flat();
   const secureContext =
     tls && createSecureContext({ ca: tls.ca, cert: tls.clientCertificate, key: clientKey });
   const send =

@@ -1,9 +1,15 @@
-import { createHmac, createPrivateKey, generateKeyPairSync, randomBytes, sign } from "node:crypto";
+import crypto, { createPrivateKey, generateKeyPairSync, randomBytes, sign } from "node:crypto";
 
 import { type Result } from "#core/reason.ts";
 import { PROVIDERS, type SignatureFormat } from "#core/signatures/providers.ts";
 import { formatOf, type Scheme } from "#core/signatures/scheme.ts";
-import { createSigner, type Signer, type Signing, withSignatures } from "#core/signatures/signer.ts";
+import {
+  createSigner,
+  type Posting,
+  type Signer,
+  type Signing,
+  withSignatures,
+} from "#core/signatures/signer.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { type WebhookContent } from "#core/subscriptions/webhook-content.ts";
 import { reject } from "#core/violations.ts";
@@ -72,30 +78,36 @@ function rotated(keys: readonly SigningKey[], secret: string, oldKeysExpireAt: n
   return { ok: true, value: [{ secret }, ...old.filter((key) => key.secret !== secret)] };
 }
 
-/** Returns a request's headers with its signatures. `now` is in milliseconds since 1970. */
-export type RequestSigner = (id: string, content: WebhookContent, now: number) => WebhookContent["headers"];
+/** Returns a request's content with its signatures. `now` is in milliseconds since 1970. */
+export type RequestSigner = (id: string, content: WebhookContent, now: number) => WebhookContent;
 
 const ED25519: SignatureFormat = { ...PROVIDERS.standard.format, value: "v1a,${signature}" };
 
-/** Signs as in Standard Webhooks, and in the extra scheme if there is one, with the keys that have not expired. */
+/**
+ * Signs as in Standard Webhooks, and in the extra scheme if there is one, with the keys that have not expired.
+ *
+ * @param target what the extra scheme may cover.
+ */
 export function createRequestSigner(
   { keys, extraKeys = keys }: Pick<WebhookSecrets, "keys" | "extraKeys">,
   extraScheme?: Scheme,
+  target: Pick<Posting, "url" | "fixedHeaders"> = { url: "", fixedHeaders: new Map() },
 ): RequestSigner {
   const standard = keys[0]?.secret.startsWith("whsk_") ? ED25519 : PROVIDERS.standard.format;
   const signings = [signingAt(standard, keys)];
   if (extraScheme !== undefined) signings.push(signingAt(formatOf(extraScheme), extraKeys));
-  return (id, { headers, body }, now) =>
+  return (id, content, now) =>
     withSignatures(
-      headers,
+      content,
       signings.map((at) => at(now)),
-      { id, timestamp: String(Math.floor(now / 1_000)), body },
+      { ...target, id, now },
+      crypto,
     );
 }
 
 function signingAt(format: SignatureFormat, keys: readonly SigningKey[]): (now: number) => Signing {
   const all = keys.map(({ secret, expiresAt = Infinity }) => ({
-    signer: format === ED25519 ? createEd25519Signer(secret) : createSigner(format, secret, createHmac),
+    signer: format === ED25519 ? createEd25519Signer(secret) : createSigner(format, secret, crypto),
     expiresAt,
   }));
   return (now) => ({

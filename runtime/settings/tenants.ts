@@ -49,7 +49,7 @@ export const TENANTS: Group<TenantsConfig> = {
         .transform((value) => value.replace(/\/+$/, "")),
       unit: "URL",
       description:
-        "Where tenants and providers reach Weir, such as https://events.example.com. Portal links and the URLs of sources begin with it. Unset: the address that the call for them was sent to.",
+        "Where tenants and providers reach Weir, such as https://events.example.com. Portal links and the URLs of sources begin with it. Unset: the address that the call for them was sent to. A source whose provider signs its URL, such as Twilio, needs it on every server.",
     },
     limits: {
       name: "WEIR_TENANT_LIMITS",

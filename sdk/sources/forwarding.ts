@@ -31,7 +31,7 @@ export interface Forwarding {
  *
  * Throws a TypeError if the secret is empty, or this version does not know the provider.
  *
- * @param handlerSecret the secret or token that the handler checks.
+ * @param handlerSecret the secret or token that the handler checks, or the private key whose public key it has.
  */
 export function forwardingOf(source: Source, handlerSecret: string): Forwarding {
   const scheme = source.scheme!;
@@ -47,10 +47,10 @@ export function forwardingOf(source: Source, handlerSecret: string): Forwarding 
   const base = { secret: "", retry: { retryAllStatuses: true }, webhook };
   // Every webhook has this signature already.
   if (provider === "standard") return { ...base, secret: handlerSecret };
-  const { value, idHeader } = PROVIDERS[provider].format;
-  if (provider === "token") {
+  const { header, value, idHeader, secret } = PROVIDERS[provider].format;
+  if (secret === "token") {
     const token = (scheme.value || value).replace("${signature}", () => handlerSecret);
-    return { ...base, webhook: { ...webhook, headers: { [scheme.header]: token } } };
+    return { ...base, webhook: { ...webhook, headers: { [scheme.header || header]: token } } };
   }
   if (idHeader !== undefined) eventHeaders[idHeader] = "${id}";
   return { ...base, webhook: { ...webhook, extraSignature: { scheme, secret: handlerSecret } } };

@@ -1,5 +1,7 @@
 import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
 
+import { PROVIDER_NAMES, PROVIDERS, type SignatureFormat } from "../../core/signatures/providers.ts";
+import { formatOf, readScheme, type SchemeMessage, signsUrl } from "../../core/signatures/scheme.ts";
 import { NO_ID } from "../../core/sources/locations.ts";
 import { Provider } from "../gen/weir/v1/signature_pb.ts";
 import { type Source } from "../gen/weir/v1/source_pb.ts";
@@ -36,15 +38,19 @@ export function onlyRejects({ health, updateTime }: Source, nowMs: number = Date
 /** The counts of a source's accepted requests that are not zero, each with a label and what became of those requests. */
 export function notableCounts({
   health,
+  scheme,
 }: Source): readonly (readonly [label: string, count: bigint, outcome: string])[] {
   if (health === undefined) return [];
+  const provider = scheme && PROVIDER_NAMES[scheme.provider - 1];
   const counts = [
     ["Duplicates", health.duplicateCount, "not delivered again"],
     ["Conflicts", health.conflictCount, "with the id of a different event, so set aside as dead letters"],
     [
       "Id not found",
       health.missingIdCount,
-      "identified by a hash of the body, so equal bodies are one event",
+      provider && PROVIDERS[provider].inbound.bodiesRepeat
+        ? "given a random id, so a redelivery is a second event"
+        : "identified by a hash of the body, so equal bodies are one event",
     ],
     ["Type not found", health.missingTypeCount, 'given a type that ends in "unknown"'],
   ] as const;
@@ -66,7 +72,18 @@ export function splitNames(text: string = ""): string[] {
   return text.split(/[\s,]+/).filter((name) => name !== "");
 }
 
-/** Whether a source's URL has a loopback host, which no provider can reach. */
-export function hasLocalUrl({ url }: Source): boolean {
-  return /^https?:\/\/(localhost|127\.[\d.]+|\[::1\])[:/]/.test(url);
+/** A source's signature format. Undefined if this version does not know its provider. */
+export function formatIn(scheme: SchemeMessage | undefined): SignatureFormat | undefined {
+  return scheme && PROVIDER_NAMES[scheme.provider - 1] && formatOf(readScheme(scheme, () => {}));
+}
+
+/** Says what to mind when giving a source's URL to its provider, if anything. */
+export function describeReach({ url, scheme }: Source): string | undefined {
+  const format = formatIn(scheme);
+  const isSigned = format !== undefined && signsUrl(format);
+  if (!/^https?:\/\/(localhost|127\.[\d.]+|\[::1\])[:/]/.test(url))
+    return isSigned ? "The provider signs this URL, so do not change its host or path." : undefined;
+  return isSigned
+    ? "A provider cannot reach this host, and it signs the URL. So set WEIR_PUBLIC_URL to a tunnel's or a proxy's address."
+    : "A provider cannot reach this host, so put a tunnel's or a proxy's in its place.";
 }

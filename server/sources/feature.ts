@@ -25,6 +25,7 @@ export function sourcesFeature(context: ServerContext): FeatureParts {
     activity,
     admission: openAdmission(context, { ...DEFAULT_LIMITS, eventBytes, timeRequired: false }),
     limits: { body: eventBytes, source: share(1 / 8), total: share(1 / 2) },
+    publicUrl: config.tenants.publicUrl,
   });
   const service = createSourceService({
     database,

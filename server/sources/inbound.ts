@@ -25,6 +25,8 @@ export interface InboundOptions {
   /** One that accepts events without a time. */
   readonly admission: Admission;
   readonly limits: BufferLimits;
+  /** Begins the URL that a provider signs. A request's own Host and X-Forwarded-* could name another installation's. */
+  readonly publicUrl?: string | undefined;
 }
 
 /** A request whose signature is valid. */
@@ -51,6 +53,7 @@ export function createInboundRoute({
   activity,
   admission,
   limits,
+  publicUrl,
 }: InboundOptions): DocumentedRoute {
   const openBuffer = createBuffers(limits);
 
@@ -64,6 +67,12 @@ export function createInboundRoute({
     throw toConnectError({ code: Code.NotFound, reason: "SOURCE_NOT_FOUND", message });
   }
 
+  function wholeBody(buffer: BodyBuffer): Uint8Array {
+    if (buffer.size > limits.body) throw toConnectError(tooLarge(buffer.size, limits.body));
+    if (!buffer.isWhole) throw toConnectError(NO_MEMORY);
+    return buffer.bytes();
+  }
+
   /** Reads the body into the buffer, and throws unless its signature is valid. */
   async function verify(
     source: LoadedSource,
@@ -72,23 +81,27 @@ export function createInboundRoute({
     buffer: BodyBuffer,
   ): Promise<Verified> {
     if (source.verify === undefined) throw toConnectError(KEY_MISSING);
-    const verification = source.verify(header);
+    if (source.signsUrl && publicUrl === undefined) throw toConnectError(NO_PUBLIC_URL);
+    const url = `${publicUrl}${call.path}${call.rawQuery && `?${call.rawQuery}`}`;
+    const request = { method: "POST", url, header };
+    const verification = source.verify(request);
     if ("reason" in verification) throw unauthenticated(verification);
     if (!/^(identity)?$/i.test(header("content-encoding") ?? "")) throw toConnectError(COMPRESSED);
     await call.readChunks(MAX_READ_BYTES, (chunk) => {
       verification.update(chunk);
       buffer.add(chunk);
     });
-    const problem = verification.finish();
+    const problem = verification.finish(() => wholeBody(buffer));
     if (problem === undefined) return { source, digest: verification.digest };
 
     // The secret may have been rotated a moment ago, on another server, and GitHub would not send the request again.
     if (problem.reason === "SIGNATURE_MISMATCH" && sources.current !== undefined) {
       const latest = (await abortable(sources.reload(), call.signal).catch(() => {}))?.get(source.id);
-      const again = latest !== source && buffer.isWhole ? latest?.verify?.(header) : undefined;
+      const again = latest !== source && buffer.isWhole ? latest?.verify?.(request) : undefined;
       if (again !== undefined && !("reason" in again)) {
         again.update(buffer.bytes());
-        if (again.finish() === undefined) return { source: latest!, digest: again.digest };
+        if (again.finish(() => buffer.bytes()) === undefined)
+          return { source: latest!, digest: again.digest };
       }
     }
     throw unauthenticated(problem);
@@ -100,10 +113,8 @@ export function createInboundRoute({
     header: HeaderOf,
     buffer: BodyBuffer,
   ): Promise<HttpResponse> {
-    if (buffer.size > limits.body) throw toConnectError(tooLarge(buffer.size, limits.body));
-    if (!buffer.isWhole) throw toConnectError(NO_MEMORY);
     const { inbound } = source;
-    const request = { header, query, body: buffer.bytes() };
+    const request = { header, query, body: wholeBody(buffer) };
     const answer = answerHandshake(inbound, request, "signature", source.secretsFor?.({ header, digest }));
     if (answer !== undefined) return answered(source, toResponse(answer));
     if (keptQueryOf(inbound, query).length > MAX_QUERY_BYTES) throw toConnectError(LONG_QUERY);
@@ -177,6 +188,14 @@ const KEY_MISSING: Failure = {
   reason: "SECRET_KEY_MISSING",
   message:
     "This server cannot decrypt the source's secret. Add the missing key to WEIR_SECRET_KEYS, or rotate the source's secret.",
+  retryAfterMs: 60_000,
+};
+
+const NO_PUBLIC_URL: Failure = {
+  code: Code.Unavailable,
+  reason: "PUBLIC_URL_MISSING",
+  message:
+    "The provider signs the source's URL, which this server does not know. Set WEIR_PUBLIC_URL on every server.",
   retryAfterMs: 60_000,
 };
 

@@ -1,6 +1,6 @@
-import { createHmac, hash, randomUUID } from "node:crypto";
-import { formatOf } from "#core/signatures/scheme.ts";
-import { createVerifier, type HeaderOf, type Verifier } from "#core/signatures/verify.ts";
+import crypto, { createHmac, hash, randomUUID } from "node:crypto";
+import { formatOf, signsUrl } from "#core/signatures/scheme.ts";
+import { createVerifier, type HeaderOf, type RequestHead, type Verifier } from "#core/signatures/verify.ts";
 import { type InboundSource } from "#core/sources/event.ts";
 import { type HandshakeSecrets } from "#core/sources/handshake.ts";
 import { withKept } from "#core/sources/kept.ts";
@@ -14,8 +14,9 @@ import { decryptSecrets, isRotating } from "./secrets.ts";
 /** A source as a server keeps it. It stays the same object until the source changes. */
 export interface LoadedSource extends InboundSource {
   readonly key: bigint;
+  readonly signsUrl: boolean;
   /** Begins to verify a request. Undefined if this server cannot decrypt the secret. */
-  readonly verify: ((header: HeaderOf) => ReturnType<Verifier>) | undefined;
+  readonly verify: ((request: RequestHead) => ReturnType<Verifier>) | undefined;
   /** What its handshakes need. Given a verified request, HMACs are made with the secret that signed it. */
   readonly secretsFor?: (verified?: { header: HeaderOf; digest: string | undefined }) => HandshakeSecrets;
 }
@@ -57,10 +58,10 @@ function withoutSecret(isSigned: boolean): ReturnType<Verifier> {
 
 function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
   const { key, id, tenant, scheme, locations } = row;
-  const newId = locations.id === NO_ID ? randomUUID : undefined;
   const format = formatOf(scheme);
   const inbound = withKept(inboundOf(scheme.provider, locations), format, row.kept);
-  const source = { key, id, tenant, inbound, newId };
+  const newId = locations.id === NO_ID || inbound.bodiesRepeat ? randomUUID : undefined;
+  const source = { key, id, tenant, inbound, newId, signsUrl: signsUrl(format) };
   const secrets = decryptSecrets(keyring, row);
   if (secrets === undefined) return { ...source, verify: undefined };
   const { secret, oldSecret, isPlaceholder, verifyToken } = secrets;
@@ -76,15 +77,15 @@ function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
     },
   });
   if (isPlaceholder)
-    return { ...source, secretsFor, verify: (header) => withoutSecret(Boolean(header(format.header))) };
-  const withCurrent = createVerifier(format, [secret], createHmac);
-  const withBoth = oldSecret ? createVerifier(format, [secret, oldSecret], createHmac) : withCurrent;
+    return { ...source, secretsFor, verify: ({ header }) => withoutSecret(Boolean(header(format.header))) };
+  const withCurrent = createVerifier(format, [secret], crypto);
+  const withBoth = oldSecret ? createVerifier(format, [secret, oldSecret], crypto) : withCurrent;
   return {
     ...source,
     secretsFor,
-    verify(header) {
+    verify(request) {
       const now = Date.now();
-      return (isRotating(row, now) ? withBoth : withCurrent)(header, now);
+      return (isRotating(row, now) ? withBoth : withCurrent)(request, now);
     },
   };
 }

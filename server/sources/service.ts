@@ -1,12 +1,22 @@
+import crypto from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { checkSecret, formatOf, isNewerScheme, type Scheme } from "#core/signatures/scheme.ts";
+import { checkKey } from "#core/signatures/key-pair.ts";
+import {
+  checkSecret,
+  formatOf,
+  isNewerScheme,
+  readScheme,
+  type Scheme,
+  signsUrl,
+} from "#core/signatures/scheme.ts";
 import { NO_ID } from "#core/sources/locations.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { warnOfSecret } from "#core/sources/secret-warning.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type Keyring, SecretKeyError } from "#destinations/keyring.ts";
+import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type GatedFeature } from "#postgres/db/version-gate.ts";
@@ -67,6 +77,16 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
     return { source: show(found, context) };
   }
 
+  /** Rejects unless the servers can verify a scheme. */
+  async function checkScheme(scheme: Scheme, context: HandlerContext): Promise<void> {
+    if (publicUrl === undefined && signsUrl(formatOf(scheme))) {
+      const message =
+        "This scheme signs the source's URL. Set WEIR_PUBLIC_URL on every server to the address at which the provider reaches Weir.";
+      throw toConnectError({ code: Code.FailedPrecondition, reason: "PUBLIC_URL_MISSING", message });
+    }
+    if (isNewerScheme(scheme)) await passGate(NEWER_SOURCES, context);
+  }
+
   function encrypt(secrets: SourceSecrets, id: string): Uint8Array {
     try {
       return keyring.encrypt(secrets, { source: id });
@@ -92,7 +112,8 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       valueOf(violations.result(() => undefined));
       const verifyToken = createVerifyToken(settings.scheme.provider);
       const secrets = encrypt({ ...(withoutSecret ? createPlaceholder() : { secret }), verifyToken }, id);
-      if (isNewerScheme(settings.scheme) || keepsMore(source)) await passGate(NEWER_SOURCES, context);
+      await checkScheme(settings.scheme, context);
+      if (keepsMore(source)) await passGate(NEWER_SOURCES, context);
       await passGate(settings.locations.id === NO_ID ? WITHOUT_IDS : "sources", context);
       const result = await change(id, context, async () => {
         const created = await createSource(database, { ...settings, id, secrets });
@@ -129,6 +150,11 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
 
     async updateSource({ source: changes = create(SourceSchema), updateMask }, context) {
       const id = valueOf(parseSourceName(changes.name, "source.name"));
+      if (changes.scheme?.provider === Provider.CUSTOM)
+        await checkScheme(
+          readScheme(changes.scheme, () => {}),
+          context,
+        );
       if (changes.locations?.id === NO_ID) await passGate(WITHOUT_IDS, context);
       if (keepsMore(changes)) await passGate(NEWER_SOURCES, context);
       return change(id, context, () =>
@@ -211,7 +237,8 @@ function withWarnings(
 }
 
 function checkSecretField(scheme: Scheme, secret: string, violations: ViolationCollector): void {
-  const problem = checkSecret(formatOf(scheme), secret);
+  const format = formatOf(scheme);
+  const problem = checkSecret(format, secret) ?? checkKey(format, secret, "public", crypto);
   if (problem !== undefined) violations.add("secret", "INVALID_REQUEST", problem);
 }
 

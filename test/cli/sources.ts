@@ -41,11 +41,11 @@ export interface SourcesSuite {
 }
 
 /** Starts a Weir for the tests of the calling file. */
-export function useSources(): SourcesSuite {
+export function useSources(settings: Readonly<Record<string, string>> = {}): SourcesSuite {
   let fixture: DeliveryFixture;
   let env: Record<string, string>;
   beforeAll(async () => {
-    fixture = await startDeliveryFixture();
+    fixture = await startDeliveryFixture({ env: settings });
     const connection = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
     env = { ...connection, PROVIDER_SECRET, HANDLER_SECRET };
   }, 60_000);

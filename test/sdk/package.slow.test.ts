@@ -212,7 +212,9 @@ describe("the README's snippets, run unchanged against a real Weir", () => {
     const { secret } = generateSigningKey("hmac");
     const body = '{"specversion":"1.0","id":"1","source":"/shop","type":"paid","data":{"amount":120}}';
     const sign = createRequestSigner({ keys: [{ secret }] });
-    const headers = Object.fromEntries(sign("msg_1", { headers: [], body: Buffer.from(body) }, Date.now()));
+    const headers = Object.fromEntries(
+      sign("msg_1", { headers: [], body: Buffer.from(body) }, Date.now()).headers,
+    );
     const requests = `process.env.WEBHOOK_SECRET = "${secret}";
 for (const body of ${JSON.stringify([body, body.replace("120", "999")])}) {
   const init = { method: "POST", headers: ${JSON.stringify(headers)}, body };

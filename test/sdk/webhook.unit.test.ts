@@ -58,7 +58,7 @@ function sign({ headers, body }: Content, secrets = [secret], ageSeconds = 0): C
   const time = Date.now() - ageSeconds * 1_000;
   const signed = secrets.map((each) =>
     Object.fromEntries(
-      createRequestSigner({ keys: [{ secret: each }] })("msg_1", { headers: [], body }, time),
+      createRequestSigner({ keys: [{ secret: each }] })("msg_1", { headers: [], body }, time).headers,
     ),
   );
   const signatures = signed.map((each) => each["webhook-signature"]).join(" ");

@@ -49,6 +49,7 @@ async function serve(provider: ProviderName) {
     id: "shop",
     tenant: null,
     inbound: inboundOf(provider),
+    signsUrl: false,
     verify: () => ({ update: () => arrived.resolve(signal), finish: () => undefined }),
   };
   const loaded: Pick<LoadedSources, "last"> = { last: new Map([[source.id, source]]) };

@@ -1,5 +1,5 @@
 /** @module-tag kafka */
-import { randomBytes } from "node:crypto";
+import { createHmac, randomBytes } from "node:crypto";
 import { request as httpRequest } from "node:http";
 import { tmpdir } from "node:os";
 import hooks from "@octokit/webhooks-examples" with { type: "json" };
@@ -86,6 +86,13 @@ test("the public server accepts a new source and a new secret at once, and saves
   await operator.sources.rotateSourceSecret({ name, secret: "next", overlap: {} });
   expect(await statusOf(at(open, "code"), await fromGitHub("{}", { secret: "next" }))).toBe(200);
   expect(await statusOf(at(open, "code"), await fromGitHub("{}", { id: "late" }))).toBe(401);
+
+  // Only a server that knows the public URL can verify a signature of it.
+  const square = await createSource(operator, "pay", { scheme: { provider: Provider.SQUARE } });
+  const signature = createHmac("sha256", SECRET).update(`${square.url}?a=1{}`).digest("base64");
+  const request = { headers: { "x-square-hmacsha256-signature": signature }, body: "{}" };
+  const statusAt = (weir: typeof main) => statusOf({ url: `${at(weir, "pay").url}?a=1` }, request);
+  expect([await statusAt(main), await statusAt(open)]).toEqual([200, 503]);
 
   await open.server.stop();
   expect(await rejectionsOf(operator, "code", 1)).toMatchObject([{ deliveryId: "late" }]);

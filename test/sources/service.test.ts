@@ -12,7 +12,9 @@ import { createSource, fromGitHub, PATIENT, post, SECRET, statusOf, WITH_KEY } f
 let weir: Weir;
 let operator: Clients;
 beforeAll(async () => {
-  weir = await startWeir({ env: { ...WITH_KEY, WEIR_TIME_REQUIRED: "false" } });
+  weir = await startWeir({
+    env: { ...WITH_KEY, WEIR_TIME_REQUIRED: "false", WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8" },
+  });
   operator = createClients(weir.baseUrl, await weir.token());
 });
 afterAll(() => weir[Symbol.asyncDispose]());
@@ -82,7 +84,7 @@ test("invalid settings are rejected with every violation", async () => {
   expect(await fieldsOf(operator.sources.rotateSourceSecret({ name, secret: "" }))).toEqual(["secret"]);
 });
 
-test("a source without ids, or that keeps more, waits for the last older process", async () => {
+test("a source without ids, that keeps more or has a newer scheme waits for the last older process", async () => {
   const scheme = { provider: Provider.TOKEN, header: "X-Token" };
   const older = new pg.Client({ connectionString: weir.databaseUrl });
   await older.connect();
@@ -93,12 +95,30 @@ test("a source without ids, or that keeps more, waits for the last older process
   );
   const { name } = await createSource(operator, "gated", { scheme });
   const locations = { id: "none" };
+  const custom = { provider: Provider.CUSTOM, header: "X-Sig" };
+  const signed = await createSource(operator, "gated-custom", { scheme: custom });
+  const newer = { ...custom, signedText: "${method}${body}" };
+  const webhook = { url: weir.baseUrl, extraSignature: { scheme: newer } };
   expect([
+    await rejectionOf(createSource(operator, "linear", { scheme: { provider: Provider.LINEAR } })),
+    await rejectionOf(operator.sources.updateSource({ source: { name: signed.name, scheme: newer } })),
+    await rejectionOf(
+      operator.subscriptions.createSubscription({
+        subscriptionId: "gated",
+        subscription: { destination: { case: "webhook", value: webhook } },
+      }),
+    ),
     await rejectionOf(createSource(operator, "without-ids", { scheme, locations })),
     await rejectionOf(operator.sources.updateSource({ source: { name, locations } })),
     await rejectionOf(createSource(operator, "keeping", { scheme, keptHeaders: ["X-Shop"] })),
     await rejectionOf(operator.sources.updateSource({ source: { name, keptQueryParameters: ["shop"] } })),
-  ]).toMatchObject(Array(4).fill({ reason: "OLDER_VERSION_RUNNING" }));
+  ]).toMatchObject(Array(7).fill({ reason: "OLDER_VERSION_RUNNING" }));
+});
+
+test("a signed URL needs WEIR_PUBLIC_URL, and SendGrid a public key", async () => {
+  const create = (provider: Provider) => createSource(operator, "lacking", { scheme: { provider } });
+  expect(await rejectionOf(create(Provider.TWILIO))).toMatchObject({ reason: "PUBLIC_URL_MISSING" });
+  expect(await fieldsOf(create(Provider.SENDGRID))).toEqual(["secret"]);
 });
 
 test("whatever decides who can publish, or for which tenant, also needs events.write", async () => {

@@ -1,7 +1,7 @@
-import { createHmac } from "node:crypto";
+import crypto, { createHmac } from "node:crypto";
 import { expect, test } from "vitest";
 import { PROVIDERS, type SignatureFormat } from "#core/signatures/providers.ts";
-import { createVerifier } from "#core/signatures/verify.ts";
+import { createVerifier, type Unverified } from "#core/signatures/verify.ts";
 
 const NOW = 1_700_000_000;
 const BODY = "Hello, World!";
@@ -9,12 +9,25 @@ const hmac = (secret: string, text: string): string =>
   createHmac("sha256", secret).update(text).digest("hex");
 
 /** Passes the body on one byte at a time. */
-function verify(format: SignatureFormat, value: string, secrets = ["new"], body = BODY): string {
-  const header = (name: string): string | undefined => (name === format.header ? value : undefined);
-  const verification = createVerifier(format, secrets, createHmac)(header, NOW * 1_000);
-  if ("reason" in verification) return verification.reason;
+function problemOf(
+  format: SignatureFormat,
+  headers: Record<string, string>,
+  secrets = ["new"],
+  body = BODY,
+): Unverified | undefined {
+  const request = {
+    method: "POST",
+    url: "https://example.com/in?a=1",
+    header: (name: string) => headers[name],
+  };
+  const verification = createVerifier(format, secrets, crypto)(request, NOW * 1_000);
+  if ("reason" in verification) return verification;
   for (const byte of Buffer.from(body)) verification.update(Uint8Array.of(byte));
-  return verification.finish()?.reason ?? "verified";
+  return verification.finish(() => expect.unreachable());
+}
+
+function verify(format: SignatureFormat, value: string, secrets?: string[], body?: string): string {
+  return problemOf(format, { [format.header]: value }, secrets, body)?.reason ?? "verified";
 }
 
 const [stripe, github] = [PROVIDERS.stripe.format, PROVIDERS.github.format];
@@ -62,4 +75,42 @@ test("a digit cannot move from the body to the timestamp", () => {
   const signature = hmac("new", `amount=100${NOW}`);
   expect(verify(format, `${NOW}|${signature}`, ["new"], "amount=100")).toBe("verified");
   expect(verify(format, `0${NOW}|${signature}`, ["new"], "amount=10")).toBe("SIGNATURE_MALFORMED");
+});
+
+test.each([
+  ["t=${timestamp},v1=${signature}", `t=${NOW},v1=00,v1=${signed}`, "verified"],
+  ["t=${timestamp},v1=${signature}", `t=${NOW},v1=${signed},v1=00`, "verified"],
+  ["t=${timestamp},v1=${signature}", `t=${NOW},v1=00,v1=11`, "SIGNATURE_MISMATCH"],
+  ["t=${timestamp},v1=${signature}", `t=${NOW},v0=${signed}`, "SIGNATURE_MALFORMED"],
+  ["t=${timestamp}, v1=${signature}", `t=${NOW},v1=${signed}`, "verified"],
+  ["v1=${signature};t=${timestamp}", `v1=00; v1=${signed}; t=${NOW}`, "verified"],
+  ["${timestamp},${signature}", `${NOW},00 ${NOW},${signed}`, "verified"],
+])("a custom value %s, and the header %s: %s", (value, given, result) => {
+  expect(verify({ ...github, value, signedText: stripe.signedText }, given)).toBe(result);
+});
+
+test("a token is never a list of guesses", () => {
+  const { format } = PROVIDERS.gitlab;
+  expect([verify(format, "new"), verify(format, "old,new")]).toEqual(["verified", "SIGNATURE_MISMATCH"]);
+});
+
+test.each([
+  ["${timestamp_ms}", NOW * 1_000 + 999, /^verified$/],
+  ["${timestamp_ms}", (NOW - 301) * 1_000, /301 s old/],
+  ["${timestamp}", NOW * 1_000, /in milliseconds, .* with \$\{timestamp_ms\} in place/],
+  ["${timestamp_ms}", NOW, /in seconds, .* with \$\{timestamp\} in place/],
+])("%s with the timestamp %i: %s", (placeholder, timestamp, cause) => {
+  const format = { ...github, value: `${placeholder}|\${signature}`, signedText: `${placeholder}.\${body}` };
+  const problem = problemOf(format, {
+    [format.header]: `${timestamp}|${hmac("new", `${timestamp}.${BODY}`)}`,
+  });
+  expect(problem?.message ?? "verified").toMatch(cause);
+});
+
+test("the method, the URL and a header's bytes can be signed", () => {
+  const format = { ...github, signedText: "${method} ${url} ${body} ${header.X-Shop}" };
+  const headers = { [format.header]: `sha256=${hmac("new", `POST https://example.com/in?a=1 ${BODY} é`)}` };
+  expect(problemOf(format, { ...headers, "X-Shop": Buffer.from("é").toString("latin1") })).toBeUndefined();
+  expect(problemOf(format, { ...headers, "X-Shop": "e" })?.reason).toBe("SIGNATURE_MISMATCH");
+  expect(problemOf(format, headers)?.message).toMatch(/^The signed header X-Shop is missing/);
 });

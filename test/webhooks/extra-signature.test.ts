@@ -172,6 +172,9 @@ it("says what is wrong with a signature or a header", async () => {
   const oauth = { tokenUrl: receiver.url, clientId: "weir", clientSecret: "hunter2" };
   const cases: [Init, RegExp][] = [
     [signed(Provider.STANDARD), /^extra_signature.scheme.provider: Every request has this/],
+    [signed(Provider.GITLAB), /^extra_signature.scheme.provider: A token is no signature/],
+    [signed(Provider.SENDGRID), /^extra_signature.secret: Give a private ECDSA key/],
+    [signed(Provider.SENDGRID, "hunter2"), /^extra_signature.secret: Give a private ECDSA key/],
     [signed(Provider.TOKEN), /^extra_signature.scheme.provider: A token is no signature/],
     [{ extraSignature: { secret: "hunter2" } }, /^extra_signature.scheme.provider: Choose one of: svix,/],
     [signed(Provider.SVIX, "hunter2!"), /^extra_signature.secret: .*base64/],

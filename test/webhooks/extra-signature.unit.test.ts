@@ -17,7 +17,8 @@ function sign(
   // Paddle's library rejects a timestamp that is five seconds old.
   now = Date.now() + 120_000,
 ): Record<string, string> {
-  const headers = createRequestSigner(secrets, scheme)(
+  const target = { url: "https://example.com/in?a=1", fixedHeaders: new Map([["x-key", "k"]]) };
+  const { headers } = createRequestSigner(secrets, scheme, target)(
     "msg_1",
     { headers: [], body: Buffer.from(BODY) },
     now,
@@ -81,4 +82,19 @@ it("a custom scheme is signed as it is described", () => {
     "x-acme-time": "1700000000",
     "x-acme-signature": `t=1700000000 hmac=${createHmac("sha512", "whsec_plain").update(`${BODY}|1700000000`).digest("base64")}`,
   });
+});
+
+it("a custom scheme signs the request's method, URL and headers, and lists its signatures if it is told to", () => {
+  const signedText =
+    "${method} ${url} ${header.X-Key} ${header.Webhook-Id} ${header.X-None} ${timestamp_ms} ${body}";
+  const [current, old] = ["new", "old"].map((secret) =>
+    createHmac("sha256", secret)
+      .update(`POST https://example.com/in?a=1 k msg_1  1700000000999 ${BODY}`)
+      .digest("hex"),
+  );
+  const secrets = { keys: [generateSigningKey("hmac")], extraKeys: [{ secret: "new" }, { secret: "old" }] };
+  const valueOf = (value: string) =>
+    sign({ provider: "custom", header: "X-Sig", signedText, value }, secrets, 1_700_000_000_999)["x-sig"];
+  expect(valueOf("t=${timestamp_ms};v1=${signature}")).toBe(`t=1700000000999;v1=${old}`);
+  expect(valueOf("t=${timestamp_ms};v1=${signature};...")).toBe(`t=1700000000999;v1=${current};v1=${old}`);
 });

@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { createHmac, randomBytes } from "node:crypto";
+import crypto, { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -48,6 +48,15 @@ const CASES: Readonly<Record<string, Case>> = {
       signedText: '"é\\\n\ufeff${body}`${timestamp}',
       hash: "sha512",
       encoding: "base64",
+    },
+  },
+  "a custom HMAC with a list of signatures": {
+    format: "json",
+    scheme: {
+      provider: "custom",
+      header: "X-Signature",
+      value: "t=${timestamp},v1=${signature},...",
+      signedText: "${timestamp}.${body}",
     },
   },
   "a custom HMAC whose timestamp is not signed": {
@@ -178,7 +187,10 @@ export function describeSamples(tier: "slow" | "release"): void {
           await expect.poll(() => printed).toMatch(PRINTED[format]);
 
           const signedAt = (secondsAgo: number): [string, string][] => [
-            ...signHeaders(signature, [createSigner(signature, secret || OTHER_SECRET, createHmac)], {
+            ...signHeaders(signature, [createSigner(signature, secret || OTHER_SECRET, crypto)], {
+              method: "POST",
+              url,
+              header: () => undefined,
               id: "msg_1",
               timestamp: String(Math.floor(Date.now() / 1_000) - secondsAgo),
               body,

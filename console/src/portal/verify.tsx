@@ -2,9 +2,9 @@ import { use, useState } from "react";
 
 import { goSample } from "#core/signatures/samples/go.ts";
 import { nodeSample } from "#core/signatures/samples/node.ts";
-import { type Received } from "#core/signatures/samples/plan.ts";
+import { hasSample, type Received } from "#core/signatures/samples/plan.ts";
 import { pythonSample } from "#core/signatures/samples/python.ts";
-import { formatOf } from "#core/signatures/scheme.ts";
+import { formatOf, type Scheme } from "#core/signatures/scheme.ts";
 import { Signature, type Webhook, WebhookFormatSchema } from "#gen/weir/v1/subscription_pb.ts";
 import { extraSchemeOf } from "../subscriptions/destinations/webhook-sender.tsx";
 import { CodeBlock } from "../ui/details.tsx";
@@ -22,9 +22,10 @@ export function VerifyCode({ webhook }: { readonly webhook?: Webhook }) {
   const { defaults } = use(AccountContext);
   const [language, setLanguage] = useState<Language>("Node.js");
   const received = receivedBy(webhook ?? defaults);
-  const secret = webhook?.extraSignature?.hasSecret
-    ? `the secret of ${received.signature.header}`
-    : "the secret";
+  const secret =
+    webhook?.extraSignature?.hasSecret && sampledSchemeOf(webhook)
+      ? `the secret of ${received.signature.header}`
+      : "the secret";
   return (
     <>
       <div className="row spread wrap">
@@ -39,9 +40,15 @@ export function VerifyCode({ webhook }: { readonly webhook?: Webhook }) {
   );
 }
 
+/** The scheme of a webhook's extra signature, if the sample code can verify that. Otherwise it verifies the standard one. */
+export function sampledSchemeOf(webhook: Webhook): Scheme | undefined {
+  const extra = extraSchemeOf(webhook);
+  return extra && hasSample(formatOf(extra)) ? extra : undefined;
+}
+
 /** Of two signatures, the extra one is the one that the operator chose for its customers. */
 function receivedBy(webhook: Webhook): Received {
-  const extra = extraSchemeOf(webhook);
+  const extra = sampledSchemeOf(webhook);
   return {
     signature: formatOf(extra ?? { provider: "standard" }),
     isEd25519: extra === undefined && webhook.signature === Signature.ED25519,

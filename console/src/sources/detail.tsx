@@ -3,7 +3,7 @@ import { LoaderCircle } from "lucide-react";
 import { useState } from "react";
 
 import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
-import { describeIds, hasLocalUrl, notableCounts, onlyRejects } from "#sdk/sources/hints.ts";
+import { describeIds, describeReach, notableCounts, onlyRejects } from "#sdk/sources/hints.ts";
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
 import { idOf } from "../admin/values.tsx";
@@ -95,11 +95,7 @@ function Endpoint({ source }: { readonly source: Source }) {
     <Panel title="URL" description="Give it to the provider.">
       <div className="stack">
         <CodeBlock label="URL of the source" text={url} />
-        {hasLocalUrl(source) && (
-          <p className="muted">
-            A provider cannot reach this host, so put a tunnel's or a proxy's in its place.
-          </p>
-        )}
+        {describeReach(source) && <p className="muted">{describeReach(source)}</p>}
         <Details
           items={[
             ["Provider", providerLabel(source)],

@@ -1,8 +1,10 @@
 import { useState } from "react";
 import { useLocation } from "wouter";
 
+import { signsUrl } from "#core/signatures/scheme.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
 import { forwardingOf, restrictToSource } from "#sdk/sources/forwarding.ts";
+import { formatIn } from "#sdk/sources/hints.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { problemsOf } from "../filter/conditions.ts";
@@ -10,6 +12,15 @@ import { href } from "../lib/url-state.ts";
 import { TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
 import { toast } from "../ui/toast.tsx";
+
+const SECRET = {
+  label: "Handler's secret",
+  hint: "What your handler checks. It may be the same as the source's secret.",
+};
+const PRIVATE_KEY = {
+  label: "Private key",
+  hint: "Make one with: openssl ecparam -name prime256v1 -genkey -noout. Your handler needs its public key in place of the provider's.",
+};
 
 /** Creates a subscription that sends a source's events to a handler as its provider would, and opens its page. */
 export function ForwardDialog({
@@ -25,6 +36,7 @@ export function ForwardDialog({
   const [filter, setFilter] = useState("");
   const [, navigate] = useLocation();
   const [problem] = problemsOf(filter);
+  const format = formatIn(source.scheme);
   const create = () => {
     const { secret, retry, webhook } = forwardingOf(source, handlerSecret.trim());
     return api.subscriptions.createSubscription({
@@ -55,6 +67,11 @@ export function ForwardDialog({
         mono
         label="Handler URL"
         placeholder="https://example.com/webhooks"
+        hint={
+          format && signsUrl(format)
+            ? "The signature covers this URL, so the handler must check for the same one."
+            : undefined
+        }
         value={url}
         onChange={setUrl}
       />
@@ -62,8 +79,7 @@ export function ForwardDialog({
         mono
         type="password"
         autoComplete="new-password"
-        label="Handler's secret"
-        hint="What your handler checks. It may be the same as the source's secret."
+        {...(format?.secret === "ecdsa" ? PRIVATE_KEY : SECRET)}
         value={handlerSecret}
         onChange={setHandlerSecret}
       />

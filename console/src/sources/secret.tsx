@@ -1,6 +1,7 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { useState } from "react";
 
+import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
 import { warnOfSecret } from "#sdk/sources/hints.ts";
 import { api } from "../admin/clients.ts";
@@ -34,6 +35,15 @@ interface SecretFieldProps {
 /** A source's secret: pasted from the provider, or generated for one that lets its user choose. */
 export function SecretField({ provider, ...props }: SecretFieldProps) {
   const warning = warnOfSecret(provider, props.value.trim());
+  if (provider === Provider.SENDGRID)
+    return (
+      <TextField
+        mono
+        {...props}
+        label="Public key"
+        hint="The verification key that SendGrid shows once its signature is turned on."
+      />
+    );
   return (
     <>
       <TextField mono type="password" autoComplete="new-password" {...props} />

@@ -1,6 +1,6 @@
 import { type WebhookDestination } from "../../subscriptions/subscription.ts";
 import { type SignatureFormat } from "../providers.ts";
-import { partsOf } from "../signer.ts";
+import { partsOf, placeholdersOf } from "../signed-text.ts";
 
 /** What a sample receiver gets. */
 export interface Received {
@@ -28,6 +28,12 @@ export interface Plan extends Pick<SignatureFormat, "hash" | "encoding">, Pick<R
   readonly expected: string;
   /** Where the request has the event: in an envelope, with or without its data; in headers and the body; or as a template says. */
   readonly body: "event" | "thin" | "binary" | "template";
+}
+
+/** Whether there is sample code for a format: an HMAC of the body, and perhaps of an id and a timestamp in seconds. */
+export function hasSample({ secret, signedText, value }: SignatureFormat): boolean {
+  const known = ["body", "id", "timestamp", "signature"];
+  return secret !== "ecdsa" && placeholdersOf(signedText + value).every((name) => known.includes(name));
 }
 
 /** The expressions of the result use the variables `webhookId`, `timestamp` and `signature`, unless `idVariable` renames the first. */

@@ -2,11 +2,10 @@ import { use } from "react";
 
 import { formatOf } from "#core/signatures/scheme.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
-import { extraSchemeOf } from "../../subscriptions/destinations/webhook-sender.tsx";
 import { Details } from "../../ui/details.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import { AccountContext } from "../account.tsx";
-import { VerifyCode } from "../verify.tsx";
+import { sampledSchemeOf, VerifyCode } from "../verify.tsx";
 
 type Field = readonly [name: string, meaning: string];
 
@@ -24,7 +23,7 @@ const DATA: Field = [
 /** What a developer must know to write a receiver. */
 export function Guide() {
   const { defaults } = use(AccountContext);
-  const extra = extraSchemeOf(defaults);
+  const extra = sampledSchemeOf(defaults);
   const { body, fields } = describeFormat(defaults.format);
   const headers = Object.entries(defaults.eventHeaders).map(
     ([name, value]) =>

@@ -79,7 +79,7 @@ export function SchemeFields({ scheme, onChange, errorAt }: Props) {
             <TextField
               label="Signed text"
               placeholder="${body}"
-              hint="Such as ${timestamp}.${body}"
+              hint="Such as ${timestamp}.${body}. Also ${timestamp_ms}, ${method}, ${url} and ${header.NAME}"
               {...field("signedText", "signed_text")}
             />
             <TextField

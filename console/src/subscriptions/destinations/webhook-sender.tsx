@@ -143,5 +143,6 @@ function Fields(props: FieldsProps) {
 
 function secretPlaceholder({ draft, stored }: FieldsProps): string {
   if (stored?.extraSignature?.hasSecret) return "Empty keeps the stored value";
+  if (draft.extraScheme.provider === Provider.SENDGRID) return "Required: a private key on the curve P-256";
   return draft.signature === Signature.ED25519 ? "Required with Ed25519" : "Empty uses the signing secret";
 }

@@ -33,7 +33,9 @@ export type SignatureScheme = Message<"weir.v1.SignatureScheme"> & {
   header: string;
 
   /**
-   * What the HMAC covers: text that has ${body} once, and may have ${timestamp}, in seconds since 1970. Default: "${body}".
+   * What the HMAC covers: text that has ${body} once. It may have ${timestamp} in seconds since 1970 or ${timestamp_ms} in
+   * milliseconds, ${method}, ${url} with its query, and ${header.NAME}, which is empty if the request lacks that header.
+   * A source's URL begins with WEIR_PUBLIC_URL. Default: "${body}".
    *
    * @generated from field: string signed_text = 3;
    */
@@ -54,7 +56,9 @@ export type SignatureScheme = Message<"weir.v1.SignatureScheme"> & {
   encoding: SignatureEncoding;
 
   /**
-   * The header's value: text that has ${signature} once, and may have ${timestamp}, such as "t=${timestamp},v1=${signature}".
+   * The header's value: text that has ${signature} once, and may have the timestamp, such as "t=${timestamp},v1=${signature}".
+   * A source accepts several signatures, separated by commas, semicolons or spaces. A subscription sends one for each of its
+   * secrets if the text ends with that separator and three dots, as in "t=${timestamp},v1=${signature},...".
    * For PROVIDER_TOKEN, ${signature} stands for the token, as in "Bearer ${signature}". Default: "${signature}".
    *
    * @generated from field: string value = 6;

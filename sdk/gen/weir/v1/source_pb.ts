@@ -241,7 +241,8 @@ export type SourceHealth = Message<"weir.v1.SourceHealth"> & {
   conflictCount: bigint;
 
   /**
-   * Accepted requests that had no usable id where the source looks for one, and so got a hash of their body.
+   * Accepted requests that had no usable id where the source looks for one, and so got a hash of their body, or from
+   * Twilio and GitLab a random id.
    *
    * @generated from field: int64 missing_id_count = 9;
    */
@@ -336,7 +337,8 @@ export type CreateSourceRequest = Message<"weir.v1.CreateSourceRequest"> & {
   source?: Source | undefined;
 
   /**
-   * Required, unless without_secret is set. The secret with which the provider signs, or the token. At most 1,024 bytes. It is never shown again.
+   * Required, unless without_secret is set. The secret with which the provider signs, its public key, or the token. At most
+   * 1,024 bytes. It is never shown again.
    *
    * @generated from field: string secret = 3;
    */
@@ -723,8 +725,8 @@ export const SourceService: GenService<{
    * Creates a source, which works at once on every server. Also needs the scope events.write.
    *
    * Errors: ALREADY_EXISTS (SOURCE_EXISTS); FAILED_PRECONDITION (SOURCE_LIMIT) if there are 1,000 sources,
-   * (SECRET_KEY_MISSING) if the server has no key to encrypt the secret with, or (OLDER_VERSION_RUNNING) while Weir 0.3 is
-   * running.
+   * (SECRET_KEY_MISSING) if the server has no key to encrypt the secret with, (PUBLIC_URL_MISSING) if the scheme signs the URL
+   * and WEIR_PUBLIC_URL is not set, or (OLDER_VERSION_RUNNING) while a version of Weir is running that would mishandle it.
    *
    * @generated from rpc weir.v1.SourceService.CreateSource
    */
