@@ -94,8 +94,12 @@ export function withSignatures(
   const { body } = content;
   const headers = [...content.headers];
   const indexOf = (wanted?: string): number => headers.findIndex(([name]) => name.toLowerCase() === wanted);
-  const header: HeaderOf = (name) =>
-    fixedHeaders.get(name.toLowerCase()) ?? headers[indexOf(name.toLowerCase())]?.[1];
+  const header: HeaderOf = (given) => {
+    const name = given.toLowerCase();
+    if (name === "host") return href.split("/")[2];
+    if (name === "content-length") return String(body.length);
+    return fixedHeaders.get(name) ?? headers[indexOf(name)]?.[1];
+  };
   let { query } = content;
   for (const { format, signers } of signings) {
     const at = indexOf(format.idHeader);

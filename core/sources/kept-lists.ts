@@ -1,5 +1,6 @@
 import { PROVIDERS } from "../signatures/providers.ts";
 import { formatOf, headersOf, type Scheme } from "../signatures/scheme.ts";
+import { signedHeadersOf } from "../signatures/signed-text.ts";
 import { checkCustomHeader } from "../subscriptions/custom-headers.ts";
 import { extensionOf, type Kept } from "./kept.ts";
 
@@ -30,18 +31,11 @@ export function readKept(
   check: (field: string, problem: string | undefined) => void,
 ): Kept {
   const { handshakes = [] } = PROVIDERS[scheme.provider].inbound;
-  const ofScheme = headersOf(formatOf(scheme)).map((name) => name.toLowerCase());
 
   function checkHeader(given: string, at: number): string | undefined {
     const name = given.toLowerCase();
-    if (!/^[a-z\d][a-z\d-]{0,63}$/.test(name))
-      return "Give a header name of 1 to 64 letters, digits and hyphens.";
-    if (ofScheme.includes(name) || SECRET_HEADERS.has(name))
-      return "This header belongs to a signature or holds a credential, so it is never kept. Remove it.";
-    if (name === "user-agent" || checkCustomHeader(name, "any") !== undefined)
-      return "Weir sets this header itself when it forwards. Remove it.";
-    if (ROUTING.test(name))
-      return "With this header, a sender could misdirect the forwarded request. Remove it.";
+    const problem = checkKeptHeader(name, scheme);
+    if (problem !== undefined) return problem;
     const isRepeated = keptHeaders.slice(0, at).some((other) => extensionOf(other) === extensionOf(name));
     return isRepeated
       ? `An earlier header is kept as ${extensionOf(name)} too. Remove one of them.`
@@ -65,4 +59,25 @@ export function readKept(
     ...(keptHeaders.length > 0 && { headers: keptHeaders }),
     ...(keptQueryParameters.length > 0 && { query: keptQueryParameters }),
   };
+}
+
+/** Adds the headers that a scheme signs to a source's lists, because its handler checks them. Those that cannot be listed stay out. */
+export function withSignedHeaders(kept: Kept, scheme: Scheme): Kept {
+  const signed = signedHeadersOf(formatOf(scheme)).filter(
+    (name) => checkKeptHeader(name.toLowerCase(), scheme) === undefined,
+  );
+  return { ...kept, headers: [...signed, ...(kept.headers ?? [])] };
+}
+
+/** @param name in lower case. */
+function checkKeptHeader(name: string, scheme: Scheme): string | undefined {
+  if (!/^[a-z\d][a-z\d-]{0,63}$/.test(name))
+    return "Give a header name of 1 to 64 letters, digits and hyphens.";
+  if (headersOf(formatOf(scheme)).some((own) => own.toLowerCase() === name) || SECRET_HEADERS.has(name))
+    return "This header belongs to a signature or holds a credential, so it is never kept. Remove it.";
+  if (name === "user-agent" || checkCustomHeader(name, "any") !== undefined)
+    return "Weir sets this header itself when it forwards. Remove it.";
+  return ROUTING.test(name)
+    ? "With this header, a sender could misdirect the forwarded request. Remove it."
+    : undefined;
 }

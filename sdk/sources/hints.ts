@@ -72,7 +72,7 @@ export function splitNames(text: string = ""): string[] {
   return text.split(/[\s,]+/).filter((name) => name !== "");
 }
 
-/** A source's signature format. Undefined if this version does not know its provider. */
+/** The format of a source's scheme. Undefined if this version does not know its provider. */
 export function formatIn(scheme: SchemeMessage | undefined): SignatureFormat | undefined {
   return scheme && PROVIDER_NAMES[scheme.provider - 1] && formatOf(readScheme(scheme, () => {}));
 }

@@ -3,6 +3,7 @@ import { formatOf, signsUrl } from "#core/signatures/scheme.ts";
 import { createVerifier, type HeaderOf, type RequestHead, type Verifier } from "#core/signatures/verify.ts";
 import { type InboundSource } from "#core/sources/event.ts";
 import { type HandshakeSecrets } from "#core/sources/handshake.ts";
+import { withSignedHeaders } from "#core/sources/kept-lists.ts";
 import { withKept } from "#core/sources/kept.ts";
 import { inboundOf, NO_ID } from "#core/sources/locations.ts";
 import { type Keyring } from "#destinations/keyring.ts";
@@ -59,7 +60,11 @@ function withoutSecret(isSigned: boolean): ReturnType<Verifier> {
 function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
   const { key, id, tenant, scheme, locations } = row;
   const format = formatOf(scheme);
-  const inbound = withKept(inboundOf(scheme.provider, locations), format, row.kept);
+  const inbound = withKept(
+    inboundOf(scheme.provider, locations),
+    format,
+    withSignedHeaders(row.kept, scheme),
+  );
   const newId = locations.id === NO_ID || inbound.bodiesRepeat ? randomUUID : undefined;
   const source = { key, id, tenant, inbound, newId, signsUrl: signsUrl(format) };
   const secrets = decryptSecrets(keyring, row);

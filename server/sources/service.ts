@@ -16,7 +16,6 @@ import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { warnOfSecret } from "#core/sources/secret-warning.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type Keyring, SecretKeyError } from "#destinations/keyring.ts";
-import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type GatedFeature } from "#postgres/db/version-gate.ts";
@@ -150,11 +149,9 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
 
     async updateSource({ source: changes = create(SourceSchema), updateMask }, context) {
       const id = valueOf(parseSourceName(changes.name, "source.name"));
-      if (changes.scheme?.provider === Provider.CUSTOM)
-        await checkScheme(
-          readScheme(changes.scheme, () => {}),
-          context,
-        );
+      // An invalid scheme is reported below.
+      const scheme = changes.scheme && readScheme(changes.scheme, () => {});
+      if (scheme?.provider === "custom") await checkScheme(scheme, context);
       if (changes.locations?.id === NO_ID) await passGate(WITHOUT_IDS, context);
       if (keepsMore(changes)) await passGate(NEWER_SOURCES, context);
       return change(id, context, () =>

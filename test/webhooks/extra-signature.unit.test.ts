@@ -86,10 +86,10 @@ it("a custom scheme is signed as it is described", () => {
 
 it("a custom scheme signs the request's method, URL and headers, and lists its signatures if it is told to", () => {
   const signedText =
-    "${method} ${url} ${header.X-Key} ${header.Webhook-Id} ${header.X-None} ${timestamp_ms} ${body}";
+    "${method} ${url} ${header.Host} ${header.X-Key} ${header.Webhook-Id} ${header.X-None} ${timestamp_ms} ${body}";
   const [current, old] = ["new", "old"].map((secret) =>
     createHmac("sha256", secret)
-      .update(`POST https://example.com/in?a=1 k msg_1  1700000000999 ${BODY}`)
+      .update(`POST https://example.com/in?a=1 example.com k msg_1  1700000000999 ${BODY}`)
       .digest("hex"),
   );
   const secrets = { keys: [generateSigningKey("hmac")], extraKeys: [{ secret: "new" }, { secret: "old" }] };
