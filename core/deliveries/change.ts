@@ -19,6 +19,11 @@ export interface DeliveryChange {
     | undefined;
 }
 
+/** Whether a delivery topic or the statistics have any use for a change. They have none if a pending delivery is dropped. */
+export function isReported({ attempt, previousState, state }: DeliveryChange): boolean {
+  return attempt !== undefined || previousState === "RETRYING" || state === "RETRYING" || state === "FAILED";
+}
+
 /** Something that happened to a subscription, as it waits to be published to the events topic. It must survive JSON. */
 export interface SubscriptionEvent {
   /** The CloudEvent id, fixed here so that a second publication is a duplicate. */

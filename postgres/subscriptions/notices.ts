@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import { type DeliveryChange, type SubscriptionEvent } from "#core/deliveries/change.ts";
+import { type DeliveryChange, isReported, type SubscriptionEvent } from "#core/deliveries/change.ts";
 
 import { orm } from "../db/orm.ts";
 import { type Tx } from "../db/tx.ts";
@@ -8,10 +8,11 @@ import { notices } from "../schema/tables/deliveries.ts";
 
 /** Queues changes for the delivery topics. One row holds all the changes of a statement. */
 export async function addChanges(tx: Tx, changes: readonly DeliveryChange[]): Promise<void> {
-  if (changes.length > 0)
+  const reported = changes.filter(isReported);
+  if (reported.length > 0)
     await orm(tx)
       .insert(notices)
-      .values({ kind: "changes", body: JSON.stringify(changes) });
+      .values({ kind: "changes", body: JSON.stringify(reported) });
 }
 
 /** Queues a `weir.subscription.*` event for the events topic. */
