@@ -19,7 +19,7 @@ export interface DeliveryChange {
     | undefined;
 }
 
-/** Whether a delivery topic or the statistics have any use for a change. They have none if a pending delivery is dropped. */
+/** Whether the delivery topics or the statistics use a change. Neither does if a pending delivery is cancelled or coalesced. */
 export function isReported({ attempt, previousState, state }: DeliveryChange): boolean {
   return attempt !== undefined || previousState === "RETRYING" || state === "RETRYING" || state === "FAILED";
 }

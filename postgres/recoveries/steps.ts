@@ -44,7 +44,7 @@ const COMPLETED: Step = { progress: { state: "COMPLETED", endedAt: sql`now()` },
 /** A queued delivery will be leased and attempted. That is paid for now, so that pulling and acknowledging it is free. */
 const QUEUED_BYTES = 2 * WRITTEN_BYTES.delivery + WRITTEN_BYTES.attempt;
 
-/** A cancelled delivery gets a new version, and a notice that is no larger. */
+/** A cancelled delivery gets a new version, and at most a notice, which is no larger. */
 const CANCELLED_BYTES = 2 * WRITTEN_BYTES.delivery;
 
 /** A cancellation completes this long after its last page, when no worker still holds one of its deliveries ready to send. */

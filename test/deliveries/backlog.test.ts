@@ -1,6 +1,8 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { afterAll, beforeAll, describe, it } from "vitest";
 
+import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
 import {
   AttemptOutcome,
   type CancelDeliveriesRequestSchema,
@@ -88,7 +90,9 @@ describe.concurrent("a cancellation", () => {
       },
     });
 
-    const { webhookId } = await hook.delivery("hit");
+    const { webhookId, endTime } = await hook.delivery("hit");
+    // By then, no worker has it ready to send.
+    expect(timestampMs(done.endTime!)).toBeGreaterThan(timestampMs(endTime!) + MAX_STALE_MS);
     const undo = { mode: RecoveryMode.UNDO_CANCEL, failedSince: done.startTime };
     expect((await recover(hook, undo)).counts!.retried).toBe(1n);
     expect((await completed(await recover(hook, { ...undo, ...REAL }))).counts!.retried).toBe(1n);
