@@ -1,5 +1,5 @@
 import { asciiSet, consistsOf, isHexDigit, LETTERS_AND_DIGITS } from "./ascii.ts";
-import { decodeUtf8, encodeUtf8 } from "./utf8.ts";
+import { decodeUtf8, decodeUtf8Lossy, encodeUtf8 } from "./utf8.ts";
 
 /** The characters of RFC 3986 § 2.3. */
 export const UNRESERVED: Uint8Array = asciiSet(`${LETTERS_AND_DIGITS}-._~`);
@@ -43,4 +43,9 @@ export function percentDecodeBytes(text: string): Uint8Array {
 
 function hexValue(code: number): number {
   return code <= 0x39 ? code - 0x30 : (code | 0x20) - 0x57;
+}
+
+/** Decodes a name or a value of a form or a query. What is not UTF-8 becomes U+FFFD. */
+export function decodeFormText(text: string): string {
+  return decodeUtf8Lossy(percentDecodeBytes(text.replaceAll("+", " ")));
 }

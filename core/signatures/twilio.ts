@@ -1,5 +1,5 @@
 import { essenceOf } from "../cloudevents/media-type.ts";
-import { percentDecodeBytes } from "../encoding/percent.ts";
+import { decodeFormText } from "../encoding/percent.ts";
 import { decodeUtf8Lossy } from "../encoding/utf8.ts";
 import { type Crypto } from "./crypto.ts";
 import { type SignatureFormat } from "./providers.ts";
@@ -29,7 +29,7 @@ export function twilioBodyOf(url: string, body: Uint8Array, crypto: Crypto): str
   if (fields.length > MAX_FIELDS) return undefined;
   const values = new Map<string, Set<string>>();
   for (const field of fields) {
-    const [name = "", value = ""] = field.split(/=(.*)/s, 2).map(decode);
+    const [name = "", value = ""] = field.split(/=(.*)/s, 2).map(decodeFormText);
     values.set(name, (values.get(name) ?? new Set<string>()).add(value));
   }
   return [...values.keys()]
@@ -54,8 +54,4 @@ function sha256(body: Uint8Array, crypto: Crypto): string {
   const hash = crypto.createHash("sha256");
   hash.update(body);
   return hash.digest("hex");
-}
-
-function decode(text: string): string {
-  return decodeUtf8Lossy(percentDecodeBytes(text.replaceAll("+", " ")));
 }

@@ -1,7 +1,6 @@
 import { DEFAULT_LIMITS } from "../cloudevents/admission.ts";
 import { asciiSet, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
-import { percentDecodeBytes, percentEncode } from "../encoding/percent.ts";
-import { decodeUtf8Lossy } from "../encoding/utf8.ts";
+import { decodeFormText, percentEncode } from "../encoding/percent.ts";
 import { type CloudEvent } from "../event.ts";
 import { type InboundFormat, type SignatureFormat } from "../signatures/providers.ts";
 import { signsUrl } from "../signatures/scheme.ts";
@@ -89,7 +88,7 @@ export function withQuery(href: string, query: string | undefined): string {
 /** Returns the decoded value of a query's first parameter with this name. */
 export function parameterOf(query: string, name: string): string | undefined {
   const parameter = query.split("&").find((each) => nameOf(each) === name);
-  return parameter && decode(parameter.replace(/^[^=]*=?/, ""));
+  return parameter && decodeFormText(parameter.replace(/^[^=]*=?/, ""));
 }
 
 function canSend(name: string, value = ""): boolean {
@@ -104,9 +103,5 @@ function selectParameters(query: string, isWanted: (name: string) => boolean): s
 }
 
 function nameOf(parameter: string): string {
-  return decode(parameter.split("=", 1)[0]!);
-}
-
-function decode(text: string): string {
-  return decodeUtf8Lossy(percentDecodeBytes(text.replaceAll("+", " ")));
+  return decodeFormText(parameter.split("=", 1)[0]!);
 }
