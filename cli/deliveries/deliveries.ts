@@ -1,19 +1,19 @@
 import { Option } from "commander";
 
-import { DeliveryState, RecoveryMode } from "../../sdk/deliveries.ts";
+import { DeliveryState } from "../../sdk/deliveries.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
-import { UsageError } from "../command/usage-error.ts";
 import { describeWait } from "../subscriptions/format.ts";
+import { defineCancel } from "./cancel.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
 import { definePull } from "./pull.ts";
+import { defineRecover } from "./recover.ts";
 import {
   addTenantOption,
   type Context,
-  EXPOSE_SCOPES,
   handle,
   READ_SCOPE,
   subscriptionName,
@@ -29,14 +29,6 @@ interface ListOptions {
   readonly until?: Timestamp;
 }
 
-interface RecoverOptions {
-  readonly since?: Timestamp;
-  readonly failedSince?: Timestamp;
-  readonly until?: Timestamp;
-  readonly mode: string;
-  readonly yes?: true;
-}
-
 const ACTIONS = [
   ["get", "getDelivery", READ_SCOPE, "Show a delivery with its attempts"],
   [
@@ -45,12 +37,9 @@ const ACTIONS = [
     WRITE_SCOPE,
     "Send a delivery again, with the same webhook-id. It waits if the subscription is paused or its circuit is open",
   ],
-  ["cancel", "cancelDelivery", WRITE_SCOPE, "Cancel an unfinished delivery"],
 ] as const;
 
 const SUBSCRIPTION_HELP = "the subscription's id (default: all subscriptions)";
-/** A plan counts for as long as the server allows. */
-const PLAN_TIMEOUT_MS = 60_000;
 
 /** Defines `weir deliveries` and its subcommands. */
 export function define(command: WeirCommand): void {
@@ -88,49 +77,24 @@ export function define(command: WeirCommand): void {
       },
     );
   }
-  handle(
-    addTenantOption(
-      add(
-        "recover",
-        "Retry the failed deliveries of a time range, create the missing ones, or send everything again. Only plans, unless --yes is given",
-      ),
-    )
-      .argument("<subscription>", "the subscription's id")
-      .addOption(
-        new Option(
-          "--failed-since <time>",
-          "retry what failed since then, such as now-1d or an RFC 3339 time",
-        )
-          .argParser(timestamp)
-          .conflicts("since"),
-      )
-      .option("--since <time>", "select by event time instead, from then on", timestamp)
-      .option("--until <time>", "the end of the range (default: no limit)", timestamp)
-      .addOption(
-        new Option(
-          "--mode <mode>",
-          "failed: retry them. missing: backfill matching events that have no delivery. all: both, and resend delivered ones",
-        )
-          .choices(choicesOf(RecoveryMode))
-          .default("failed"),
-      )
-      .option("--yes", "start the recovery"),
-    EXPOSE_SCOPES,
-    recover,
-  );
+  defineCancel(command);
+  defineRecover(command);
   definePull(command);
   handle(
-    addTenantOption(add("recoveries", "List recoveries with their progress, newest first"), true)
+    addTenantOption(
+      add("recoveries", "List recoveries and cancellations with their progress, newest first"),
+      true,
+    )
       .argument("[subscription]", SUBSCRIPTION_HELP)
       .addOption(limitOption()),
     READ_SCOPE,
     recoveries,
   );
   handle(
-    add("cancel-recovery", "Stop a recovery. Deliveries that it has queued stay queued").argument(
-      "<recovery>",
-      "its name (subscriptions/{id}/recoveries/{id})",
-    ),
+    add(
+      "cancel-recovery",
+      "Stop a recovery or a cancellation. What it has queued or cancelled stays so",
+    ).argument("<recovery>", "its name (subscriptions/{id}/recoveries/{id})"),
     WRITE_SCOPE,
     async ({ client, print }, name: string) => {
       const { recovery } = await client.deliveries.cancelRecovery({ name });
@@ -179,33 +143,4 @@ async function recoveries(
   });
   await print(items, describeRecoveries(items));
   if (hasMore) process.stderr.write("There are more recoveries. Raise --limit to see them.\n");
-}
-
-async function recover(
-  { client, options, print }: Context<RecoverOptions>,
-  subscription: string,
-): Promise<void> {
-  const { since, failedSince, until, mode, yes = false } = options;
-  if (since === undefined && failedSince === undefined)
-    throw new UsageError(
-      "Give the start of the range: --failed-since TIME, or --since TIME for event times.",
-    );
-  const response = await client.deliveries.startRecovery(
-    {
-      subscription: subscriptionName(subscription, options),
-      ...(since && { since }),
-      ...(failedSince && { failedSince }),
-      ...(until && { until }),
-      mode: valueOf(RecoveryMode, mode),
-      dryRun: !yes,
-    },
-    { timeoutMs: PLAN_TIMEOUT_MS },
-  );
-  await print([response], describeRecovery(response.recovery!));
-  if (response.truncated) process.stderr.write("Counting timed out, so the real numbers are higher.\n");
-  process.stderr.write(
-    yes
-      ? `To follow its progress, run: weir deliveries recoveries ${options.tenant === undefined ? subscription : response.recovery!.subscription}\n`
-      : "This is a plan, and nothing was changed. Add --yes to start the recovery.\n",
-  );
 }

@@ -68,22 +68,30 @@ export function describeRecoveries(recoveries: readonly Recovery[]): string {
     nameOf(RecoveryState, each.state),
     nameOf(RecoveryMode, each.mode),
     formatCount(queuedBy(each)),
+    formatCount(Number(each.counts?.cancelled ?? 0)),
     time(each.startTime),
+    excerpt(each.filter),
     excerpt(each.error || each.waitingFor),
   ]);
-  return table(["RECOVERY ", "STATE ", "MODE ", "QUEUED", "STARTED ", "ERROR "], rows, "No recoveries.");
+  return table(
+    ["RECOVERY ", "STATE ", "MODE ", "QUEUED", "CANCELLED", "STARTED ", "FILTER ", "ERROR "],
+    rows,
+    "No recoveries.",
+  );
 }
 
 /** Formats a recovery, or the plan of one. */
 export function describeRecovery(recovery: Recovery): string {
-  const { counts, dryRun } = recovery;
+  const { counts, dryRun, mode } = recovery;
   const count = (value = 0n): string => formatCount(Number(value));
-  const isAll = recovery.mode === RecoveryMode.ALL;
+  const isAll = mode === RecoveryMode.ALL;
   const retried =
     count(counts?.retried) + (isAll ? `, of which ${count(counts?.replayed)} had been delivered` : "");
-  const creates = recovery.mode !== RecoveryMode.FAILED;
+  const creates = isAll || mode === RecoveryMode.MISSING;
+  const cancels = mode === RecoveryMode.CANCEL;
   const progress: Field[] = [
-    [dryRun ? "To retry" : "Retried", recovery.mode !== RecoveryMode.MISSING && retried],
+    [dryRun ? "To retry" : "Retried", mode !== RecoveryMode.MISSING && !cancels && retried],
+    [dryRun ? "To cancel" : "Cancelled", cancels && count(counts?.cancelled)],
     [dryRun ? "To create" : "Created", creates && count(counts?.created)],
     ["May repeat", creates && `${count(counts?.mayRepeat)} more, whose delivery records may have expired`],
   ];
@@ -91,9 +99,10 @@ export function describeRecovery(recovery: Recovery): string {
     ["Recovery", recovery.name],
     ["Subscription", recovery.subscription],
     ["State", !dryRun && nameOf(RecoveryState, recovery.state)],
-    ["Mode", nameOf(RecoveryMode, recovery.mode)],
+    ["Mode", nameOf(RecoveryMode, mode)],
+    ["Filter", recovery.filter],
     ["Since", time(recovery.since)],
-    ["Failed since", time(recovery.failedSince)],
+    [mode === RecoveryMode.UNDO_CANCEL ? "Cancelled since" : "Failed since", time(recovery.failedSince)],
     ["Until", time(recovery.until)],
     ...progress,
     ["Waiting", recovery.waitingFor],

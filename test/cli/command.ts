@@ -34,6 +34,8 @@ export interface Running {
   readonly unread: number;
   /** Closes its standard output, as `head` does once it has enough lines. */
   closeOutput(): void;
+  /** Types these keys on its terminal. */
+  press(keys: string): void;
   /** Types these keys on its terminal and closes the input. Later calls do nothing. */
   type(keys: string): void;
 }
@@ -148,6 +150,7 @@ export function startCommand(
       return child.stdout.readableLength;
     },
     closeOutput: () => void child.stdout.destroy(),
+    press: (keys) => void child.stdin.write(keys),
     type: (keys) => void (child.stdin.writableEnded || child.stdin.end(keys)),
   };
 }

@@ -190,7 +190,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "docs/importing.md": notRun("It needs a Svix account. test/import/ uses a stand-in.", "weir import svix"),
   "docs/deliveries.md": [
     { has: "--failing", prints: /No deliveries|DELIVERY/ },
-    { has: "deliveries recover", prints: /--yes/ },
+    { has: "--mode missing", prints: /--yes/ },
+    { has: "deliveries cancel", prints: /^To cancel +\d/m },
+    { has: "--mode undo-cancel", prints: /^Cancelled since /m },
   ],
   "docs/tenants.md": [
     { has: "types push", prints: /Saved com\.acme\.invoice\.sent/ },

@@ -7,6 +7,7 @@ import { migrate } from "#event-store/setup.ts";
 import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
 
 import { type Child } from "../../dev/process/child.ts";
+import { runWithEnv } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { queryOnce } from "../faults/query.ts";
@@ -111,6 +112,18 @@ function declareTests(version: Release): void {
     await createWebhooks(previous);
   }, SLOW);
   afterAll(() => stack.disposeAsync(), SLOW);
+
+  test("this CLI plans a recovery on the release, and says what needs an upgrade", async () => {
+    const { weir } = previous!;
+    const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
+    const run = (words: string) => runWithEnv(env, ["deliveries", ...words.split(" "), hooks[0]!.name]);
+    expect((await run("recover --since now-1h")).stdout).toMatch(/^To retry +0$/m);
+    for (const words of ["recover --since now-1h --filter type=a --yes", "cancel --all --pause --yes"])
+      expect(await run(words)).toMatchObject({
+        code: 3,
+        stderr: expect.stringContaining("Upgrade the server.") as string,
+      });
+  });
 
   test("the release goes on through the migration", { timeout: SLOW }, async () => {
     const migrating = migrate({ url: installation.databaseUrl, logger: silentLogger });

@@ -34,9 +34,14 @@ export async function allPages<Page extends { readonly nextPageToken: string }>(
   return pages;
 }
 
-/** The caller's own subscriptions. */
-export async function listAllSubscriptions(signal: AbortSignal): Promise<readonly Subscription[]> {
-  const pages = await allPages((paging) => api.subscriptions.listSubscriptions(paging, { signal }));
+/** The caller's own subscriptions, or those of the tenant `parent`. */
+export async function listAllSubscriptions(
+  signal: AbortSignal,
+  parent = "",
+): Promise<readonly Subscription[]> {
+  const pages = await allPages((paging) =>
+    api.subscriptions.listSubscriptions({ ...paging, parent }, { signal }),
+  );
   return pages.flatMap(({ subscriptions }) => subscriptions);
 }
 

@@ -1,6 +1,6 @@
 import "./events.css";
 
-import { Download, Radio, RotateCw } from "lucide-react";
+import { Download, Forward, Radio, RotateCw } from "lucide-react";
 import { lazy, Suspense, useEffect, useMemo, useRef, useState } from "react";
 
 import { type SearchEventsResponse, Summary } from "#sdk/index.ts";
@@ -24,9 +24,10 @@ import { countedSince, refreshEvents, requestOf, useSummaries } from "./queries.
 import { Results } from "./results.tsx";
 import { SavedSearches } from "./saved-searches.tsx";
 import { TimePicker } from "./time-picker.tsx";
-import { lastSearch, viewOf } from "./view.ts";
+import { lastSearch, rangedFilter, viewOf } from "./view.ts";
 
 const ExportDialog = lazy(() => import("./export-dialog.tsx"));
+const SendToDialog = lazy(() => import("./send-to-dialog.tsx"));
 
 const ANY_TENANT = new Map([["", "Any tenant"]]);
 
@@ -38,6 +39,7 @@ export default function EventsPage() {
   const facets = useSummaries(view, Summary.FACETS);
   const volume = useSummaries(view, Summary.HISTOGRAM, Summary.TOTAL);
   const [isExporting, setExporting] = useState(false);
+  const [isSending, setSending] = useState(false);
   const draft = useRef(view.filter);
 
   const run = (filter: string): void => {
@@ -53,6 +55,17 @@ export default function EventsPage() {
       <SavedSearches />
       <Button variant="ghost" icon={Download} onClick={() => setExporting(true)}>
         Export
+      </Button>
+      <Button
+        variant="ghost"
+        icon={Forward}
+        scope="subscriptions.write"
+        disabledReason={
+          view.isLive ? "Turn off the live tail first." : problemsOf(rangedFilter(view))[0]?.message
+        }
+        onClick={() => setSending(true)}
+      >
+        Send these to…
       </Button>
       <SendButton />
     </>
@@ -112,7 +125,12 @@ export default function EventsPage() {
           )}
         </Panel>
       </div>
-      <Suspense>{isExporting && <ExportDialog view={view} onClose={() => setExporting(false)} />}</Suspense>
+      <Suspense>
+        {isExporting && <ExportDialog view={view} onClose={() => setExporting(false)} />}
+        {isSending && (
+          <SendToDialog view={view} searchedAt={volume.dataUpdatedAt} onClose={() => setSending(false)} />
+        )}
+      </Suspense>
     </Page>
   );
 }

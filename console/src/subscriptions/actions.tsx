@@ -1,4 +1,4 @@
-import { Ellipsis, History, KeyRound, Pencil, Trash2 } from "lucide-react";
+import { Ban, Ellipsis, History, KeyRound, Pencil, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
@@ -13,6 +13,7 @@ import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
 import { Menu, MenuItem } from "../ui/menu.tsx";
 import { toast } from "../ui/toast.tsx";
+import { CancelDialog } from "./cancel-dialog.tsx";
 import { destinationOf } from "./destinations/kinds.ts";
 import { PauseButton } from "./pause-button.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
@@ -25,7 +26,7 @@ const WRITE = "subscriptions.write";
 /** The controls of a subscription. */
 export function SubscriptionActions({ subscription }: { readonly subscription: Subscription }) {
   const { name } = subscription;
-  const [dialog, setDialog] = useState<"recover" | "rotate" | "delete">();
+  const [dialog, setDialog] = useState<"recover" | "cancel" | "rotate" | "delete">();
   const [, navigate] = useLocation();
   const cannotRead = useMissingScope("events.read");
   const { isPush, hasSigningKey } = destinationOf(subscription);
@@ -51,11 +52,15 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
             Rotate signing key…
           </MenuItem>
         )}
+        <MenuItem icon={Ban} scope={WRITE} disabledReason={cannotRead} onSelect={() => setDialog("cancel")}>
+          Cancel deliveries…
+        </MenuItem>
         <MenuItem danger icon={Trash2} scope={WRITE} onSelect={() => setDialog("delete")}>
           Delete…
         </MenuItem>
       </Menu>
       {dialog === "recover" && <RecoverDialog name={name} onClose={close} />}
+      {dialog === "cancel" && <CancelDialog subscription={subscription} onClose={close} />}
       {dialog === "rotate" && (
         <RotateDialog
           name={name}

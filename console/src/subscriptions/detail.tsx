@@ -87,7 +87,7 @@ function Tabs({ name, current }: { readonly name: string; readonly current: Subs
           Each matching event that is stored from now on gets one. Use Recover to backfill older events.
         </Deliveries>
       )}
-      {tab === "recoveries" && <Recoveries parent={name} />}
+      {tab === "recoveries" && <Recoveries parent={name} state={current?.state} />}
       {tab === "settings" && current && <Settings subscription={current} />}
     </>
   );

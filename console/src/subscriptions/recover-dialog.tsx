@@ -1,16 +1,17 @@
 import { useState } from "react";
+import { useLocation } from "wouter";
 
-import { type Recovery, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
-import { api } from "../admin/clients.ts";
-import { setListParams } from "../admin/navigation.tsx";
-import { Choices, fromTimeInput, OptionsDialog, TimeField, toTimeInput } from "../admin/plan.tsx";
+import { Choices, OptionsDialog } from "../admin/plan.tsx";
 import { idOf } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
+import { href } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { queuedBy, RecoverySummary } from "./recoveries.tsx";
+import { isEmpty, PlanSummary, recover, type RecoveryRequest, startingAt } from "./recovery.tsx";
+import { useFilterField, useRangeFields } from "./recovery-fields.tsx";
 
-const MODES = [
+/** What a recovery can send. */
+export const MODES = [
   { value: "FAILED", label: "Failed deliveries", hint: "Retry the deliveries that Weir gave up on." },
   {
     value: "MISSING",
@@ -20,65 +21,67 @@ const MODES = [
   {
     value: "ALL",
     label: "All deliveries",
-    hint: "Send every matching event, even those that were delivered.",
+    hint: "Send every matching event, even those that were delivered. Unfinished and cancelled ones stay as they are.",
   },
+  { value: "UNDO_CANCEL", label: "Cancelled deliveries", hint: "Undo a cancellation, and queue them again." },
 ] as const;
+
+/** The value of one of MODES. */
+export type Mode = (typeof MODES)[number]["value"];
 
 /** Asks what to recover, shows the server's count, and starts the recovery. */
 export function RecoverDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
-  const [mode, setMode] = useState<(typeof MODES)[number]["value"]>("FAILED");
-  const [sinceText, setSince] = useState(() => toTimeInput(Date.now() - 86_400_000));
-  const [untilText, setUntil] = useState("");
+  const [mode, setMode] = useState<Mode>("FAILED");
+  const range = useRangeFields(86_400_000);
+  const { filter, problem, field } = useFilterField(name);
   const [isReviewing, setReviewing] = useState(false);
-  const [since, until] = [fromTimeInput(sinceText), fromTimeInput(untilText)];
-  const title = `Recover deliveries of ${idOf(name)}`;
-  if (!isReviewing || since === undefined) {
-    return (
-      <OptionsDialog
-        title={title}
-        description="Nothing is sent until you confirm the plan."
-        problem={since === undefined ? "Enter the start of the range." : undefined}
-        onReview={() => setReviewing(true)}
-        onClose={onClose}
-      >
-        <Choices label="What to recover" options={MODES} value={mode} onChange={setMode} />
-        <div className="field-row">
-          <TimeField
-            label={mode === "FAILED" ? "Failed since" : "Events from"}
-            value={sinceText}
-            onChange={setSince}
-          />
-          <TimeField label="Until" hint="Leave empty for no limit." value={untilText} onChange={setUntil} />
-        </div>
-      </OptionsDialog>
-    );
+  const { since, until } = range;
+  if (isReviewing) {
+    const request = { subscription: name, ...startingAt(mode, since), until, filter };
+    return <RecoveryPlan request={request} onClose={onClose} />;
   }
-  const start = mode === "FAILED" ? { failedSince: since } : { since };
-  const request = { subscription: name, mode: RecoveryMode[mode], ...start, ...(until && { until }) };
-  const isEmpty = (plan: { recovery?: Recovery | undefined; truncated: boolean }): boolean =>
-    !plan.truncated && queuedBy(plan.recovery) === 0n;
+  return (
+    <OptionsDialog
+      title={`Recover deliveries of ${idOf(name)}`}
+      description="Nothing is sent until you confirm the plan."
+      problem={range.problem ?? problem}
+      onReview={() => setReviewing(true)}
+      onClose={onClose}
+    >
+      <Choices label="What to recover" options={MODES} value={mode} onChange={setMode} />
+      {range.fields(
+        mode === "FAILED" ? "Failed since" : mode === "UNDO_CANCEL" ? "Cancelled since" : "Events from",
+      )}
+      {field}
+    </OptionsDialog>
+  );
+}
+
+interface RecoveryPlanProps {
+  readonly request: RecoveryRequest;
+  readonly onClose: () => void;
+}
+
+/** Shows the server's count, starts the recovery, and opens the subscription's list of recoveries. */
+export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
+  const [, navigate] = useLocation();
+  const name = request.subscription;
   return (
     <ConfirmDialog
-      title={title}
+      title={`Recover deliveries of ${idOf(name)}`}
       description="A worker queues these deliveries. Once sent, they cannot be recalled."
-      plan={() => api.deliveries.startRecovery({ ...request, dryRun: true })}
+      plan={() => recover(request, true)}
       blocked={(plan) => (isEmpty(plan) ? "There is nothing to recover." : undefined)}
       phrase="recover"
       action="Start recovery"
       run={() =>
-        api.deliveries
-          .startRecovery({ ...request, dryRun: false })
-          .then(() => setListParams({ tab: "recoveries" }))
+        recover(request, false).then(() => navigate(href("/subscriptions", { name, tab: "recoveries" })))
       }
       onClose={onClose}
     >
       {(plan) => (
         <>
-          {plan.recovery && <RecoverySummary recovery={plan.recovery} />}
-          {isEmpty(plan) && <Notice>There is nothing to recover in this range.</Notice>}
-          {plan.truncated && (
-            <Notice tone="warning">Counting reached its time limit. The real number is higher.</Notice>
-          )}
+          <PlanSummary plan={plan} />
           {Boolean(plan.recovery?.counts?.replayed) && (
             <Notice tone="warning">
               The receiver gets {plural(plan.recovery?.counts?.replayed ?? 0, "delivered event")} again. The

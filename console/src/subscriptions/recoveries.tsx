@@ -3,17 +3,19 @@ import { History } from "lucide-react";
 import { useState } from "react";
 
 import { DeliveryService, type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { api, LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, labelOf, Text } from "../admin/values.tsx";
-import { formatCount } from "../lib/format.ts";
+import { plural } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
-import { Details } from "../ui/details.tsx";
 import { Badge, EmptyState, Notice, type Tone } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
+import { RecoveryPlan } from "./recover-dialog.tsx";
+import { actionOf, countOf, Range, RecoverySummary } from "./recovery.tsx";
 
 const TONES: Partial<Record<RecoveryState, Tone>> = {
   [RecoveryState.RUNNING]: "info",
@@ -25,53 +27,52 @@ const COLUMNS: readonly Column<Recovery>[] = [
   {
     header: "State",
     width: 110,
-    cell: ({ state }) => <Badge tone={TONES[state] ?? "neutral"}>{labelOf(RecoveryState, state)}</Badge>,
+    cell: ({ state }) => (
+      <Badge tone={TONES[state] ?? "neutral"}>
+        {state === RecoveryState.CANCELLED ? "Stopped" : labelOf(RecoveryState, state)}
+      </Badge>
+    ),
   },
-  { header: "Recovers", width: 140, cell: modeOf },
-  { header: "Range", cell: (recovery) => <Range recovery={recovery} /> },
+  { header: "Action", width: 116, cell: actionOf },
+  { header: "Range", width: 380, cell: (recovery) => <Range {...recovery} /> },
+  { header: "Filter", cell: ({ filter }) => <Text className="mono">{filter}</Text> },
   { header: "Started by", width: 120, cell: ({ startedBy }) => <Text>{startedBy}</Text> },
-  { header: "Queued", width: 90, align: "right", cell: (recovery) => <Count value={queuedBy(recovery)} /> },
+  {
+    header: "Deliveries",
+    width: 100,
+    align: "right",
+    cell: (recovery) => <Count value={countOf(recovery)} />,
+  },
 ];
 
-/** How many deliveries a recovery has queued or, for a dry run, would queue. */
-export function queuedBy(recovery: Recovery | undefined): bigint {
-  const { retried = 0n, created = 0n, mayRepeat = 0n } = recovery?.counts ?? {};
-  return retried + created + mayRepeat;
+interface RecoveriesProps {
+  readonly parent: string;
+  /** The subscription's state, once it has loaded. */
+  readonly state: SubscriptionState | undefined;
 }
 
-/** What a recovery covers. */
-export function RecoverySummary({ recovery }: { readonly recovery: Recovery }) {
-  return (
-    <Details
-      items={[
-        ["Recovers", modeOf(recovery)],
-        ["Range", <Range recovery={recovery} />],
-        [
-          recovery.dryRun ? "Deliveries to queue" : "Queued so far",
-          <strong>{formatCount(queuedBy(recovery))}</strong>,
-        ],
-      ]}
-    />
-  );
-}
-
-/** The recoveries of a subscription, newest first. */
-export function Recoveries({ parent }: { readonly parent: string }) {
-  const query = useQuery(DeliveryService.method.listRecoveries, { parent, pageToken: usePageToken() }, LIVE);
+/** The recoveries and cancellations of a subscription, newest first. */
+export function Recoveries({ parent, state }: RecoveriesProps) {
+  const pageToken = usePageToken();
+  const query = useQuery(DeliveryService.method.listRecoveries, { parent, pageToken }, LIVE);
   const [cancelling, setCancelling] = useState<string>();
-  const running = query.data?.recoveries.find(({ state }) => state === RecoveryState.RUNNING);
+  const latest = pageToken === "" ? query.data?.recoveries[0] : undefined;
+  const running = latest?.state === RecoveryState.RUNNING && latest;
+  const isCancellation = latest?.mode === RecoveryMode.CANCEL;
+  const noun = isCancellation ? "cancellation" : "recovery";
   return (
     <>
+      {isCancellation && !running && countOf(latest) > 0n && <Cancelled recovery={latest} state={state} />}
       {running && (
         <Notice
           tone={running.error === "" ? "info" : "warning"}
           action={
             <Button size="small" scope="subscriptions.write" onClick={() => setCancelling(running.name)}>
-              Cancel recovery…
+              Stop {noun}…
             </Button>
           }
         >
-          A recovery is running. {running.waitingFor}
+          A {noun} is running. {running.waitingFor}
           {running.error && `Its last step failed and is being retried: ${running.error}`}
         </Notice>
       )}
@@ -96,11 +97,11 @@ export function Recoveries({ parent }: { readonly parent: string }) {
       </Panel>
       {cancelling !== undefined && (
         <ConfirmDialog
-          title="Cancel this recovery"
-          description="It cannot be resumed. Deliveries that it has already queued stay queued."
+          title={`Stop this ${noun}`}
+          description="It cannot be resumed. What it has already queued or cancelled stays so."
           plan={() => api.deliveries.getRecovery({ name: cancelling })}
-          phrase="cancel"
-          action="Cancel recovery"
+          phrase="stop"
+          action={`Stop ${noun}`}
           run={() => api.deliveries.cancelRecovery({ name: cancelling })}
           onClose={() => setCancelling(undefined)}
         >
@@ -111,19 +112,26 @@ export function Recoveries({ parent }: { readonly parent: string }) {
   );
 }
 
-function modeOf({ mode }: Recovery): string {
-  return `${labelOf(RecoveryMode, mode)} deliveries`;
-}
-
-function Range({ recovery: { since, failedSince, until } }: { readonly recovery: Recovery }) {
+/** Only the latest cancellation has this notice, because undoing an earlier one would undo the later ones too. */
+function Cancelled({ recovery, state }: Pick<RecoveriesProps, "state"> & { readonly recovery: Recovery }) {
+  const [isUndoing, setUndoing] = useState(false);
+  const { subscription, startTime } = recovery;
+  const undo = (
+    <Button size="small" scope="subscriptions.write" onClick={() => setUndoing(true)}>
+      Undo…
+    </Button>
+  );
   return (
-    <>
-      {failedSince ? "Failures" : "Events"} from <Time value={failedSince ?? since} />{" "}
-      {until && (
-        <>
-          to <Time value={until} />
-        </>
+    <Notice tone="neutral" action={undo}>
+      Cancelled {plural(countOf(recovery), "delivery", "deliveries")}{" "}
+      <Time value={recovery.endTime} relative />.{" "}
+      {state === SubscriptionState.PAUSED && "The subscription is still paused. Resume it to send the rest."}
+      {isUndoing && (
+        <RecoveryPlan
+          request={{ subscription, mode: RecoveryMode.UNDO_CANCEL, failedSince: startTime }}
+          onClose={() => setUndoing(false)}
+        />
       )}
-    </>
+    </Notice>
   );
 }

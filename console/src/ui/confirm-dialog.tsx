@@ -20,6 +20,8 @@ interface ConfirmDialogProps<Plan, Result> {
   readonly phrase: string;
   /** The label of the confirming button. */
   readonly action: string;
+  /** The label of the other button, if "Cancel" would be ambiguous. */
+  readonly dismiss?: string;
   /** Carries out the plan. The dialog closes if it succeeds, and shows the error if it fails. */
   readonly run: (plan: Plan) => Promise<Result>;
   /** Called on success instead of `onClose`, for an action whose result must be shown. */
@@ -30,7 +32,7 @@ interface ConfirmDialogProps<Plan, Result> {
 
 /** Guards an irreversible action: shows the server's dry-run plan, then asks for a typed confirmation. */
 export function ConfirmDialog<Plan, Result>(props: ConfirmDialogProps<Plan, Result>) {
-  const { title, description, phrase, action, onClose, wide = false } = props;
+  const { title, description, phrase, action, dismiss = "Cancel", onClose, wide = false } = props;
   const [typed, setTyped] = useState("");
   // The plan must not change between reading and confirming.
   const query = useQuery({
@@ -53,7 +55,7 @@ export function ConfirmDialog<Plan, Result>(props: ConfirmDialogProps<Plan, Resu
       footer={
         <>
           <Button disabled={mutation.isPending} onClick={onClose}>
-            Cancel
+            {dismiss}
           </Button>
           <Button type="submit" variant="danger" disabledReason={reason} busy={mutation.isPending}>
             {action}

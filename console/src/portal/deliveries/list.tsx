@@ -13,6 +13,7 @@ import { Page } from "../../ui/page.tsx";
 import { type Column } from "../../ui/table.tsx";
 import { Time } from "../../ui/time.tsx";
 import { AccountContext, IfWritable } from "../account.tsx";
+import { DiscardButton } from "../endpoints/discard.tsx";
 import { endpointLabel } from "../endpoints/labels.tsx";
 import { ResendButton } from "../endpoints/resend.tsx";
 import { ResendProgress } from "../endpoints/resend-progress.tsx";
@@ -64,7 +65,14 @@ export default function DeliveriesPage() {
   const current = endpoints.length === 1 ? endpoints[0] : endpoints.find(({ name }) => name === chosen);
   const actions = (
     <>
-      <IfWritable>{endpoints.length > 0 && <ResendButton endpoint={current} />}</IfWritable>
+      <IfWritable>
+        {endpoints.length > 0 && (
+          <>
+            <ResendButton endpoint={current} />
+            <DiscardButton endpoint={current} />
+          </>
+        )}
+      </IfWritable>
       {(options.length > 1 || chosen !== "") && (
         <Select
           hideLabel
@@ -95,7 +103,7 @@ export function DeliveryList({ endpoint }: { readonly endpoint: string }) {
   return (
     <>
       <div className="admin-toolbar">
-        <DeliveryFilters except={[DeliveryState.CANCELLED, DeliveryState.COALESCED]} />
+        <DeliveryFilters except={[DeliveryState.COALESCED]} />
       </div>
       <TypeAndDays />
       {problem === undefined ? (

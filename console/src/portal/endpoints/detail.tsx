@@ -23,6 +23,7 @@ import { IfWritable } from "../account.tsx";
 import { DeliveryList } from "../deliveries/list.tsx";
 import { VerifyCode } from "../verify.tsx";
 import { EndpointActions } from "./actions.tsx";
+import { DiscardButton } from "./discard.tsx";
 import { addressOf, EndpointBadge, endpointLabel } from "./labels.tsx";
 import { ResendButton } from "./resend.tsx";
 import { ResendProgress } from "./resend-progress.tsx";
@@ -51,10 +52,13 @@ export default function EndpointPage() {
                 {endpoint.health && <DeliveryStats subscription={endpoint} health={endpoint.health} />}
               </div>
               <AttemptCharts subscription={endpoint} />
-              <div className="row spread section-heading">
+              <div className="row spread wrap section-heading">
                 <h2>Deliveries</h2>
                 <IfWritable>
-                  <ResendButton endpoint={endpoint} />
+                  <div className="row wrap">
+                    <ResendButton endpoint={endpoint} />
+                    <DiscardButton endpoint={endpoint} />
+                  </div>
                 </IfWritable>
               </div>
               <ResendProgress endpoint={endpoint} />

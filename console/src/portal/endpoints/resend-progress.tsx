@@ -1,12 +1,12 @@
 import { useEffect } from "react";
 
-import { type Recovery, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { ActionButton } from "../../admin/action-button.tsx";
 import { api } from "../../admin/clients.ts";
 import { queryClient } from "../../api/client.ts";
 import { formatCount, plural, toMs } from "../../lib/format.ts";
-import { queuedBy } from "../../subscriptions/recoveries.tsx";
+import { countOf } from "../../subscriptions/recovery.tsx";
 import { formatBacklog } from "../../subscriptions/status.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { Time } from "../../ui/time.tsx";
@@ -15,7 +15,7 @@ import { useLatestRecovery } from "../queries.ts";
 
 const SHOWN_AFTER_END_MS = 15 * 60_000;
 
-/** How far sending an endpoint what it missed has come, while that runs and for a while afterwards. */
+/** How far sending an endpoint what it missed, or discarding, has come, while that runs and for a while afterwards. */
 export function ResendProgress({ endpoint }: { readonly endpoint: Subscription }) {
   const recovery = useLatestRecovery(endpoint.name);
   if (recovery === undefined) return null;
@@ -33,13 +33,21 @@ export function ResendProgress({ endpoint }: { readonly endpoint: Subscription }
 
 function Running({ recovery }: { readonly recovery: Recovery }) {
   const { name, error, waitingFor } = recovery;
-  const queued = queuedBy(recovery);
+  const count = countOf(recovery);
+  const [finding, working, kept] =
+    recovery.mode === RecoveryMode.CANCEL
+      ? ["Finding the deliveries to discard.", "Discarding deliveries", "discarded stay discarded"]
+      : [
+          "Finding what the endpoint missed.",
+          "Queuing what the endpoint missed",
+          "queued will still be sent",
+        ];
   const stop = (
     <IfWritable>
       <ActionButton
         size="small"
         run={() => api.deliveries.cancelRecovery({ name })}
-        warning="The deliveries that are already queued will still be sent."
+        warning={`The deliveries that are already ${kept}.`}
         done="Stopped."
       >
         Stop
@@ -48,11 +56,7 @@ function Running({ recovery }: { readonly recovery: Recovery }) {
   );
   return (
     <Notice tone={error === "" ? "info" : "warning"} action={stop}>
-      <strong>
-        {queued === 0n
-          ? "Finding what the endpoint missed."
-          : `Queuing what the endpoint missed: ${formatCount(queued)} so far.`}
-      </strong>{" "}
+      <strong>{count === 0n ? finding : `${working}: ${formatCount(count)} so far.`}</strong>{" "}
       {error || waitingFor || "You can leave this page."}
     </Notice>
   );
@@ -61,17 +65,22 @@ function Running({ recovery }: { readonly recovery: Recovery }) {
 function Ended({ recovery, endpoint }: { readonly recovery: Recovery; readonly endpoint: Subscription }) {
   // The backlog and the list were read before the end, and would contradict this notice.
   useEffect(() => void queryClient.invalidateQueries(), [recovery.name]);
-  const queued = plural(queuedBy(recovery), "missed event");
+  const count = countOf(recovery);
+  const isDiscard = recovery.mode === RecoveryMode.CANCEL;
+  const [done, stopped, counted] = isDiscard
+    ? ["Discarded", "Stopped after discarding", plural(count, "delivery", "deliveries")]
+    : ["Queued", "Stopped after queuing", plural(count, "missed event")];
   const next = endpoint.state === SubscriptionState.ACTIVE ? "" : " Resume the endpoint to send them.";
   return (
     <Notice tone="neutral">
       <strong>
-        {recovery.state === RecoveryState.CANCELLED ? "Stopped after queuing" : "Queued"} {queued}{" "}
+        {recovery.state === RecoveryState.CANCELLED ? stopped : done} {counted}{" "}
         <Time value={recovery.endTime} relative />.
       </strong>{" "}
       {endpoint.health?.backlog
         ? `Deliveries still waiting: ${formatBacklog(endpoint)}.${next}`
         : "No delivery is waiting."}
+      {isDiscard && count > 0n && " To undo this, choose Send missed, then Discarded deliveries."}
     </Notice>
   );
 }

@@ -1,21 +1,18 @@
-import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { useQuery } from "@tanstack/react-query";
 import { History } from "lucide-react";
 import { useId, useState } from "react";
 
-import { RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 import { api } from "../../admin/clients.ts";
-import { Choices, fromTimeInput, OptionsDialog, TimeField, toTimeInput } from "../../admin/plan.tsx";
+import { Choices, OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
-import { queuedBy } from "../../subscriptions/recoveries.tsx";
+import { countOf, recover, startingAt } from "../../subscriptions/recovery.tsx";
 import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { FormDialog } from "../../ui/form-dialog.tsx";
 import { Loaded } from "../../ui/panel.tsx";
-import { Time } from "../../ui/time.tsx";
 import { toast } from "../../ui/toast.tsx";
-import { useLatestRecovery } from "../queries.ts";
+import { type Scope, ScopeSummary, useBusyReason, useScope } from "./backlog.tsx";
 
 const TITLE = "Send what the endpoint missed";
 const HOUR_MS = 3_600_000;
@@ -33,22 +30,41 @@ const MODES = [
     label: "Events never sent",
     hint: "From before you added the endpoint, or chose their type",
   },
+  {
+    value: "UNDO_CANCEL",
+    label: "Discarded deliveries",
+    hint: "Those that show as cancelled",
+  },
 ] as const;
 
 type Mode = (typeof MODES)[number]["value"];
 
-/** Sends an endpoint its failed deliveries, or the events that it has no delivery for, after showing how many there are. */
+/** For each mode: the start of its range, what it sends, and what to say if there is none. */
+const WORDS = {
+  FAILED: {
+    since: "Failed since",
+    sends: (count: bigint) => plural(count, "failed delivery", "failed deliveries"),
+    none: "We have not given up on any delivery since then.",
+  },
+  MISSING: {
+    since: "Events since",
+    sends: (count: bigint) => plural(count, "event"),
+    none: "Every matching event since then already has a delivery.",
+  },
+  UNDO_CANCEL: {
+    since: "Discarded since",
+    sends: (count: bigint) => plural(count, "discarded delivery", "discarded deliveries"),
+    none: "No matching delivery was discarded since then.",
+  },
+};
+
+/** Sends an endpoint its failed or discarded deliveries, or the events that it has no delivery for, after showing how many there are. */
 export function ResendButton({ endpoint }: { readonly endpoint: Subscription | undefined }) {
   const [isOpen, setOpen] = useState(false);
-  const isRunning = useLatestRecovery(endpoint?.name)?.state === RecoveryState.RUNNING;
-  const busyReason = isRunning ? "Wait until the missed events are queued, or stop that." : undefined;
+  const busyReason = useBusyReason(endpoint);
   return (
     <>
-      <Button
-        icon={History}
-        disabledReason={endpoint ? busyReason : "Choose an endpoint first."}
-        onClick={() => setOpen(true)}
-      >
+      <Button icon={History} disabledReason={busyReason} onClick={() => setOpen(true)}>
         Send missed…
       </Button>
       {isOpen && endpoint && <ResendDialog endpoint={endpoint} onClose={() => setOpen(false)} />}
@@ -63,16 +79,15 @@ interface DialogProps {
 
 function ResendDialog({ endpoint, onClose }: DialogProps) {
   const [mode, setMode] = useState<Mode>("FAILED");
-  const [text, setText] = useState(() => toTimeInput(Date.now() - 24 * HOUR_MS));
+  const scope = useScope(24 * HOUR_MS);
   // Counting uses up the tenant's request limit, so it does not follow the typing.
   const [isReviewing, setReviewing] = useState(false);
-  const since = fromTimeInput(text);
-  if (isReviewing && since !== undefined)
+  if (isReviewing)
     return (
       <PlanDialog
         endpoint={endpoint}
         mode={mode}
-        since={since}
+        scope={scope}
         onBack={() => setReviewing(false)}
         onClose={onClose}
       />
@@ -81,23 +96,20 @@ function ResendDialog({ endpoint, onClose }: DialogProps) {
     <OptionsDialog
       title={TITLE}
       description="Nothing is sent until you confirm the plan."
-      problem={since === undefined ? "Enter a date and time." : undefined}
+      problem={scope.problem}
       onReview={() => setReviewing(true)}
       onClose={onClose}
     >
       <Choices label="What to send" options={MODES} value={mode} onChange={setMode} />
-      <TimeField
-        label={mode === "FAILED" ? "Failed since" : "Events since"}
-        value={text}
-        onChange={setText}
-      />
+      {scope.fields(WORDS[mode].since)}
       <div className="row wrap">
         {Object.entries(PRESETS).map(([label, ms]) => (
-          <Button key={label} size="small" onClick={() => setText(toTimeInput(Date.now() - ms))}>
+          <Button key={label} size="small" onClick={() => scope.startAgo(ms)}>
             {label}
           </Button>
         ))}
       </div>
+      {scope.types}
       {endpoint.state !== SubscriptionState.ACTIVE && (
         <Notice tone="neutral">
           The events since the endpoint stopped are already queued. To send those, resume it.
@@ -109,42 +121,34 @@ function ResendDialog({ endpoint, onClose }: DialogProps) {
 
 interface PlanDialogProps extends DialogProps {
   readonly mode: Mode;
-  readonly since: Timestamp;
+  readonly scope: Scope;
   readonly onBack: () => void;
 }
 
-function PlanDialog({ endpoint: { name, state, health }, mode, since, onBack, onClose }: PlanDialogProps) {
-  const recover = (dryRun: boolean) =>
-    api.deliveries.startRecovery({
-      subscription: name,
-      mode: RecoveryMode[mode],
-      ...(mode === "FAILED" ? { failedSince: since } : { since }),
-      dryRun,
-    });
+function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, onClose }: PlanDialogProps) {
+  const { since, until, filter } = scope;
+  const request = { subscription: name, ...startingAt(mode, since), until, filter };
   const plan = useQuery({
     queryKey: ["plan", useId()],
-    queryFn: () => recover(true),
+    queryFn: () => recover(request, true),
     staleTime: "static",
     gcTime: 0,
   });
-  const count = queuedBy(plan.data?.recovery);
+  const count = countOf(plan.data?.recovery);
   const hasWork = count > 0n || plan.data?.truncated === true;
   const isActive = state === SubscriptionState.ACTIVE;
-  const waiting = isActive && mode === "FAILED" ? (health?.backlog ?? 0n) : 0n;
+  const isNarrowed = filter !== "" || until !== undefined;
+  // Waiting retries can only be sent all at once.
+  const sendsWaiting = isActive && mode === "FAILED" && !isNarrowed;
+  const waiting = sendsWaiting ? (health?.backlog ?? 0n) : 0n;
   async function send(): Promise<void> {
     // Resuming an active endpoint makes its retries due, and ends the pause that repeated failures cause.
-    if (isActive && mode === "FAILED") await api.subscriptions.resumeSubscription({ name });
-    if (hasWork) await recover(false);
+    if (sendsWaiting) await api.subscriptions.resumeSubscription({ name });
+    if (hasWork) await recover(request, false);
     else toast("Sending the waiting deliveries now.");
   }
-  const [verb, counted, none] =
-    mode === "FAILED"
-      ? [
-          "resend",
-          plural(count, "failed delivery", "failed deliveries"),
-          "We have not given up on any delivery since then.",
-        ]
-      : ["send", plural(count, "event"), "Every matching event since then already has a delivery."];
+  const { sends, none } = WORDS[mode];
+  const verb = mode === "FAILED" ? "resend" : "send";
   return (
     <FormDialog
       title={TITLE}
@@ -157,18 +161,22 @@ function PlanDialog({ endpoint: { name, state, health }, mode, since, onBack, on
       onBack={onBack}
       onClose={onClose}
     >
-      <p>
-        {mode === "FAILED" ? "Deliveries that failed" : "Events never sent"} since <Time value={since} />
-      </p>
+      <ScopeSummary scope={scope} sinceLabel={WORDS[mode].since} />
       <div className="stack" role="status">
         <Loaded query={plan}>
           {({ recovery, truncated }) => (
             <>
               <Notice tone="neutral">
-                {hasWork ? `We will ${verb} ${truncated ? "at least " : ""}${counted}. ` : `${none} `}
+                {hasWork
+                  ? `We will ${verb} ${truncated ? "at least " : ""}${sends(count)}. `
+                  : `${isNarrowed ? "Nothing matches your choices." : none} `}
                 {truncated && "We stopped counting early, so there may be many more. "}
                 {waiting > 0n &&
                   `${plural(waiting, "waiting delivery", "waiting deliveries")} will be sent now.`}
+                {isActive &&
+                  mode === "FAILED" &&
+                  !sendsWaiting &&
+                  "Deliveries that wait for a retry keep their schedule."}
                 {hasWork && !isActive && "Nothing is sent until you resume the endpoint."}
               </Notice>
               {Boolean(recovery?.counts?.mayRepeat) && (

@@ -1,0 +1,131 @@
+import { Option } from "commander";
+
+import { RecoveryMode, RecoveryState, SubscriptionState } from "../../sdk/deliveries.ts";
+import { weirErrorOf } from "../../sdk/index.ts";
+import { timestamp } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { ask, canAsk, confirm } from "../command/confirm.ts";
+import { nameOf } from "../command/layout.ts";
+import { type PlanOptions, withPlanOptions } from "../command/subcommand.ts";
+import { formatTimestamp } from "../command/time.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { describeDelivery } from "./format.ts";
+import { explainOlderServer, filterOption, PLAN_CALL, printRecovery, type Selection } from "./recover.ts";
+import { addTenantOption, type Context, handle, subscriptionName, WRITE_SCOPE } from "./subcommand.ts";
+
+/** What to do before a cancellation starts. */
+interface Steps {
+  pause?: boolean;
+  stopRecovery?: boolean;
+}
+
+interface CancelOptions extends Selection, Readonly<Steps>, PlanOptions {
+  readonly all?: true;
+}
+
+/** A step that would help, and that the options did not ask for. */
+interface Offer {
+  readonly step: keyof Steps;
+  readonly flag: string;
+  readonly reason: string;
+  readonly action: string;
+}
+
+/** Defines `weir deliveries cancel`. */
+export function defineCancel(group: WeirCommand): void {
+  const command = addTenantOption(group.command("cancel"))
+    .description(
+      "Cancel one unfinished delivery, or many of a subscription. For many, it shows a plan and asks. Without a terminal it only plans, unless --yes is given",
+    )
+    .argument("<target>", "a delivery's name (subscriptions/{id}/deliveries/{id}), or a subscription's id")
+    .addOption(filterOption("the deliveries of events that match this filter"))
+    .option("--since <time>", "those of events from then on, such as now-1h or an RFC 3339 time", timestamp)
+    .option("--until <time>", "those of events before then", timestamp)
+    .addOption(new Option("--all", "every unfinished delivery").conflicts(["filter", "since", "until"]))
+    .option("--pause", "pause the subscription first. It stays paused")
+    .option("--stop-recovery", "stop the subscription's running recovery first");
+  handle(withPlanOptions(command), `${WRITE_SCOPE}, and events.read to cancel many`, cancel);
+}
+
+async function cancel(context: Context<CancelOptions>, target: string): Promise<number | void> {
+  const { client, options, print } = context;
+  const isBulk = [options.filter, options.since, options.until, options.all].some(Boolean);
+  if (!target.includes("/deliveries/")) {
+    if (isBulk) return cancelMany(context, subscriptionName(target, options));
+    throw new UsageError(
+      "Give a delivery's name, or a subscription with --filter, --since, --until or --all.",
+    );
+  }
+  if (isBulk || options.pause || options.stopRecovery || options.dryRun)
+    throw new UsageError("These options need a subscription. To cancel one delivery, give only its name.");
+  const { delivery } = await client.deliveries.cancelDelivery({ name: target });
+  await print([delivery!], describeDelivery(delivery!));
+}
+
+async function cancelMany(context: Context<CancelOptions>, name: string): Promise<number> {
+  const { client, options } = context;
+  const { filter = "", since, until, all = false } = options;
+  const request = { subscription: name, filter, since, until, all };
+  // Also with --yes, so that a request that the server rejects pauses and stops nothing.
+  const plan = await client.deliveries
+    .cancelDeliveries({ ...request, dryRun: true }, PLAN_CALL)
+    .catch(explainOlderServer);
+  let { state } = (await client.subscriptions.getSubscription({ name })).subscription!;
+  const { recoveries } = await client.deliveries.listRecoveries({ parent: name, pageSize: 1 });
+  const running = recoveries.find((each) => each.state === RecoveryState.RUNNING);
+
+  const offers: Offer[] = [];
+  if (state === SubscriptionState.ACTIVE && !options.pause) {
+    const reason = "The subscription goes on sending while its deliveries are cancelled.";
+    offers.push({ step: "pause", flag: "--pause", reason, action: "pause it first" });
+  }
+  if (running && !options.stopRecovery) {
+    const reason = `${running.name} (${nameOf(RecoveryMode, running.mode)}) is running, and only one can at a time.`;
+    offers.push({ step: "stopRecovery", flag: "--stop-recovery", reason, action: "stop it first" });
+  }
+  const hints = offers.map(({ reason, flag, action }) => `${reason} Add ${flag} to ${action}.\n`).join("");
+
+  const steps: Steps = { ...options };
+  if (options.dryRun || !options.yes) {
+    await printRecovery(context, plan);
+    const isEmpty = !plan.recovery!.counts?.cancelled && !plan.truncated && !running;
+    if (options.dryRun || options.json || isEmpty || !canAsk()) {
+      const next = isEmpty ? "There is nothing to cancel." : `${hints}Add --yes to cancel them.`;
+      process.stderr.write(`This is a plan, and nothing was changed.\n${next}\n`);
+      return 0;
+    }
+    for (const { step, reason, action } of offers) {
+      const answer = await ask(`${reason}\nDo you want to ${action}? [y/N] `);
+      if (answer === undefined) return refuse("");
+      steps[step] = /^y(es)?$/i.test(answer);
+    }
+    if (running && !steps.stopRecovery) return refuse("Wait until the recovery has ended.\n");
+    if (!(await confirm("cancel"))) return 1;
+  } else if (running && !steps.stopRecovery) return refuse(hints);
+
+  try {
+    if (steps.pause && state === SubscriptionState.ACTIVE)
+      ({ state } = (await client.subscriptions.pauseSubscription({ name })).subscription!);
+    if (running)
+      await client.deliveries.cancelRecovery({ name: running.name }).catch((error: unknown) => {
+        if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
+      });
+    const started = await client.deliveries.cancelDeliveries({ ...request, dryRun: false }, PLAN_CALL);
+    await printRecovery(context, started);
+    const startTime = formatTimestamp(started.recovery!.startTime!);
+    process.stderr.write(
+      `To undo it, run: weir deliveries recover ${name} --mode undo-cancel --failed-since ${startTime}\n`,
+    );
+    return 0;
+  } finally {
+    if (state !== SubscriptionState.ACTIVE)
+      process.stderr.write(
+        `The subscription is still ${nameOf(SubscriptionState, state)}. Once the deliveries are cancelled, run: weir subscriptions resume ${name}\n`,
+      );
+  }
+}
+
+function refuse(advice: string): number {
+  process.stderr.write(`Nothing was changed.\n${advice}`);
+  return 1;
+}

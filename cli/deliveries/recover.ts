@@ -1,0 +1,124 @@
+import { InvalidArgumentError, Option } from "commander";
+
+import { type Recovery, RecoveryMode } from "../../sdk/deliveries.ts";
+import { weirErrorOf } from "../../sdk/index.ts";
+import { timestamp } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { Code, hasCode } from "../command/failure.ts";
+import { type Timestamp } from "../command/time.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { describeRecovery } from "./format.ts";
+import { addTenantOption, type Context, EXPOSE_SCOPES, handle, subscriptionName } from "./subcommand.ts";
+
+const MODES = {
+  failed: RecoveryMode.FAILED,
+  missing: RecoveryMode.MISSING,
+  all: RecoveryMode.ALL,
+  "undo-cancel": RecoveryMode.UNDO_CANCEL,
+};
+
+/** The options with which both `recover` and `cancel` select deliveries. */
+export interface Selection {
+  readonly filter?: string;
+  readonly since?: Timestamp;
+  readonly until?: Timestamp;
+}
+
+interface RecoverOptions extends Selection {
+  readonly failedSince?: Timestamp;
+  readonly mode: keyof typeof MODES;
+  readonly yes?: true;
+}
+
+/** The response to a request that plans or starts a recovery. */
+export type RecoveryResponse = Parameters<Context["print"]>[0][number] & {
+  readonly recovery?: Recovery | undefined;
+  readonly truncated: boolean;
+};
+
+/** A plan counts for as long as the server allows. */
+export const PLAN_CALL = { timeoutMs: 60_000 };
+
+/** Defines `weir deliveries recover`. */
+export function defineRecover(group: WeirCommand): void {
+  const command = addTenantOption(group.command("recover"))
+    .description(
+      "Retry the failed or cancelled deliveries of a time range, create the missing ones, or send everything again. Only plans, unless --yes is given",
+    )
+    .argument("<subscription>", "the subscription's id")
+    .addOption(
+      new Option(
+        "--failed-since <time>",
+        "retry what failed or was cancelled since then, such as now-1d or an RFC 3339 time",
+      )
+        .argParser(timestamp)
+        .conflicts("since"),
+    )
+    .option("--since <time>", "select by event time instead, from then on", timestamp)
+    .option("--until <time>", "the end of the range (default: no limit)", timestamp)
+    .addOption(filterOption("only events that match this filter as well as the subscription's"))
+    .addOption(
+      new Option(
+        "--mode <mode>",
+        "failed: retry them. missing: backfill matching events that have no delivery. all: both, and resend delivered ones. undo-cancel: queue cancelled ones again",
+      )
+        .choices(Object.keys(MODES))
+        .default("failed"),
+    )
+    .option("--yes", "start the recovery");
+  handle(command, EXPOSE_SCOPES, recover);
+}
+
+/** The option --filter. It rejects an empty filter, with which an unset shell variable would select everything. */
+export function filterOption(description: string): Option {
+  return new Option("--filter <filter>", `${description} (see docs/filter.md)`).argParser((text) => {
+    if (text.trim() === "") throw new InvalidArgumentError("The filter is empty.");
+    return text;
+  });
+}
+
+/** Says that an upgrade is needed if the server lacks the method of a call. */
+export function explainOlderServer(error: unknown): never {
+  if (hasCode(weirErrorOf(error), Code.Unimplemented))
+    process.stderr.write(
+      "Weir 0.4 and earlier cannot recover by filter, cancel in bulk or undo that. Upgrade the server.\n",
+    );
+  throw error;
+}
+
+/** Prints a plan, or a recovery that has started and how to follow it. */
+export async function printRecovery({ print }: Context, response: RecoveryResponse): Promise<void> {
+  const recovery = response.recovery!;
+  await print([response], describeRecovery(recovery));
+  if (response.truncated) process.stderr.write("Counting timed out, so the real numbers are higher.\n");
+  if (!recovery.dryRun)
+    process.stderr.write(
+      `To follow its progress, run: weir deliveries recoveries ${recovery.subscription}\n`,
+    );
+}
+
+async function recover(context: Context<RecoverOptions>, subscription: string): Promise<void> {
+  const { client, options } = context;
+  const { since, failedSince, until, filter, mode, yes = false } = options;
+  if (since === undefined && failedSince === undefined)
+    throw new UsageError(
+      "Give the start of the range: --failed-since TIME, or --since TIME for event times.",
+    );
+  const request = {
+    subscription: subscriptionName(subscription, options),
+    since,
+    failedSince,
+    until,
+    mode: MODES[mode],
+    dryRun: !yes,
+  };
+  // Servers of 0.4 have only StartRecovery.
+  const response = await (filter === undefined && mode !== "undo-cancel"
+    ? client.deliveries.startRecovery(request, PLAN_CALL)
+    : client.deliveries
+        .recoverDeliveries({ ...request, filter: filter ?? "" }, PLAN_CALL)
+        .catch(explainOlderServer));
+  await printRecovery(context, response);
+  if (!yes)
+    process.stderr.write("This is a plan, and nothing was changed. Add --yes to start the recovery.\n");
+}

@@ -1,0 +1,78 @@
+import { useQuery } from "@tanstack/react-query";
+import { useState } from "react";
+
+import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { formatTenantName } from "#sdk/index.ts";
+import { listAllSubscriptions } from "../admin/clients.ts";
+import { Choices, OptionsDialog } from "../admin/plan.tsx";
+import { requiredTenant } from "../filter/conditions.ts";
+import { subscriptionLabel } from "../subscriptions/names.ts";
+import { type Mode, MODES, RecoveryPlan } from "../subscriptions/recover-dialog.tsx";
+import { Range } from "../subscriptions/recovery.tsx";
+import { Details } from "../ui/details.tsx";
+import { ErrorNotice } from "../ui/feedback.tsx";
+import { Select } from "../ui/fields.tsx";
+import { selectionOf } from "./selection.ts";
+import { type View } from "./view.ts";
+
+interface SendToDialogProps {
+  readonly view: View;
+  /** When the search ran, in epoch milliseconds, or 0 if it has not answered. */
+  readonly searchedAt: number;
+  readonly onClose: () => void;
+}
+
+/** Sends the events of a search to a subscription, with a recovery. */
+export default function SendToDialog({ view, searchedAt, onClose }: SendToDialogProps) {
+  const [selection] = useState(() => selectionOf(view, searchedAt || Date.now()));
+  const [name, setName] = useState("");
+  const [mode, setMode] = useState<Mode>("ALL");
+  const [isReviewing, setReviewing] = useState(false);
+  const tenant = requiredTenant(view.filter);
+  const { data: subscriptions = [], error } = useQuery({
+    queryKey: ["send-to", tenant],
+    queryFn: async ({ signal }) => [
+      ...(tenant === "" ? [] : await listAllSubscriptions(signal, formatTenantName(tenant))),
+      ...(await listAllSubscriptions(signal)),
+    ],
+  });
+  // A search goes by event time, so here the failed and cancelled deliveries do too.
+  const request = { subscription: name, mode: RecoveryMode[mode], ...selection };
+  if (isReviewing) return <RecoveryPlan request={request} onClose={onClose} />;
+  const ownFilter = subscriptions.find((each) => each.name === name)?.filter;
+  return (
+    <OptionsDialog
+      title="Send these events to a subscription"
+      description="It gets only those that its own filter matches. Nothing is sent until you confirm the plan."
+      problem={name === "" ? "Choose a subscription." : undefined}
+      onReview={() => setReviewing(true)}
+      onClose={onClose}
+    >
+      <Select
+        label="Subscription"
+        hint={tenant === "" ? "To see a tenant's subscriptions, limit the search to that tenant." : undefined}
+        options={[
+          { value: "", label: "Choose…" },
+          ...subscriptions.map((each) => ({ value: each.name, label: subscriptionLabel(each.name) })),
+        ]}
+        value={name}
+        onChange={setName}
+      />
+      <ErrorNotice error={error} />
+      <Details
+        items={[
+          [
+            "Range",
+            <>
+              <Range {...request} />
+              {!selection.until && "on, including new ones"}
+            </>,
+          ],
+          ["Search", selection.filter && <code>{selection.filter}</code>],
+          ["Its own filter", ownFilter && <code>{ownFilter}</code>],
+        ]}
+      />
+      <Choices label="What to send" options={MODES} value={mode} onChange={setMode} />
+    </OptionsDialog>
+  );
+}

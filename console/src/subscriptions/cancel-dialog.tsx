@@ -1,0 +1,93 @@
+import { useState } from "react";
+
+import { type Recovery, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "#sdk/index.ts";
+import { api } from "../admin/clients.ts";
+import { setListParams } from "../admin/navigation.tsx";
+import { OptionsDialog } from "../admin/plan.tsx";
+import { idOf } from "../admin/values.tsx";
+import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { Notice } from "../ui/feedback.tsx";
+import { Checkbox } from "../ui/fields.tsx";
+import { actionOf, cancelDeliveries, isEmpty, PlanSummary } from "./recovery.tsx";
+import { useFilterField, useRangeFields } from "./recovery-fields.tsx";
+
+interface CancelDialogProps {
+  readonly subscription: Subscription;
+  readonly onClose: () => void;
+}
+
+/** Asks which unfinished deliveries to cancel, shows their number, and offers to pause and to stop a recovery first. */
+export function CancelDialog({ subscription: { name, state }, onClose }: CancelDialogProps) {
+  const range = useRangeFields();
+  const { filter, problem, field } = useFilterField(name);
+  const [isReviewing, setReviewing] = useState(false);
+  const [pauses, setPauses] = useState(false);
+  const [stops, setStops] = useState(false);
+  const title = `Cancel deliveries of ${idOf(name)}`;
+  if (!isReviewing) {
+    return (
+      <OptionsDialog
+        title={title}
+        description="Leave the fields empty to cancel every unfinished delivery. Nothing changes until you confirm the plan."
+        problem={range.problem ?? problem}
+        onReview={() => setReviewing(true)}
+        onClose={onClose}
+      >
+        {field}
+        {range.fields("Events from")}
+      </OptionsDialog>
+    );
+  }
+  const request = { subscription: name, filter, since: range.since, until: range.until };
+  const isActive = state === SubscriptionState.ACTIVE;
+  async function plan() {
+    const counted = await cancelDeliveries(request, true);
+    const { recoveries } = await api.deliveries.listRecoveries({ parent: name, pageSize: 1 });
+    return { counted, running: recoveries.find((each) => each.state === RecoveryState.RUNNING) };
+  }
+  async function run({ running }: { readonly running: Recovery | undefined }): Promise<void> {
+    if (pauses && isActive) await api.subscriptions.pauseSubscription({ name });
+    if (running)
+      await api.deliveries.cancelRecovery({ name: running.name }).catch((error: unknown) => {
+        if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
+      });
+    await cancelDeliveries(request, false);
+    setListParams({ tab: "recoveries" });
+  }
+  return (
+    <ConfirmDialog
+      title={title}
+      description="A worker cancels these deliveries, and none that are queued later. You can undo it for those that match the subscription's filter."
+      plan={plan}
+      blocked={({ counted, running }) => {
+        if (running) return stops ? undefined : "Stop the running recovery, or wait for it.";
+        return isEmpty(counted) ? "There is nothing to cancel." : undefined;
+      }}
+      phrase="cancel"
+      action="Cancel deliveries"
+      dismiss="Keep them"
+      run={run}
+      onClose={onClose}
+    >
+      {({ counted, running }) => (
+        <>
+          <PlanSummary plan={counted} />
+          {isActive && (running || !isEmpty(counted)) && (
+            <Notice tone="neutral">
+              <p>The subscription goes on sending while its deliveries are cancelled.</p>
+              <Checkbox label="Pause it first, until I resume it" checked={pauses} onChange={setPauses} />
+            </Notice>
+          )}
+          {running && (
+            <Notice tone="warning">
+              <p>A recovery ({actionOf(running)}) is running, and only one can at a time.</p>
+              <Checkbox label="Stop it first" checked={stops} onChange={setStops} />
+            </Notice>
+          )}
+        </>
+      )}
+    </ConfirmDialog>
+  );
+}

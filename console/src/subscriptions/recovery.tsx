@@ -1,0 +1,120 @@
+import { type Timestamp } from "@bufbuild/protobuf/wkt";
+
+import { type Recovery, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { api } from "../admin/clients.ts";
+import { formatCount } from "../lib/format.ts";
+import { Details } from "../ui/details.tsx";
+import { Notice } from "../ui/feedback.tsx";
+import { Time } from "../ui/time.tsx";
+
+// How to start and describe a recovery. A cancellation is a recovery with the mode CANCEL.
+
+/** What to recover. */
+export type RecoveryRequest = Pick<Recovery, "subscription" | "mode" | "since" | "failedSince" | "until"> & {
+  readonly filter?: string;
+};
+
+/** The response to a dry run. */
+interface Plan {
+  readonly recovery?: Recovery | undefined;
+  readonly truncated: boolean;
+}
+
+const ACTIONS: Partial<Record<RecoveryMode, string>> = {
+  [RecoveryMode.FAILED]: "Retry failed",
+  [RecoveryMode.MISSING]: "Send missing",
+  [RecoveryMode.ALL]: "Send all",
+  [RecoveryMode.UNDO_CANCEL]: "Undo cancel",
+  [RecoveryMode.CANCEL]: "Cancel",
+};
+
+/** Plans or starts a recovery. Without a filter it also works on a server of 0.4, as during an upgrade. */
+export function recover({ filter = "", ...request }: RecoveryRequest, dryRun: boolean): Promise<Plan> {
+  return filter === ""
+    ? api.deliveries.startRecovery({ ...request, dryRun })
+    : api.deliveries.recoverDeliveries({ ...request, filter, dryRun });
+}
+
+/** Plans or starts a cancellation. Without a filter or a time, it selects every unfinished delivery. */
+export function cancelDeliveries(
+  request: Omit<RecoveryRequest, "mode" | "failedSince">,
+  dryRun: boolean,
+): Promise<Plan> {
+  const all = !request.filter && !request.since && !request.until;
+  return api.deliveries.cancelDeliveries({ ...request, all, dryRun });
+}
+
+/** A mode with the start of its range: when a delivery failed or was cancelled, or else the time of its event. */
+export function startingAt(mode: keyof typeof RecoveryMode, since: Timestamp | undefined) {
+  const isByEnd = mode === "FAILED" || mode === "UNDO_CANCEL";
+  return { mode: RecoveryMode[mode], ...(isByEnd ? { failedSince: since } : { since }) };
+}
+
+/** How many deliveries a recovery has queued or cancelled or, for a dry run, would. */
+export function countOf(recovery: Recovery | undefined): bigint {
+  const { retried = 0n, created = 0n, mayRepeat = 0n, cancelled = 0n } = recovery?.counts ?? {};
+  return retried + created + mayRepeat + cancelled;
+}
+
+/** Whether a plan is certain to change nothing. */
+export function isEmpty({ recovery, truncated }: Plan): boolean {
+  return !truncated && countOf(recovery) === 0n;
+}
+
+/** What a recovery does, in two words. */
+export function actionOf({ mode }: Recovery): string {
+  return ACTIONS[mode] ?? "Unknown";
+}
+
+/** What a recovery covers. */
+export function RecoverySummary({ recovery }: { readonly recovery: Recovery }) {
+  const [planned, done] =
+    recovery.mode === RecoveryMode.CANCEL
+      ? ["Deliveries to cancel", "Cancelled so far"]
+      : ["Deliveries to queue", "Queued so far"];
+  return (
+    <Details
+      items={[
+        ["Action", actionOf(recovery)],
+        ["Range", <Range {...recovery} />],
+        ["Filter", recovery.filter && <code>{recovery.filter}</code>],
+        [recovery.dryRun ? planned : done, <strong>{formatCount(countOf(recovery))}</strong>],
+      ]}
+    />
+  );
+}
+
+/** What a plan covers, and whether its count is complete. */
+export function PlanSummary({ plan }: { readonly plan: Plan }) {
+  return (
+    <>
+      {plan.recovery && <RecoverySummary recovery={plan.recovery} />}
+      {isEmpty(plan) && <Notice>This selects no deliveries.</Notice>}
+      {plan.truncated && (
+        <Notice tone="warning">Counting reached its time limit. The real number is higher.</Notice>
+      )}
+    </>
+  );
+}
+
+/** A recovery's time range, and which time it refers to. */
+export function Range({ mode, since, failedSince, until }: Omit<RecoveryRequest, "subscription">) {
+  const start = failedSince ?? since;
+  const ended = mode === RecoveryMode.UNDO_CANCEL ? "Cancelled" : "Failures";
+  if (start === undefined && until === undefined) return "Events of any time";
+  return (
+    <>
+      {failedSince ? ended : "Events"}{" "}
+      {start && (
+        <>
+          from <Time value={start} />{" "}
+        </>
+      )}
+      {until && (
+        <>
+          {start ? "to" : "before"} <Time value={until} />
+        </>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,107 @@
+import { tmpdir } from "node:os";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+
+import { startDeliverRole, WITHOUT_DELIVER_ROLE } from "../deliveries/deliver-role.ts";
+import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
+import { type Run, runWithEnv, startCommand } from "./command.ts";
+
+let fixture: DeliveryFixture;
+let env: Record<string, string>;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture({ env: WITHOUT_DELIVER_ROLE });
+  env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
+}, 60_000);
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+/** Runs `weir deliveries`. The words are split at spaces. */
+const deliveries = (words: string): Promise<Run> => runWithEnv(env, ["deliveries", ...words.split(" ")]);
+
+const stateOf = async ({ name }: TestSubscription): Promise<SubscriptionState> =>
+  (await fixture.clients.subscriptions.getSubscription({ name })).subscription!.state;
+
+const recoveriesOf = async ({ name }: TestSubscription) =>
+  (await fixture.clients.deliveries.listRecoveries({ parent: name })).recoveries;
+
+const untilIdle = (queue: TestSubscription): Promise<void> =>
+  expect.poll(async () => (await recoveriesOf(queue))[0]?.state).toBe(RecoveryState.COMPLETED);
+
+test("plans a cancellation, carries it out with --yes, and prints a command that undoes only that", async () => {
+  const queue = await fixture.pull({});
+  await queue.publish("earlier", { id: "wrong", type: "wrong" }, "right");
+  await deliveries(`cancel ${(await queue.delivery("earlier")).name}`);
+  const cancel = `cancel ${queue.name} --filter type=wrong`;
+  expect(await deliveries(cancel)).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^Filter +type ?= ?"?wrong"?\nTo cancel +1\n$/m) as string,
+    stderr: expect.stringMatching(/Add --pause.*\nAdd --yes/) as string,
+  });
+  expect(JSON.parse((await deliveries(`cancel ${queue.name} --all --json`)).stdout)).toMatchObject({
+    recovery: { mode: "RECOVERY_MODE_CANCEL", counts: { cancelled: "2" } },
+  });
+  expect((await deliveries(`cancel ${queue.name} --until now-30d`)).stderr).toContain("nothing to cancel");
+  await deliveries(`${cancel} --pause --yes --dry-run`);
+  expect([await recoveriesOf(queue), await stateOf(queue)]).toEqual([[], SubscriptionState.ACTIVE]);
+
+  const { stderr } = await deliveries(`${cancel} --pause --yes`);
+  expect(stderr).toMatch(/still paused.* weir subscriptions resume /);
+  await startDeliverRole(fixture.weir);
+  await untilIdle(queue);
+  await queue.until("wrong", "CANCELLED");
+  expect((await deliveries(`recoveries ${queue.name}`)).stdout).toMatch(/completed +cancel +0 +1 .*wrong/);
+
+  const undo = /To undo it, run: weir deliveries (.*)/.exec(stderr)![1]!;
+  expect((await deliveries(`${undo} --filter type=other`)).stdout).toMatch(/^To retry +0$/m);
+  expect(await deliveries(`${undo} --yes`)).toMatchObject({ code: 0 });
+  await queue.until("wrong", "PENDING");
+  expect((await queue.delivery("earlier")).state).toBe(DeliveryState.CANCELLED);
+});
+
+test("changes nothing if the selection is missing, empty, contradictory or invalid", async () => {
+  const queue = await fixture.pull({});
+  await queue.publish("a");
+  for (const words of [
+    `cancel ${queue.name}`,
+    `cancel ${queue.name} --filter= --until now`,
+    `cancel ${queue.name} --all --until now`,
+    `cancel ${queue.name} --filter type==a --pause`,
+    `cancel ${(await queue.delivery("a")).name} --dry-run`,
+    `recover ${queue.name} --since now-1h --mode all --filter=`,
+    `recover ${queue.name} --since now-1h --mode cancel`,
+  ])
+    expect([words, (await deliveries(`${words} --yes`)).code]).toEqual([words, 2]);
+  expect([await recoveriesOf(queue), await stateOf(queue)]).toEqual([[], SubscriptionState.ACTIVE]);
+  expect((await queue.delivery("a")).state).toBe(DeliveryState.PENDING);
+});
+
+test("stops a running recovery only if told to, and on a terminal offers that and a pause", async () => {
+  const queue = await fixture.pull({});
+  await queue.publish("a");
+  const cancel = ["deliveries", "cancel", queue.name, "--all"];
+  await deliveries(`recover ${queue.name} --since now-30d --yes`);
+  expect(await runWithEnv(env, [...cancel, "--pause", "--yes"])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("Add --stop-recovery") as string,
+  });
+  expect(await stateOf(queue)).toBe(SubscriptionState.ACTIVE);
+
+  const running = startCommand(cancel, { cwd: tmpdir(), env, isOnTerminal: true });
+  for (const [question, answer] of [
+    ["pause it first?", "y"],
+    ["stop it first?", "y"],
+    ["Type cancel", "cancel"],
+  ] as const) {
+    await expect.poll(() => running.written).toContain(question);
+    running.press(`${answer}\n`);
+  }
+  await expect.poll(() => running.written).toContain("still paused");
+  running.type("");
+  expect(await running.ended).toMatchObject({ code: 0 });
+  expect(await stateOf(queue)).toBe(SubscriptionState.PAUSED);
+  expect(await recoveriesOf(queue)).toMatchObject([
+    { mode: RecoveryMode.CANCEL },
+    { mode: RecoveryMode.FAILED, state: RecoveryState.CANCELLED },
+  ]);
+});
