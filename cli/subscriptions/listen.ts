@@ -17,6 +17,7 @@ import {
   readAddedHeaders,
   retriedStatuses,
   type Signing,
+  withSecond,
 } from "../../sdk/deliveries/webhook-request.ts";
 import { type Webhook, WebhookSchema } from "../../sdk/gen/weir/v1/subscription_pb.ts";
 import { type ConsumeHandler, type PlainEvent } from "../../sdk/index.ts";
@@ -161,6 +162,7 @@ async function webhookOf(options: Options, headers: Target["headers"]): Promise<
     ...(await readFormat(options)),
     ...(scheme && { extraSignature: { scheme } }),
     eventHeaders: readEventHeaders(options),
+    userAgent: options.userAgent ?? "",
     headers: Object.fromEntries([...headers.keys()].map((name) => [name, ""])),
   });
 }
@@ -207,7 +209,7 @@ function signingsOf(
   }
   const [format, key] = [formatOf(scheme), extraSecret ?? secret];
   check("--extra-secret-env", checkKey(format, key, "private", crypto) ?? checkSecret(format, key));
-  return [standard, signing(format, key)];
+  return [standard, ...withSecond(format).map((each) => signing(each, key))];
 }
 
 function encoderOf({ format, template, eventHeaders }: Webhook): Target["encode"] {

@@ -25,6 +25,7 @@ export interface SourceOptions
   extends ConnectionOptions, FormatOptions, HeaderOptions, ExtraSignatureOptions, SecretOptions {
   readonly source?: string;
   readonly filter?: string;
+  readonly userAgent?: string;
   readonly retryStatuses?: unknown;
   readonly retryAllStatuses?: boolean;
 }
@@ -76,6 +77,7 @@ export async function expandSource<Options extends SourceOptions>(
   const scheme = webhook.extraSignature?.scheme;
   return {
     ...(options.retryStatuses === undefined && retry),
+    ...(webhook.userAgent !== "" && { userAgent: webhook.userAgent }),
     ...(others as Options),
     filter,
     format: nameOf(WebhookFormat, webhook.format),

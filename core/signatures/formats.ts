@@ -1,5 +1,3 @@
-import { type Handshake, type Location } from "./handshakes.ts";
-
 // What a row of the providers' table can say.
 
 /** How requests are signed. The same data serves to sign them and to verify them. */
@@ -28,12 +26,20 @@ export interface SignatureFormat {
   readonly timestampHeader?: string | undefined;
   /** The header with the signed id. */
   readonly idHeader?: string;
+  /** How a second signature differs that the provider sends too. Weir sends it, but a source does not rely on it. */
+  readonly second?: Pick<SignatureFormat, "header"> &
+    Partial<Pick<SignatureFormat, "value" | "hash" | "onlyWith">>;
+  /** The signature is sent only in a request that has this header. */
+  readonly onlyWith?: string;
 }
 
 /** The values of SignatureHash in proto/weir/v1/signature.proto, in its order from 1. */
 export const HASHES = ["sha256", "sha1", "sha512"] as const;
 /** The values of SignatureEncoding, likewise. */
 export const ENCODINGS = ["hex", "base64"] as const;
+
+/** A header, a query parameter, or a member of a JSON body or a form, such as "body:data.id". */
+export type Location = `${"header" | "query" | "body"}:${string}`;
 
 /** How a source reads a provider's requests. Of several locations, the first with a value counts. */
 export interface InboundFormat {
@@ -58,6 +64,8 @@ export interface InboundFormat {
   readonly bodyVaries?: true;
   /** Distinct events can have equal bodies, so a request without an id gets a new one instead of its body's hash. */
   readonly bodiesRepeat?: true;
+  /** The User-Agent of a forwarded request, if handlers test for the provider's. */
+  readonly userAgent?: string;
   /** How long the provider waits for an answer. */
   readonly waitSeconds: number;
   /** A header that begins with the first prefix may begin with the second instead. Both are in lower case. */
@@ -65,4 +73,18 @@ export interface InboundFormat {
   readonly handshakes?: readonly Handshake[];
   /** The answer to an event. Default: none. */
   readonly acknowledgement?: { readonly contentType: "text/xml"; readonly body: string };
+}
+
+/** A request with which a provider tests a URL. It is answered, and is no event. */
+export interface Handshake {
+  /** It has `value` at the location `at`. */
+  readonly at: Location;
+  readonly value: string;
+  /** What shows that it is the provider's. One with a verify token is a GET, and has it at `verifyToken`. */
+  readonly proof: "signature" | "verify token" | "none";
+  readonly verifyToken?: Location;
+  /** The answer is the text at this location. Default: it is empty. */
+  readonly echo?: Location;
+  /** The answer is JSON with that text and its HMAC. A text with `signedTextsHave` is refused, so that no answer signs an event. */
+  readonly withHmac?: Readonly<Record<"textMember" | "hmacMember" | "signedTextsHave", string>>;
 }

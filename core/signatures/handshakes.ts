@@ -1,19 +1,6 @@
-/** A header, a query parameter, or a member of a JSON body or a form, such as "body:data.id". */
-export type Location = `${"header" | "query" | "body"}:${string}`;
+import { type Handshake } from "./formats.ts";
 
-/** A request with which a provider tests a URL. It is answered, and is no event. */
-export interface Handshake {
-  /** It has `value` at the location `at`. */
-  readonly at: Location;
-  readonly value: string;
-  /** What shows that it is the provider's. One with a verify token is a GET, and has it at `verifyToken`. */
-  readonly proof: "signature" | "verify token" | "none";
-  readonly verifyToken?: Location;
-  /** The answer is the text at this location. Default: it is empty. */
-  readonly echo?: Location;
-  /** The answer is JSON with that text and its HMAC. A text with `signedTextsHave` is refused, so that no answer signs an event. */
-  readonly withHmac?: Readonly<Record<"textMember" | "hmacMember" | "signedTextsHave", string>>;
-}
+// The handshakes of the rows in providers.ts.
 
 export const SLACK_HANDSHAKES: readonly Handshake[] = [
   { at: "body:type", value: "url_verification", proof: "signature", echo: "body:challenge" },

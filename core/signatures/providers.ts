@@ -45,6 +45,13 @@ const PLAIN_HMAC = {
   secret: "text",
 } as const;
 
+const HUB_SIGNATURE: SignatureFormat = {
+  ...PLAIN_HMAC,
+  header: "X-Hub-Signature-256",
+  value: "sha256=${signature}",
+  second: { header: "X-Hub-Signature", value: "sha1=${signature}", hash: "sha1" },
+};
+
 const CHOSEN_BY_USER: InboundFormat = { id: [], type: [], subject: [], headers: {}, waitSeconds: 10 };
 
 /** No element speaks for the others, so the array has a fixed type, and its id is the hash of the body. */
@@ -104,7 +111,7 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
   },
   github: {
     label: "GitHub",
-    format: { ...PLAIN_HMAC, header: "X-Hub-Signature-256", value: "sha256=${signature}" },
+    format: HUB_SIGNATURE,
     inbound: {
       id: ["header:X-GitHub-Delivery"],
       type: ["header:X-GitHub-Event"],
@@ -118,12 +125,19 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
         "X-GitHub-Hook-Installation-Target-Type": "githubtargettype",
         "X-GitHub-Hook-Installation-Target-ID": "githubtargetid",
       },
+      userAgent: "GitHub-Hookshot/weir",
       waitSeconds: 10,
     },
   },
   shopify: {
     label: "Shopify",
-    format: { ...PLAIN_HMAC, header: "X-Shopify-Hmac-Sha256", encoding: "base64" },
+    format: {
+      ...PLAIN_HMAC,
+      header: "X-Shopify-Hmac-Sha256",
+      encoding: "base64",
+      // Its library requires all the newer names once it sees this one.
+      second: { header: "Shopify-Hmac-Sha256", onlyWith: "Shopify-Topic" },
+    },
     inbound: {
       id: ["header:X-Shopify-Webhook-Id"],
       type: ["header:X-Shopify-Topic"],
@@ -310,7 +324,7 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
   },
   meta: {
     label: "Meta",
-    format: { ...PLAIN_HMAC, header: "X-Hub-Signature-256", value: "sha256=${signature}" },
+    format: HUB_SIGNATURE,
     inbound: {
       id: [], // A body is a batch of changes with their times. An entry's `id` names the account.
       type: ["body:object"],

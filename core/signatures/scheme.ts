@@ -53,6 +53,11 @@ export function isNewerScheme({ provider, signedText = "", value = "" }: Scheme)
   return LIST_END.test(value) || /\$\{(?!(body|signature|timestamp)\})/.test(signedText + value);
 }
 
+/** A format, and that of its second signature if it has one. */
+export function withSecond(format: SignatureFormat): SignatureFormat[] {
+  return format.second ? [format, { ...format, ...format.second }] : [format];
+}
+
 /** The headers that a format's signer sets. */
 export function headersOf({ header, timestampHeader, idHeader }: SignatureFormat): string[] {
   return [idHeader, timestampHeader, header].filter((name) => name !== undefined);

@@ -102,6 +102,9 @@ export function withSignatures(
   };
   let { query } = content;
   for (const { format, signers } of signings) {
+    if (format.onlyWith !== undefined && header(format.onlyWith) === undefined) continue;
+    // A webhook may set the header of a second signature itself.
+    if (format.header === format.second?.header && header(format.header) !== undefined) continue;
     const at = indexOf(format.idHeader);
     const id = at < 0 ? ownId : headers.splice(at, 1)[0]![1];
     query = withBodyHash(format, { query, header, body }, crypto);

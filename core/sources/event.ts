@@ -3,7 +3,7 @@ import { isAttributeText } from "../cloudevents/attributes.ts";
 import { isMediaType } from "../cloudevents/media-type.ts";
 import { utf8Length } from "../encoding/utf8.ts";
 import { type CloudEvent } from "../event.ts";
-import { type Location } from "../signatures/handshakes.ts";
+import { type Location } from "../signatures/formats.ts";
 import { type InboundFormat } from "../signatures/providers.ts";
 import { type HeaderOf } from "../signatures/verify.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";

@@ -1,4 +1,4 @@
-import { type Handshake } from "../signatures/handshakes.ts";
+import { type Handshake } from "../signatures/formats.ts";
 import { type InboundFormat } from "../signatures/providers.ts";
 import { createFinder, type InboundRequest } from "./event.ts";
 

@@ -1,5 +1,5 @@
 import { PROVIDERS } from "../signatures/providers.ts";
-import { formatOf, headersOf, type Scheme } from "../signatures/scheme.ts";
+import { formatOf, headersOf, type Scheme, withSecond } from "../signatures/scheme.ts";
 import { signedHeadersOf } from "../signatures/signed-text.ts";
 import { checkCustomHeader } from "../subscriptions/custom-headers.ts";
 import { extensionOf, type Kept } from "./kept.ts";
@@ -13,7 +13,8 @@ const ROUTING =
 /** The headers in which any sender's credential or any provider's signature can arrive, in lower case. */
 const SECRET_HEADERS: ReadonlySet<string> = new Set(
   Object.values(PROVIDERS)
-    .map(({ format }) => format.header.toLowerCase())
+    .flatMap(({ format }) => withSecond(format))
+    .map(({ header }) => header.toLowerCase())
     .concat("authorization", "cookie"),
 );
 

@@ -1,4 +1,4 @@
-import { type Location } from "../signatures/handshakes.ts";
+import { type Location } from "../signatures/formats.ts";
 import { type InboundFormat, type ProviderName, PROVIDERS } from "../signatures/providers.ts";
 
 /** The attributes whose place in a request the creator of a custom or token source names. */

@@ -2,7 +2,7 @@ import crypto, { createPrivateKey, generateKeyPairSync, randomBytes, sign } from
 
 import { type Result } from "#core/reason.ts";
 import { PROVIDERS, type SignatureFormat } from "#core/signatures/providers.ts";
-import { formatOf, type Scheme } from "#core/signatures/scheme.ts";
+import { formatOf, type Scheme, withSecond } from "#core/signatures/scheme.ts";
 import {
   createSigner,
   type Posting,
@@ -95,7 +95,8 @@ export function createRequestSigner(
 ): RequestSigner {
   const standard = keys[0]?.secret.startsWith("whsk_") ? ED25519 : PROVIDERS.standard.format;
   const signings = [signingAt(standard, keys)];
-  if (extraScheme !== undefined) signings.push(signingAt(formatOf(extraScheme), extraKeys));
+  if (extraScheme !== undefined)
+    signings.push(...withSecond(formatOf(extraScheme)).map((format) => signingAt(format, extraKeys)));
   return (id, content, now) =>
     withSignatures(
       content,

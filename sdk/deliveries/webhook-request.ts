@@ -11,7 +11,7 @@ import { type WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
 export { classifyResponse } from "../../core/deliveries/http-outcome.ts";
 export { checkKey } from "../../core/signatures/key-pair.ts";
 export { EXTRA_PROVIDERS, PROVIDERS } from "../../core/signatures/providers.ts";
-export { checkSecret, formatOf } from "../../core/signatures/scheme.ts";
+export { checkSecret, formatOf, withSecond } from "../../core/signatures/scheme.ts";
 export { createSigner, type Signing, withSignatures } from "../../core/signatures/signer.ts";
 export { withQuery } from "../../core/sources/kept.ts";
 export { readAddedHeaders } from "../../core/subscriptions/added-headers.ts";

@@ -20,6 +20,8 @@ export interface Forwarding {
     readonly format: WebhookFormat;
     readonly eventHeaders: Record<string, string>;
     readonly headers: Record<string, string>;
+    /** "" for Weir's own. */
+    readonly userAgent: string;
     readonly extraSignature?: { readonly scheme: SignatureScheme; readonly secret: string };
   };
 }
@@ -40,9 +42,10 @@ export function forwardingOf(source: Source, handlerSecret: string): Forwarding 
     throw new TypeError(`This version does not know the provider of ${source.name}. Upgrade it.`);
   if (handlerSecret === "") throw new TypeError("Give the secret that the handler checks.");
 
-  const kept = Object.entries(inboundOf(provider, source.locations).headers);
+  const { headers, userAgent = "" } = inboundOf(provider, source.locations);
+  const kept = Object.entries(headers);
   const eventHeaders = Object.fromEntries(kept.map(([header, name]) => [header, `\${ext.${name}}`]));
-  const webhook = { format: WebhookFormat.BINARY, eventHeaders, headers: {} };
+  const webhook = { format: WebhookFormat.BINARY, eventHeaders, headers: {}, userAgent };
   // A handler answers 400 while it has the wrong secret, and counts on its provider to retry that.
   const base = { secret: "", retry: { retryAllStatuses: true }, webhook };
   // Every webhook has this signature already.

@@ -2,7 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { type ServiceImpl } from "@connectrpc/connect";
 
 import { PROVIDERS } from "#core/signatures/providers.ts";
-import { formatOf, headersOf } from "#core/signatures/scheme.ts";
+import { formatOf, headersOf, withSecond } from "#core/signatures/scheme.ts";
 import { qualifiedId } from "#core/subscriptions/name.ts";
 import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 import { createViolationCollector } from "#core/violations.ts";
@@ -43,7 +43,11 @@ export function createPreviewWebhook(
     const { headers, body } = valueOf(metered(context, () => encode(sample)));
     const hidden = [
       ...headersOf(PROVIDERS.standard.format),
-      ...(scheme === undefined ? [] : headersOf(formatOf(scheme))),
+      ...(scheme === undefined
+        ? []
+        : withSecond(formatOf(scheme))
+            .filter(({ onlyWith }) => !onlyWith)
+            .flatMap(headersOf)),
       ...Object.keys(webhook.headers),
       ...(webhook.oauth?.tokenUrl ? ["authorization"] : []),
     ];

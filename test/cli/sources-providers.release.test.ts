@@ -45,6 +45,16 @@ const shopifyHeaders = (id: string): Headers => ({
   "x-shopify-topic": "orders/create",
   "x-shopify-shop-domain": "acme.myshopify.com",
   "x-shopify-api-version": "2025-07",
+  "x-shopify-name": "orders",
+});
+
+const newerShopifyHeaders = (id: string): Headers => ({
+  "shopify-webhook-id": id,
+  "shopify-event-id": id,
+  "shopify-topic": "Product",
+  "shopify-shop-domain": "acme.myshopify.com",
+  "shopify-api-version": "2025-07",
+  "shopify-action": "update",
 });
 
 const ENDS: Readonly<Record<string, Ends>> = {
@@ -56,7 +66,12 @@ const ENDS: Readonly<Record<string, Ends>> = {
       "x-hub-signature-256": await github.sign(PROVIDER_SECRET, body),
     }),
     verify: (body, headers) => LIBRARIES.github(HANDLER_SECRET, headers, body),
-    kept: { "x-github-delivery": "real", "x-github-event": "issues" },
+    kept: {
+      "x-github-delivery": "real",
+      "x-github-event": "issues",
+      "user-agent": "GitHub-Hookshot/weir",
+      "x-hub-signature": `sha1=${hmac(HANDLER_SECRET, bodyOf("real"), "hex", "sha1")}`,
+    },
   },
   shopify: {
     provider: "shopify",
@@ -64,19 +79,32 @@ const ENDS: Readonly<Record<string, Ends>> = {
       ...shopifyHeaders(id),
       "x-shopify-hmac-sha256": hmac(PROVIDER_SECRET, body, "base64"),
     }),
-    verify: (body, headers) => headers["x-shopify-hmac-sha256"] === hmac(HANDLER_SECRET, body, "base64"),
+    verify: (body, headers) => LIBRARIES.shopify(HANDLER_SECRET, headers, body),
     kept: shopifyHeaders("real"),
+  },
+  "newer-shopify": {
+    provider: "shopify",
+    sign: (id, body) => ({
+      ...newerShopifyHeaders(id),
+      "shopify-hmac-sha256": hmac(PROVIDER_SECRET, body, "base64"),
+    }),
+    verify: (body, headers) => LIBRARIES.shopify(HANDLER_SECRET, headers, body),
+    kept: {
+      ...newerShopifyHeaders("real"),
+      "shopify-hmac-sha256": hmac(HANDLER_SECRET, bodyOf("real"), "base64"),
+    },
   },
   slack: {
     provider: "slack",
     sign(_, body) {
       const time = unixTime();
       const signature = `v0=${hmac(PROVIDER_SECRET, `v0:${time}:${body}`, "hex")}`;
-      return { "x-slack-request-timestamp": time, "x-slack-signature": signature };
+      return { "x-slack-request-timestamp": time, "x-slack-signature": signature, "x-slack-retry-num": "1" };
     },
     verify: (body, headers) =>
       headers["x-slack-signature"] ===
       `v0=${hmac(HANDLER_SECRET, `v0:${headers["x-slack-request-timestamp"]}:${body}`, "hex")}`,
+    kept: { "x-slack-retry-num": "1" },
   },
   paddle: {
     provider: "paddle",

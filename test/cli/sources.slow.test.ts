@@ -1,9 +1,11 @@
 import { spawn } from "node:child_process";
+import { createHmac } from "node:crypto";
 import { once } from "node:events";
 import * as github from "@octokit/webhooks-methods";
 import { describe, expect, onTestFinished, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
+import { startReceiver } from "../deliveries/receiver.ts";
 import { blocksOf, ROOT } from "../docs/markdown.ts";
 import { LIBRARIES } from "../webhooks/provider-libraries.ts";
 import {
@@ -28,6 +30,7 @@ describe("weir sources", () => {
     const body = bodyOf("evt_1");
     expect(await post("later", body, stripeHeaders(body))).toBe(false);
     await expect.poll(() => output("sources get later")).toMatch(/^Rejected +1 SIGNATURE_MISMATCH$/m);
+    expect(await output("sources rejections later")).toContain("no secret yet");
 
     const rotate = "sources rotate-secret later --secret-env";
     expect(await output(`${rotate} PROVIDER_SECRET --overlap 0`)).not.toContain("Old secret");
@@ -115,6 +118,35 @@ describe("--source", () => {
     expect(await weir("subscriptions update kept --filter", "id = a) OR (id = b")).toMatchObject({ code: 2 });
     expect(await update("--filter", "principal = sources/other")).toBe("principal = sources/other");
     expect(await update("--filter", "id = a", "--any-principal")).toBe("id = a");
+  });
+});
+
+test("a handler gets a CloudEvent as it came, with what the source keeps since the subscription was made", async () => {
+  await using handler = await startReceiver();
+  await output("sources create faithful --provider github --secret-env PROVIDER_SECRET");
+  await output(
+    `subscriptions create faithful --source faithful --secret-env HANDLER_SECRET --header X-Own=own --webhook ${handler.url}?own=own`,
+  );
+  const updated = await output(
+    "sources update faithful --kept-headers X-Shop,X-Own --kept-query-parameters shop,own",
+  );
+  expect(updated).toMatch(/^Kept headers +X-Shop, X-Own$/m);
+
+  const body = '{"specversion": "1.0",  "id": "1", "source": "/shop", "type": "paid"}';
+  const kept = { "content-type": "application/cloudevents+json", "x-shop": "50%" };
+  const signature = await github.sign(PROVIDER_SECRET, body);
+  const headers = { ...kept, "x-own": "theirs", "x-other": "1", "x-hub-signature-256": signature };
+  expect(await post("faithful?own=theirs&shop=a%20b&other=1", body, headers)).toBe(true);
+
+  await expect.poll(() => handler.requests.length).toBe(1);
+  const [received] = handler.requests;
+  expect([received!.path.split("?")[1], String(received!.body)]).toEqual(["own=own&shop=a%20b", body]);
+  expect(received!.headers).not.toHaveProperty("x-other");
+  expect(received!.headers).toMatchObject({
+    ...kept,
+    "x-own": "own",
+    "user-agent": expect.stringMatching(/^GitHub-Hookshot\//),
+    "x-hub-signature": `sha1=${createHmac("sha1", HANDLER_SECRET).update(body).digest("hex")}`,
   });
 });
 

@@ -124,6 +124,25 @@ test("a token source gets a generated secret, is edited, and is deleted", async 
   await expect.poll(send, soon).toBe(404);
 });
 
+test("a source is created without a secret and with lists of what to keep, and warns of a short secret", async () => {
+  const page = await suite.open("sources");
+  await button(page, "New source").click();
+  await page.getByLabel("ID", { exact: true }).fill("early");
+  await page.getByLabel("Provider").selectOption({ label: "Standard Webhooks" });
+  await page.getByLabel("Further headers").fill("X-Shop,X-Region");
+  await page.getByLabel("Query parameters").fill("shop");
+  await button(page, "Create source").click();
+  await expectText(page, "This source has no secret yet.");
+  await expectText(page, "X-Shop, X-Region");
+  await review(page, "source-without-secret");
+
+  await button(page, "Set the secret…").click();
+  await page.getByLabel("New secret", { exact: true }).fill("whsec_c2hvcnQ=");
+  await expectText(page, "24 to 128 bytes");
+  await button(page, "Rotate secret").click();
+  await expectText(page, /^Waiting$/);
+});
+
 test("a token can do only what its scopes allow", async () => {
   await createSource("shop", Provider.SHOPIFY, "secret");
   const reader = await suite.open("sources?name=sources/shop", { scope: "sources.read" });

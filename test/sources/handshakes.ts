@@ -1,5 +1,5 @@
 import { createHmac, hash } from "node:crypto";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
@@ -7,7 +7,6 @@ import { type Clients, httpRejectionOf } from "../server/clients.ts";
 import {
   createSource,
   fromGitHub,
-  PATIENT,
   post,
   rejectionsOf,
   SECRET,
@@ -42,7 +41,7 @@ export function describeHandshakes(clients: () => Clients): void {
   async function healthAfter({ name }: Source, reasons: readonly string[]): Promise<Source["health"]> {
     const rejections = await rejectionsOf(clients(), name.split("/")[1]!, reasons.length);
     expect(rejections.map(({ reason }) => reason).toReversed()).toEqual(reasons);
-    return (await vi.waitFor(() => clients().sources.getSource({ name }), PATIENT)).source!.health;
+    return (await clients().sources.getSource({ name })).source!.health;
   }
 
   test("accepts a trailing slash, and records another method, a longer path and a long query", async ({

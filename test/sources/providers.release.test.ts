@@ -56,6 +56,9 @@ const CASES: Readonly<Record<string, Case>> = {
   },
   workos: { provider: "workos", body: () => JSON_BODY },
   square: { provider: "square", body: () => JSON_BODY, headers: { "square-environment": "Sandbox" } },
+  meta: { provider: "meta", body: () => JSON_BODY },
+  // Its library verifies the JSON that it has serialised again.
+  zoom: { provider: "zoom", body: () => '{"event":"meeting.started"}', headers: { "x-zm-request-id": "r1" } },
   gitlab: {
     provider: "gitlab",
     body: () => JSON_BODY,
@@ -148,6 +151,31 @@ describe.skipIf("missing" in installed)("with the provider's library", () => {
     },
     60_000,
   );
+
+  test("Twilio is answered with empty TwiML", async () => {
+    await suite.output("sources create twiml --provider twilio --secret-env PROVIDER_SECRET");
+    const request = { url: `${PUBLIC_URL}/v1/inbound/twiml`, headers: FORM_TYPE, body: "Body=hi" };
+    const { headers, body } = await signed(libraries.twilio, suite.env["PROVIDER_SECRET"]!, request);
+    const response = await fetch(`${suite.fixture.weir.baseUrl}/v1/inbound/twiml`, {
+      method: "POST",
+      headers,
+      body,
+    });
+    expect([response.headers.get("content-type"), await response.text()]).toEqual([
+      "text/xml",
+      '<?xml version="1.0" encoding="UTF-8"?><Response/>',
+    ]);
+  });
+
+  test("Zoom's challenge gets the answer that its library gives", async () => {
+    await suite.output("sources create challenge --provider zoom --secret-env PROVIDER_SECRET");
+    const secret = suite.env["PROVIDER_SECRET"]!;
+    const url = `${suite.fixture.weir.baseUrl}/v1/inbound/challenge`;
+    const body = '{"payload":{"plainToken":"qgg8vlvZRS6UYooatFL8Aw"},"event":"endpoint.url_validation"}';
+    const sent = await signed(libraries.zoom, secret, { url, headers: {}, body });
+    const response = await fetch(url, { method: "POST", headers: sent.headers, body });
+    expect(await response.json()).toEqual(JSON.parse(await libraries.zoom.answer!(secret, sent)));
+  });
 
   test("Linear's retry is received, although its library rejects it after a minute", async () => {
     await suite.output("sources create late --provider linear --secret-env PROVIDER_SECRET");

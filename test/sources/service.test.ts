@@ -140,7 +140,7 @@ test("a source keeps no credential, and nothing that would misdirect the forward
   const refused = [
     "x-TOKEN",
     "Cookie",
-    "Stripe-Signature",
+    "X-Hub-Signature",
     "Host",
     "ce-type",
     "X-Forwarded-For",
