@@ -18,14 +18,14 @@ export function startAttempt(): StartedAttempt {
   const time = BigInt(now) * 1_000n;
   return {
     now,
-    end({ status, headers, preview, error, isOverloaded }, { outcome, retryAfterMs }) {
+    end({ status, headers, preview, error, connection }, { outcome, retryAfterMs }) {
       const isRedirect = status !== undefined && status >= 300 && status < 400;
       const location = isRedirect ? headers?.location : undefined;
       const durationMs = performance.now() - started;
       return {
         attempt: { time, durationMs, outcome, httpStatus: status, responsePreview: preview, location, error },
         retryAfterMs,
-        isOverloaded,
+        connection,
       };
     },
     reject(error) {

@@ -9,6 +9,7 @@ import { type Subscription, type SubscriptionSchema } from "#gen/weir/v1/subscri
 
 import { type AddressPolicy } from "./address-policy.ts";
 import { type Cache } from "./cache.ts";
+import { type ConnectionSignal } from "./connection-tracker.ts";
 import { type Exchange, type HttpClient } from "./http-client.ts";
 
 /**
@@ -118,5 +119,5 @@ export interface Sent {
   readonly attempt: Omit<Attempt, "probe">;
   readonly retryAfterMs?: number | undefined;
   /** As in the HTTP client's result. */
-  readonly isOverloaded?: boolean | undefined;
+  readonly connection?: ConnectionSignal | undefined;
 }

@@ -5,7 +5,11 @@ import { withQuery } from "#core/sources/kept.ts";
 import { createInFlight } from "#runtime/in-flight.ts";
 
 import { hostOf } from "./address-policy.ts";
-import { type ConnectionTracker, createConnectionTracker } from "./connection-tracker.ts";
+import {
+  type ConnectionSignal,
+  type ConnectionTracker,
+  createConnectionTracker,
+} from "./connection-tracker.ts";
 import { type ConnectOptions, type ConnectorOptions, createConnector, moduleFor } from "./connector.ts";
 import { describeNetworkError, isClosedByPeer } from "./network-errors.ts";
 
@@ -36,8 +40,7 @@ export interface HttpResult {
   /** Set once redaction has cut the Location header. */
   readonly isLocationCut?: true;
   readonly error?: string;
-  /** It was answered on a new connection while an earlier one was still not accepted, so the server is dropping some. */
-  readonly isOverloaded?: boolean;
+  readonly connection?: ConnectionSignal;
 }
 
 /**
@@ -77,7 +80,7 @@ export function createHttpClient(options: HttpClientOptions): HttpClient {
   const ownAgents = new WeakMap<SecureContext, Agent>();
   const targets = new Map<string, URL | string>();
   const running = createInFlight<Exchange>();
-  const connecting = createConnectionTracker();
+  const connections = createConnectionTracker();
 
   /** The parsed URL, or why it is not allowed. The policy may have changed since the URL was stored. */
   function check(url: string): URL | string {
@@ -102,7 +105,7 @@ export function createHttpClient(options: HttpClientOptions): HttpClient {
         return { result: Promise.resolve({ error: checked }), abort: () => {} };
       const url = request.query ? new URL(withQuery(checked.href, request.query)) : checked;
       const { secureContext } = request;
-      const started = exchange(url, request, connecting, pooledAgent(url.protocol, secureContext), () =>
+      const started = exchange(url, request, connections, pooledAgent(url.protocol, secureContext), () =>
         createAgent(url.protocol, { keepAlive: false, secureContext }),
       );
       void started.result.then(running.add(started));
@@ -124,7 +127,7 @@ export function timeoutError(timeoutMs: number): string {
 function exchange(
   url: URL,
   request: HttpRequest,
-  connecting: ConnectionTracker,
+  connections: ConnectionTracker,
   pooled: Agent,
   unpooled: () => Agent,
 ): Exchange {
@@ -145,10 +148,10 @@ function exchange(
     if (!response?.complete || !outgoing!.writableFinished) outgoing?.destroy();
     if (response === undefined) return resolve({ error });
     const preview = size === 0 ? "" : Buffer.concat(chunks, Math.min(size, previewBytes)).toString();
-    const isOverloaded = !outgoing!.reusedSocket && connecting.oldest(url.origin) < startedAt;
+    const connection = connections.signalOf(url.origin, outgoing!, startedAt);
     const isCut = size > previewBytes || !response.complete;
     const { statusCode, headers } = response;
-    resolve({ status: statusCode!, headers, preview, isOverloaded, ...(isCut && { isCut }) });
+    resolve({ status: statusCode!, headers, preview, connection, ...(isCut && { isCut }) });
   }
 
   function read(incoming: IncomingMessage): void {
@@ -163,7 +166,7 @@ function exchange(
   function send(agent: Agent): void {
     const current = moduleFor(url.protocol).request(optionsOf(url, request, agent), read);
     outgoing = current;
-    if (!current.reusedSocket) connecting.track(url.origin, current);
+    if (!current.reusedSocket) connections.track(url.origin, current);
     let readBefore = 0;
     current.on("socket", (socket) => (readBefore = socket.bytesRead));
     limitResponse(current, MAX_FRAMING_BYTES + previewBytes, end);

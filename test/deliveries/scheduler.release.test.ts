@@ -43,7 +43,7 @@ describe("with a short lease", () => {
 // A request is rightly repeated if the machine stalls for longer than the lease or the timeout.
 describe("with a long lease", () => {
   const suite = useSmallPool("30s");
-  const { count } = suite;
+  const { query, count } = suite;
 
   it("20,000 events over 4,000 webhooks arrive once each, and no idle webhook is leased", async () => {
     const [WEBHOOKS, EVENTS] = [4_000, 20_000];
@@ -57,6 +57,7 @@ describe("with a long lease", () => {
 
     await expect.poll(() => receiver.requests.length, SLOWLY).toBeGreaterThanOrEqual(EVENTS);
     await allRecorded(suite);
+    expect(await query("select distinct error from delivery.attempt where error is not null")).toEqual([]);
     expect([distinctRequests(receiver), receiver.requests.length]).toEqual([EVENTS, EVENTS]);
     expect(
       receiver.requests.filter(({ path, eventId }) => path !== `/hook?${Number(eventId) % WEBHOOKS}`),

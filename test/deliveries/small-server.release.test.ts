@@ -8,14 +8,21 @@ import { queryOnce } from "../faults/query.ts";
 import { createCustomerWebhooks, SECRET_KEY, sendBacklog } from "./customers.ts";
 import { millis, startDeliveryFixture } from "./fixture.ts";
 
-// It has a listen queue of five, and closes each connection. It prints its port, and then each request's id.
+// It has a thread for each connection. It prints its port, and then each request's id.
 const SERVER = `
-import os
+import os, sys, time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+ThreadingHTTPServer.request_queue_size = int(sys.argv[1])
+
 class Handler(BaseHTTPRequestHandler):
+    protocol_version = sys.argv[2]
+
     def do_POST(self):
         self.rfile.read(int(self.headers["content-length"]))
+        done = time.thread_time() + float(sys.argv[3]) / 1000
+        while time.thread_time() < done:
+            pass
         os.write(1, (self.headers["webhook-id"] + "\\n").encode())
         self.send_response(204)
         self.end_headers()
@@ -30,11 +37,16 @@ server.serve_forever()
 
 const hasPython = findProgram("--version", ["python3"]) !== undefined;
 
-it.runIf(hasPython)(
-  "a backlog of 2,000 webhooks does not overwhelm the small server that they share",
-  async () => {
-    const [WEBHOOKS, EVENTS] = [2_000, 6_000];
-    using python = spawn("python3", ["-c", SERVER], { stdio: ["ignore", "pipe", "inherit"] });
+it.runIf(hasPython).each([
+  { what: "drops new connections", listenQueue: 5, protocol: "HTTP/1.0", cpuMs: 0 },
+  { what: "is too busy to accept new connections", listenQueue: 4_096, protocol: "HTTP/1.1", cpuMs: 2 },
+])(
+  "a backlog of 4,500 webhooks arrives without a failed attempt at a shared server that $what",
+  async ({ listenQueue, protocol, cpuMs }) => {
+    const [WEBHOOKS, EVENTS] = [4_500, 27_000];
+    using python = spawn("python3", ["-c", SERVER, String(listenQueue), protocol, String(cpuMs)], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
     const lines = createInterface(python.stdout);
     const [port] = await once(lines, "line");
     const ids: string[] = [];
@@ -60,8 +72,7 @@ it.runIf(hasPython)(
     await expect
       .poll(() => count("delivery.delivery where state = 'DELIVERED'"), { timeout: 60_000 })
       .toBe(EVENTS);
-    // The limit is found by filling the listen queue, so the kernel may still drop a connection now and then.
-    expect(await count("delivery.attempt where outcome <> 'SUCCEEDED'")).toBeLessThan(EVENTS / 100);
+    expect([await count("delivery.attempt where outcome <> 'SUCCEEDED'"), ids.length]).toEqual([0, EVENTS]);
   },
   400_000,
 );

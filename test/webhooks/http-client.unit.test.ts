@@ -183,6 +183,21 @@ describe("when a reused connection closes", () => {
   });
 });
 
+it("an answer on a reused connection reports a queue while an earlier new connection has none", async () => {
+  const [arrival, answer] = [Promise.withResolvers<void>(), Promise.withResolvers<number>()];
+  await using receiver = await startReceiver(({ path }) =>
+    path.endsWith("?held") ? (arrival.resolve(), answer.promise) : 200,
+  );
+  await using client = clientFor(["127.0.0.1/32"]);
+  const signal = async () => (await post(client, receiver.url)).connection;
+  const held = post(client, `${receiver.url}?held`);
+  await arrival.promise;
+  expect([await signal(), await signal()]).toEqual(["new", "queueing"]);
+  answer.resolve(200);
+  await held;
+  expect(await signal()).toBe("reused");
+});
+
 describe("a TLS error is explained", () => {
   const [valid, expired, other] = [createCertificate(), createCertificate(-30_000), createCertificate()];
   const trusting = (ca: TestCertificate, client?: TestCertificate) =>

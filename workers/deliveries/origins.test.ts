@@ -44,6 +44,13 @@ it("a server gets six requests at first, and twice as many after each round of q
   expect(open()).toHaveLength(24);
 });
 
+it("a round of answers on reused connections adds only one request", () => {
+  const { sendOneEach, open, answerAll } = server();
+  sendOneEach(1_000);
+  for (let round = 0; round < 3; round++) answerAll("reused");
+  expect(open()).toHaveLength(8);
+});
+
 it.each(["slow", undefined] as const)("the answer %s frees its place, and adds none", (answer) => {
   const { sendOneEach, open, answerAll } = server();
   sendOneEach(1_000);
@@ -51,7 +58,7 @@ it.each(["slow", undefined] as const)("the answer %s frees its place, and adds n
   expect(open()).toEqual([6, 7, 8, 9, 10, 11]);
 });
 
-it("a server that drops connections gets half as many, once a second at most, and then one more each round", () => {
+it("a server that drops connections gets half as many for a second, and then one more each round", () => {
   const { sendOneEach, open, answerAll } = server();
   sendOneEach(1_000);
   for (let round = 0; round < 3; round++) answerAll("quick");
@@ -60,6 +67,9 @@ it("a server that drops connections gets half as many, once a second at most, an
   vi.advanceTimersByTime(1_000);
   answerAll("overloaded");
   expect(open()).toHaveLength(12);
+  for (let round = 0; round < 3; round++) answerAll("quick");
+  expect(open()).toHaveLength(12);
+  vi.advanceTimersByTime(1_000);
   for (let round = 0; round < 3; round++) answerAll("quick");
   expect(open()).toHaveLength(14);
 });

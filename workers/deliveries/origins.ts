@@ -21,8 +21,11 @@ export interface OriginClient {
   readonly waiting: number;
 }
 
-/** A quick answer raises the limit, a slow one leaves it, and one from a server that drops connections halves it. */
-export type Answer = "quick" | "slow" | "overloaded";
+/**
+ * A quick answer raises the limit, a slow one leaves it, and one from a server that drops connections halves it. A quick one
+ * on a reused connection raises it only a little, because it does not show that the server can take another connection.
+ */
+export type Answer = "quick" | "reused" | "slow" | "overloaded";
 
 interface Waiter {
   readonly holder: Holder;
@@ -120,10 +123,13 @@ function createOriginLimit(forget: () => void): OriginLimit {
 
   function adjust(answer: Answer): void {
     answeredAt = performance.now();
-    // With each round of answers, the limit doubles until the first overload, and from then on grows by one.
-    if (answer === "quick" && waiters.size > 0) limit += halvedAt === undefined ? 1 : 1 / limit;
-    if (answer !== "overloaded" || answeredAt < (halvedAt ?? -Infinity) + RECONNECT_MS) return;
-    [limit, halvedAt] = [Math.max(INITIAL_LIMIT, limit / 2), answeredAt];
+    // Only after that long does it show whether the server still drops connections. A quick server answers hundreds of
+    // rounds meanwhile, which would raise the limit by more than the next halving lowers it.
+    if (halvedAt !== undefined && answeredAt < halvedAt + RECONNECT_MS) return;
+    if (answer === "overloaded") [limit, halvedAt] = [Math.max(INITIAL_LIMIT, limit / 2), answeredAt];
+    // A whole round of answers adds one, or as many as it opened connections if there has been no overload.
+    else if (answer !== "slow" && waiters.size > 0)
+      limit += answer === "quick" && halvedAt === undefined ? 1 : 1 / limit;
   }
 
   function check(): void {

@@ -199,8 +199,9 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
 }
 
 /** The limit can double before the answers show it, so a quick one leaves twice that much room before the timeout. */
-function answerOf({ attempt, isOverloaded }: Sent, timeoutMs: number): Answer | undefined {
+function answerOf({ attempt, connection }: Sent, timeoutMs: number): Answer | undefined {
   if (attempt.httpStatus === undefined) return undefined;
-  if (isOverloaded) return "overloaded";
-  return attempt.durationMs > timeoutMs / 4 ? "slow" : "quick";
+  if (connection === "dropping") return "overloaded";
+  if (connection === "queueing" || attempt.durationMs > timeoutMs / 4) return "slow";
+  return connection === "reused" ? "reused" : "quick";
 }
