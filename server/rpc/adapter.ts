@@ -75,9 +75,10 @@ export async function serveCall(
   }
 }
 
-/** Whether an HTTP/2 stream was reset or its connection broke. A failed write can be the first sign of it. */
+/** Whether the connection broke, or an HTTP/2 stream was reset. A failed write can be the first sign of it. */
 function isReset(response: ServerResponse): boolean {
-  return response instanceof http2.Http2ServerResponse && response.stream.aborted;
+  if (response instanceof http2.Http2ServerResponse) return response.stream.aborted;
+  return (response.socket?.errored ?? null) !== null;
 }
 
 /** Converts the request for connect-node. Returns undefined if its host does not form a valid URL. */

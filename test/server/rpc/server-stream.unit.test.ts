@@ -1,4 +1,5 @@
 import { once } from "node:events";
+import * as http from "node:http";
 import * as http2 from "node:http2";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { Code, type ConnectRouter } from "@connectrpc/connect";
@@ -200,6 +201,26 @@ describe("a server stream", () => {
     await expect.poll(() => finished - before).toBe(2);
     expect(streams.map(({ status }) => status)).toEqual([200, 200]);
     expect(await (await open({})).text()).toContain("connect this");
+  });
+
+  test("is cancelled, and logs no error, if a failed write is the first sign that its HTTP/1.1 client has gone", async () => {
+    await using own = await startRpcServer({
+      routes: (router) =>
+        router.rpc(TailService.method.tailEvents, async function* () {
+          call.socket!.resetAndDestroy();
+          for (;;) yield { message: { case: "opened", value: { cursor: "x".repeat(100_000) } } };
+        }),
+    });
+    const call = http.request(`${own.url}/weir.v1.TailService/TailEvents`, {
+      method: "POST",
+      headers: { "content-type": "application/connect+proto", authorization: `Bearer ${token}` },
+    });
+
+    await once(call.end(request("")), "error");
+
+    await expect.poll(async () => (await own.telemetry.page()).body).toContain("TailService/TailEvents");
+    expect(own.errors).toEqual([]);
+    expect((await own.telemetry.page()).body).toContain('code="canceled"');
   });
 
   /** With the leeway of 30 s, this token is valid for another second or two. */
