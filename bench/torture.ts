@@ -2,12 +2,14 @@ import { randomInt } from "node:crypto";
 import { loadavg } from "node:os";
 import { parseArgs } from "node:util";
 
+import { CLUSTER_FAULTS, tortureCluster } from "../test/faults/cluster.ts";
 import { DELIVER_SETTINGS, tortureDelivery } from "../test/faults/deliver.ts";
 import { type KillOptions } from "../test/faults/kills.ts";
 import { OPENSEARCH_PARTS, tortureOpenSearch } from "../test/faults/opensearch.ts";
 import { OUTBOX_PARTS, tortureOutbox } from "../test/faults/outbox.ts";
 import { type Part, type PlatformOptions, startPlatform } from "../test/faults/platform.ts";
-import { torture, type TortureOptions } from "../test/faults/torture.ts";
+import { bundleProcesses } from "../test/support/bundle.ts";
+import { createServiceFolder } from "../test/support/local-services.ts";
 import { tortureTenant } from "./noisy-tenant/run.ts";
 
 // `npm run torture -- NAME`: a long fault-injection run that prints its results as JSON. It exits with 1 if an event
@@ -23,28 +25,24 @@ interface Options extends KillOptions<Part>, Pick<PlatformOptions, "eventLog"> {
 }
 
 interface Torture extends Pick<Options, "events" | "kills" | "parts"> {
+  /** Default: see {@link withoutKafka}. */
+  readonly partsWithoutKafka?: readonly Part[];
   run(options: Options): Promise<{ readonly isWell: boolean }>;
 }
 
 const TORTURES: Readonly<Record<string, Torture>> = {
-  ingest: {
+  cluster: {
     events: 1_000_000,
-    kills: 50,
-    parts: ["server", "broker"],
-    run: (options) => tortureLog({ ...options, poison: 0, tails: 0, openWriter: false }),
-  },
-  persist: {
-    events: 1_000_000,
-    kills: 100,
-    parts: ["worker", "broker", "PostgreSQL"],
-    run: (options) =>
-      tortureLog({ ...options, poison: Math.round(options.events / 100), tails: 0, openWriter: false }),
+    kills: 200,
+    parts: CLUSTER_FAULTS.kafka,
+    partsWithoutKafka: CLUSTER_FAULTS.postgres,
+    run: (options) => tortureCluster({ ...options, poison: Math.ceil(options.events / 1_000), tails: 1 }),
   },
   tail: {
     events: 100_000,
     kills: 20,
-    parts: ["worker", "server"],
-    run: (options) => tortureLog({ ...options, poison: 0, tails: 20, openWriter: true }),
+    parts: ["worker", "server", "second worker", "second server"],
+    run: (options) => tortureCluster({ ...options, poison: 0, tails: 20, openWriter: true }),
   },
   deliver: {
     events: 200_000,
@@ -59,30 +57,6 @@ const TORTURES: Readonly<Record<string, Torture>> = {
   opensearch: { events: 200_000, kills: 30, parts: OPENSEARCH_PARTS, run: tortureOpenSearch },
   tenant: { events: 1_000_000, kills: 0, parts: [], run: tortureTenant },
 };
-
-async function tortureLog(
-  options: Omit<TortureOptions, "dataBytes" | "senders">,
-): ReturnType<Torture["run"]> {
-  const result = await torture({ ...options, dataBytes: 300, senders: "publisher" });
-  const { events } = options;
-  const { poison, audit, tails } = result;
-  const problems = [
-    [result.lost, result.doubled, result.altered, result.invented],
-    [poison.lost, poison.unlettered, poison.invented],
-  ].flat(2);
-  const isWell =
-    problems.length === 0 &&
-    result.acknowledged === events &&
-    result.rows === events &&
-    poison.acknowledged === options.poison &&
-    audit.stored === events &&
-    audit.deadLetters === poison.rows &&
-    audit.unaccounted === 0 &&
-    tails.complete === events &&
-    tails.twice + tails.outOfOrder + tails.invented === 0;
-  const report = { isWell, ...result, perSecond: Math.round(events / result.sendingSeconds) };
-  return report;
-}
 
 /** The parts to kill instead, on a platform without Kafka. */
 function withoutKafka(parts: readonly Part[]): readonly Part[] {
@@ -122,11 +96,16 @@ if (noKafka && (name === "opensearch" || name === "tenant")) {
 const seed = Number(values.seed ?? randomInt(2 ** 31));
 const say = (line: string): void => void process.stderr.write(`${new Date().toISOString()} ${line}\n`);
 say(`seed ${seed}`);
+// The bundle restarts in a third of the time.
+const { folder, remove } = createServiceFolder("weir-torture-");
+process.once("exit", remove);
+await bundleProcesses(folder);
+process.env["WEIR_TEST_BUNDLE"] = folder;
 const began = Date.now();
 const { isWell, ...result } = await chosen.run({
   events: Number(values.events ?? chosen.events),
   kills: Number(values.kills ?? chosen.kills),
-  parts: noKafka ? withoutKafka(chosen.parts) : chosen.parts,
+  parts: noKafka ? (chosen.partsWithoutKafka ?? withoutKafka(chosen.parts)) : chosen.parts,
   eventLog: noKafka ? "postgres" : "kafka",
   seconds: Number(values.seconds ?? 120),
   seed,

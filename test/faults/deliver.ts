@@ -1,4 +1,4 @@
-import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { type Duration, durationFromMs } from "@bufbuild/protobuf/wkt";
 
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
@@ -7,13 +7,14 @@ import { createCustomerWebhooks, SECRET_KEY } from "../deliveries/customers.ts";
 import { createClients } from "../server/clients.ts";
 import { createRandom } from "../server/fuzz/random.ts";
 import { createKiller, type Killer, type KillOptions, pause, runTogether, watchProgress } from "./kills.ts";
-import { type EventName } from "./ledger.ts";
+import { nameOf, SOURCE } from "./ledger.ts";
 import { type Part, type Platform } from "./platform.ts";
 import { queryOnce } from "./query.ts";
 import {
   type CheckingReceiver,
   payloadOf,
   type Problems,
+  type Receiver,
   startCheckingReceiver,
 } from "./webhook-receiver.ts";
 
@@ -44,10 +45,10 @@ export interface DeliverResult {
   readonly subscriptions: Readonly<Record<string, SubscriptionResult>>;
 }
 
-type SubscriptionResult = CheckingReceiver["counts"] & {
+type SubscriptionResult = Receiver["counts"] & {
   /** The number of delivery rows in each state. */
   readonly deliveries: Readonly<Record<string, number>>;
-  readonly problems: Problems;
+  readonly problems: Partial<Problems>;
 };
 
 type Target = Pick<Platform, "baseUrl" | "token" | "databaseUrl" | "killAndRestart">;
@@ -60,9 +61,11 @@ interface Plan {
   readonly maxInFlight?: number;
 }
 
-const SOURCE = "/faults";
 const CUSTOMERS = "customers";
-const RETRY = { delays: Array.from({ length: 30 }, () => durationFromMs(100)) };
+/** A schedule that outlasts the faults, and makes no run wait. */
+export const RETRY: { delays: Duration[] } = {
+  delays: Array.from({ length: 30 }, () => durationFromMs(100)),
+};
 const TIMEOUT = durationFromMs(2_000);
 const typeOf = (index: number): string => (index % 4 === 0 ? "order.paid" : "order.placed");
 const subjectOf = (index: number): string => `customers/${index % 499}`;
@@ -138,6 +141,14 @@ export async function tortureDelivery(target: Target, options: DeliverOptions): 
   // A stall ends this wait too, and the result then shows what is missing.
   while (!failed.signal.aborted && (await isBusy())) await pause(failed.signal, 200).catch(() => {});
 
+  return { ...(await compareDeliveries(target, receivers)), killed };
+}
+
+/** Compares what the receiver of each subscription got with what it should have, and with the deliveries in the database. */
+export async function compareDeliveries(
+  target: Target,
+  receivers: ReadonlyMap<string, Receiver>,
+): Promise<Omit<DeliverResult, "killed">> {
   const rows = await queryOnce<{ id: string; state: string; count: number }>(
     target.databaseUrl,
     `select split_part(subscription.id, '-', 1) as id, delivery.state, count(*)::int
@@ -156,11 +167,16 @@ export async function tortureDelivery(target: Target, options: DeliverOptions): 
       Object.keys(deliveries).every((state) => state === "DELIVERED") &&
       (deliveries["DELIVERED"] ?? 0) === expected,
   );
-  return { isWell, killed, subscriptions: Object.fromEntries(results) };
+  return { isWell, subscriptions: Object.fromEntries(results) };
 }
 
-/** Returns the signing secret. */
-async function subscribe(target: Target, subscriptionId: string, plan: Plan, url: string): Promise<string> {
+/** Creates a webhook, and returns its signing secret. */
+export async function subscribe(
+  target: Target,
+  subscriptionId: string,
+  plan: Omit<Plan, "matches">,
+  url: string,
+): Promise<string> {
   const { filter, format = WebhookFormat.STRUCTURED, ordered = false, maxInFlight = 0 } = plan;
   const { secret } = await createClients(target.baseUrl, target.token).subscriptions.createSubscription({
     subscriptionId,
@@ -196,11 +212,6 @@ async function publish(
   await publisher.flush();
 }
 
-/** The name of the event with this index. */
-export function deliveredName(index: number): EventName {
-  return { source: SOURCE, id: String(index) };
-}
-
 /** The event that the receivers expect for this index. Those with an index of 1 modulo 5 must keep their partition key. */
 export function createEvent(
   index: number,
@@ -209,7 +220,7 @@ export function createEvent(
   extensions: Readonly<Record<string, string>> = {},
 ): CloudEvent {
   return cloudEvent({
-    ...deliveredName(index),
+    ...nameOf(index),
     type: typeOf(index),
     subject: subjectOf(index),
     time,
@@ -219,7 +230,8 @@ export function createEvent(
   });
 }
 
-async function hasUnfinished({ databaseUrl }: Target): Promise<boolean> {
+/** Whether any delivery is unfinished. */
+export async function hasUnfinished({ databaseUrl }: Target): Promise<boolean> {
   return (
     (await queryOnce(databaseUrl, "select from delivery.delivery where finished_at is null limit 1")).length >
     0

@@ -1,5 +1,5 @@
 /** @module-tag kafka */
-import { PARTS } from "./platform.ts";
-import { testStoringKills } from "./suites.ts";
+import { CLUSTER_FAULTS } from "./cluster.ts";
+import { testClusterFaults } from "./suites.ts";
 
-testStoringKills({ eventLog: "kafka", events: 20_000, kills: 10, parts: PARTS });
+testClusterFaults({ eventLog: "kafka", events: 20_000, parts: [...new Set(CLUSTER_FAULTS.kafka)] });

@@ -4,7 +4,7 @@ import { createRandom } from "../server/fuzz/random.ts";
 
 /** The options that every fault-injection run has. */
 export interface KillOptions<Part extends string> {
-  /** How many SIGKILLs are spread over the run. */
+  /** How many faults are spread over the run. Each is a SIGKILL, unless its part is named as frozen or stalled. */
   readonly kills: number;
   /** The parts to kill: each once in this order, then at random. */
   readonly parts: readonly Part[];
@@ -27,7 +27,7 @@ export interface Killer<Part extends string> {
    * to interrupt.
    */
   admit(share: number): Promise<void>;
-  /** Makes each kill when half of its share of the work is done. Returns the number of kills of each part. */
+  /** Makes each kill when a quarter of its share of the work is done. Returns the number of kills of each part. */
   run(target: KillTarget<Part>): Promise<Partial<Record<Part, number>>>;
 }
 
@@ -52,14 +52,14 @@ export function createKiller<Part extends string>(
       const killed: Partial<Record<Part, number>> = {};
       const random = createRandom(seed);
       while (made < kills) {
-        while ((await target.progress()) < (made + 0.5) / kills) await pause(signal);
+        while ((await target.progress()) < (made + 0.25) / kills) await pause(signal);
         signal.throwIfAborted();
         const part = parts[made] ?? random.pick(parts);
         killed[part] = (killed[part] ?? 0) + 1;
-        made += 1;
         const began = Date.now();
         await target.killAndRestart(part);
-        say(`kill ${made} of ${kills}: ${part}, back after ${Date.now() - began} ms`);
+        made += 1;
+        say(`fault ${made} of ${kills}: ${part}, back after ${Date.now() - began} ms`);
       }
       return killed;
     },
@@ -84,6 +84,22 @@ export async function runTogether<Killed>(
 export async function pause(signal: AbortSignal, ms: number = POLL_MS): Promise<void> {
   await sleep(ms);
   signal.throwIfAborted();
+}
+
+/** Stops a process with SIGSTOP, and lets it go on after a while. */
+export async function freeze(pid: number, ms: number): Promise<void> {
+  process.kill(pid, "SIGSTOP");
+  await sleep(ms);
+  process.kill(pid, "SIGCONT");
+}
+
+/** Asks until the result is defined. Throws after five minutes. */
+export async function poll<Result>(what: string, ask: () => Promise<Result | undefined>): Promise<Result> {
+  for (const giveUp = Date.now() + 300_000; Date.now() < giveUp; await sleep(100)) {
+    const result = await ask();
+    if (result !== undefined) return result;
+  }
+  throw new Error(`The run waited in vain for ${what}.`);
 }
 
 /** Aborts `failed` if `progress` is the same at two checks. By default they are further apart than any backoff. */

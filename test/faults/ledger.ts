@@ -1,5 +1,10 @@
 import { hash } from "node:crypto";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import pg from "pg";
+
+import { WEIR_PRINCIPAL } from "#core/own-events.ts";
+
+import { type Receipt, Stage } from "../../sdk/index.ts";
 
 /** The result of comparing acknowledged events with stored ones. Each list has at most 20 names. */
 export interface Verdict {
@@ -13,6 +18,12 @@ export interface Verdict {
   readonly altered: readonly string[];
   /** Stored and never sent. */
   readonly invented: readonly string[];
+  /** Stored in another partition than its receipt says, or at a later offset. An earlier one is that of a first copy. */
+  readonly misplaced: readonly string[];
+  /** Stored from a request that was refused. */
+  readonly refused: readonly string[];
+  /** Stored only after a receipt had said that it was. */
+  readonly storedLate: readonly string[];
 }
 
 /** The identity of an event. */
@@ -22,59 +33,79 @@ export interface EventName {
 }
 
 /**
- * Records a payload hash and the acknowledgement of every sent event, and checks that no row is lost, duplicated,
- * altered or invented. Read the rows from the store directly, so that a bug in Weir's readers cannot hide a problem.
- * Events are identified by index and take 18 bytes each, so a million is cheap.
+ * Records a payload hash and the answers for every sent event, and checks the stored rows against them.
+ * Read the rows from the store directly, so that a bug in Weir's readers cannot hide a problem.
+ * Events are identified by index and take 44 bytes each, so a million is cheap.
  */
 export interface Ledger {
   sent(index: number, payload: Uint8Array): void;
-  acknowledged(index: number): void;
+  /** Records that a request may or may not have published the event. A refusal promises that it has not. */
+  unknown(index: number): void;
+  acknowledged(index: number, receipt?: Receipt): void;
   readonly acknowledgedCount: number;
   compare(stored: AsyncIterable<Row>): Promise<Verdict>;
 }
 
 const HASH_BYTES = 16;
-const SOURCES = 97;
+/** The run and PostgreSQL share a clock, but it can be adjusted. */
+const CLOCK_SLACK_MS = 100;
+
+/** The source of every event that a run sends. */
+export const SOURCE = "/faults";
 
 /** The name of the event with this index. */
 export function nameOf(index: number): EventName {
-  return { source: `/faults/${index % SOURCES}`, id: `event-${index}` };
+  return { source: SOURCE, id: String(index) };
 }
 
-/** The inverse of `naming`, whose ids end with the index. Undefined for a name that it cannot have produced. */
-export function indexOf({ source, id }: EventName, naming: typeof nameOf = nameOf): number | undefined {
-  const index = Number(/\d+$/.exec(id)?.[0] ?? Number.NaN);
-  const name = naming(index);
-  return name.source === source && name.id === id ? index : undefined;
+/** The inverse of {@link nameOf}. Undefined for a name that it cannot have produced. */
+export function indexOf({ source, id }: EventName): number | undefined {
+  return source === SOURCE && /^\d+$/.test(id) ? Number(id) : undefined;
 }
 
 const hashOf = (bytes: Uint8Array): Buffer => hash("sha256", bytes, "buffer").subarray(0, HASH_BYTES);
 
 /** Creates an empty ledger for this many events, numbered from 0. */
-export function createLedger(events: number, naming: typeof nameOf = nameOf): Ledger {
+export function createLedger(events: number): Ledger {
   const hashes = Buffer.alloc(events * HASH_BYTES);
   const wasSent = new Uint8Array(events);
   const isAcknowledged = new Uint8Array(events);
+  const wasUnknown = new Uint8Array(events);
+  const partitions = new Int8Array(events).fill(-1);
+  const offsets = new BigInt64Array(events);
+  const acceptedAt = new Float64Array(events);
+  const storedBy = new Float64Array(events).fill(Infinity);
   let acknowledgedCount = 0;
   return {
     sent(index, payload) {
       hashOf(payload).copy(hashes, index * HASH_BYTES);
       wasSent[index] = 1;
     },
-    acknowledged(index) {
+    unknown(index) {
+      wasUnknown[index] = 1;
+    },
+    acknowledged(index, receipt) {
       if (isAcknowledged[index] === 0) acknowledgedCount += 1;
       isAcknowledged[index] = 1;
+      if (receipt === undefined) return;
+      partitions[index] = receipt.position!.partition;
+      offsets[index] = receipt.position!.offset;
+      acceptedAt[index] = timestampMs(receipt.acceptTime!);
+      if (receipt.stage === Stage.STORED) storedBy[index] = Date.now();
     },
     get acknowledgedCount() {
       return acknowledgedCount;
     },
     async compare(stored) {
       const seen = new Uint8Array(events);
-      const found: Record<"lost" | "doubled" | "altered" | "invented", string[]> = {
+      const found: Record<Exclude<keyof Verdict, "acknowledged" | "rows">, string[]> = {
         lost: [],
         doubled: [],
         altered: [],
         invented: [],
+        misplaced: [],
+        refused: [],
+        storedLate: [],
       };
       const note = (kind: keyof typeof found, { source, id }: EventName): void => {
         if (found[kind].length < MAX_NAMES) found[kind].push(`${source} ${id}`);
@@ -82,7 +113,7 @@ export function createLedger(events: number, naming: typeof nameOf = nameOf): Le
       let rows = 0;
       for await (const row of stored) {
         rows += 1;
-        const index = indexOf(row, naming);
+        const index = indexOf(row);
         if (index === undefined || wasSent[index] !== 1) {
           note("invented", row);
           continue;
@@ -91,9 +122,14 @@ export function createLedger(events: number, naming: typeof nameOf = nameOf): Le
         seen[index] = 1;
         const sent = hashes.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES);
         if (!hashOf(row.data ?? new Uint8Array()).equals(sent)) note("altered", row);
+        if (row.storedAt === undefined || partitions[index] === -1) continue;
+        if (row.partition !== partitions[index] || BigInt(row.offset!) > offsets[index]!)
+          note("misplaced", row);
+        if (row.acceptedAt!.getTime() !== acceptedAt[index] && wasUnknown[index] === 0) note("refused", row);
+        if (row.storedAt.getTime() > storedBy[index]! + CLOCK_SLACK_MS) note("storedLate", row);
       }
       for (let index = 0; index < events; index++) {
-        if (isAcknowledged[index] === 1 && seen[index] === 0) note("lost", naming(index));
+        if (isAcknowledged[index] === 1 && seen[index] === 0) note("lost", nameOf(index));
       }
       return { acknowledged: acknowledgedCount, rows, ...found };
     },
@@ -105,15 +141,22 @@ const MAX_NAMES = 20;
 /** A stored event. */
 export interface Row extends EventName {
   readonly data: Uint8Array | null;
+  /** These four are needed only to check receipts. */
+  readonly partition?: number;
+  readonly offset?: string;
+  readonly acceptedAt?: Date;
+  readonly storedAt?: Date;
 }
 
-/** Reads every event in PostgreSQL. */
+/** Reads every event in PostgreSQL, apart from Weir's own. */
 export async function* rowsOf(databaseUrl: string): AsyncGenerator<Row> {
   const client = new pg.Client({ connectionString: databaseUrl });
   await client.connect();
   try {
     await client.query("begin read only");
-    await client.query("declare every_row no scroll cursor for select source, id, data from events.event");
+    await client.query(`declare every_row no scroll cursor for
+      select source, id, data, partition, "offset", receive_time as "acceptedAt", stored_at as "storedAt"
+      from events.event where principal <> '${WEIR_PRINCIPAL}'`);
     for (;;) {
       const { rows } = await client.query<Row>("fetch 2000 from every_row");
       if (rows.length === 0) return;

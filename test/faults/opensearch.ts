@@ -5,18 +5,12 @@ import { type Cluster } from "#event-store/opensearch/cluster.ts";
 
 import { type CloudEvent } from "../../sdk/index.ts";
 import { createTestCluster } from "../support/opensearch.ts";
-import {
-  createEvent,
-  DELIVER_SETTINGS,
-  deliveredName,
-  type DeliverResult,
-  tortureDelivery,
-} from "./deliver.ts";
+import { createEvent, DELIVER_SETTINGS, type DeliverResult, tortureDelivery } from "./deliver.ts";
 import { type KillOptions } from "./kills.ts";
 import { createLedger, type EventName, type Row, type Verdict } from "./ledger.ts";
 import { NODES, type Part, startPlatform } from "./platform.ts";
 import { openPool } from "./query.ts";
-import { type Audit, auditLog, untilStored } from "./torture.ts";
+import { type Audit, auditLog, untilStored } from "./audit.ts";
 import { payloadOf } from "./webhook-receiver.ts";
 
 /** What a run on OpenSearch kills. The first three are one of each kind. */
@@ -71,7 +65,7 @@ export async function tortureOpenSearch(
   const began = Date.now();
   const create = (index: number, extensions = {}): CloudEvent =>
     createEvent(index, CUSTOMERS, new Date(began - SPAN_MS * (1 - index / events)), extensions);
-  const ledger = createLedger(events, deliveredName);
+  const ledger = createLedger(events);
   let repeats = 0;
   for (let index = 0; index < events; index++) repeats += repeatedAt(index).length;
 
@@ -105,7 +99,7 @@ export async function tortureOpenSearch(
   // The run would have failed if an event had not been acknowledged.
   for (let index = 0; index < events; index++) ledger.acknowledged(index);
   say("the deliveries have ended");
-  await untilStored(platform, Date.now() + PATIENCE_MS);
+  await untilStored(platform);
 
   await using cluster = await createTestCluster({ urls: platform.nodeUrls });
   const stored = await retry(async () => {

@@ -5,7 +5,7 @@ import { createRandom } from "../server/fuzz/random.ts";
 import { createKiller, type KillOptions, pause, runTogether, watchProgress } from "./kills.ts";
 import { type Part, type Platform, type PlatformOptions, startPlatform } from "./platform.ts";
 import { openPool, queryOnce } from "./query.ts";
-import { untilStored } from "./torture.ts";
+import { untilStored } from "./audit.ts";
 
 /** The parts between an application's commit and the stored event. */
 export const OUTBOX_PARTS: readonly Part[] = ["worker", "broker", "application PostgreSQL", "PostgreSQL"];
@@ -91,7 +91,7 @@ export async function tortureOutbox(options: OutboxOptions): Promise<OutboxResul
     failed,
   );
   while ((await progress()) < 1) await pause(signal);
-  await untilStored(platform, Date.now() + 120_000 + options.events);
+  await untilStored(platform);
   const verdict = await compare(platform);
   const isWell =
     Object.values(verdict.problems).flat().length === 0 &&

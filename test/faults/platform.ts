@@ -1,10 +1,11 @@
-import { randomBytes } from "node:crypto";
-import { chmodSync, mkdtempSync, rmSync } from "node:fs";
+import { randomBytes, randomInt } from "node:crypto";
+import { chmodSync, copyFileSync, globSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SignJWT } from "jose";
 import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { describeExit, untilReady, type Child } from "../../dev/process/child.ts";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
@@ -12,20 +13,42 @@ import { startKafka } from "../../dev/broker/kafka.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { postgresBinaries } from "../../dev/database/binaries.ts";
 import { postgresOwner } from "../../dev/database/owner.ts";
-import { postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
+import { type PostgresOptions, postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { environment } from "../dev/launcher.ts";
+import { openCluster } from "../kafka/cluster-fixture.ts";
+import { type OwnBroker, startOwnCluster } from "../kafka/own-broker.ts";
 import { startLocalOpenSearch } from "../support/local-services.ts";
 import { type SCRIPTS, startProcess } from "../support/process.ts";
 import { startBalancer } from "./balancer.ts";
+import { freeze } from "./kills.ts";
 import { queryOnce } from "./query.ts";
+import { startReplicatedPostgres } from "./standby.ts";
 
-/** The parts that every platform has. */
-export const PARTS = ["server", "worker", "broker", "PostgreSQL"] as const;
 /** The nodes of a platform with the `opensearch` option. */
 export const NODES = ["OpenSearch 1", "OpenSearch 2", "OpenSearch 3"] as const;
-/** A part that can be killed. */
-export type Part = OwnPart | (typeof NODES)[number];
-type OwnPart = (typeof PARTS)[number] | "second server" | "second worker" | "application PostgreSQL";
+/** A part that can be killed, or a {@link ClusterFault}. */
+export type Part = OwnPart | (typeof NODES)[number] | ClusterFault;
+/** What only a platform with the `replicated` option can suffer. "primary" is a kill of PostgreSQL with a failover. */
+type ClusterFault = "frozen broker" | "stalled standby" | "primary";
+type OwnPart = (typeof STOP_ORDER)[number];
+
+const STOP_ORDER = [
+  "second server",
+  "second worker",
+  "server",
+  "worker",
+  "broker",
+  "PostgreSQL",
+  "application PostgreSQL",
+] as const;
+
+const BROKER_SETTINGS = {
+  // Otherwise the broker that was hit last would lead nothing.
+  "auto.leader.rebalance.enable": "true",
+  "leader.imbalance.check.interval.seconds": "5",
+  // A killed broker reads its open segments before it starts.
+  "log.segment.bytes": "4194304",
+};
 
 /** A dedicated Weir. Its broker, PostgreSQL, server and worker are processes that can be killed and restarted. */
 export interface Platform extends AsyncDisposable {
@@ -35,13 +58,18 @@ export interface Platform extends AsyncDisposable {
   readonly applicationUrl: string;
   /** The URLs of the OpenSearch nodes, which run only with the `opensearch` option. */
   readonly nodeUrls: readonly string[];
-  /** `host:port` of the broker. Empty if the event log is in PostgreSQL. */
+  /** `host:port` of each broker, with commas between them. Empty if the event log is in PostgreSQL. */
   readonly brokers: string;
   readonly token: string;
-  /** Kills a part with SIGKILL, like a machine failure, and restarts it. Resolves once it is serving. */
+  /**
+   * Kills a part with SIGKILL, like a machine failure, and restarts it. Of three brokers, it takes each in turn. Resolves once
+   * the part is serving, and its replicas are in sync. Throws if the part had exited by itself.
+   */
   killAndRestart(part: Part): Promise<void>;
   /** Stops the worker and starts one with these additional settings. Resolves once it is serving. */
   restartWorker(env: Readonly<Record<string, string>>): Promise<void>;
+  /** Copies the logs of the processes to a folder that outlasts the platform, and returns its path. */
+  saveLogs(): string;
   /** The process id of a part. */
   pid(part: OwnPart): number;
 }
@@ -56,6 +84,8 @@ export interface PlatformOptions {
   readonly secondWorker?: boolean;
   /** With "postgres" there is no broker, but two servers behind `baseUrl`, and two workers. Default "kafka". */
   readonly eventLog?: EventLogKind | undefined;
+  /** Whether to run two servers and two workers on three brokers or, without Kafka, on a PostgreSQL with a synchronous standby. */
+  readonly replicated?: boolean;
   /** Additional settings for each PostgreSQL. */
   readonly postgresSettings?: Readonly<Record<string, string>>;
 }
@@ -82,7 +112,13 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
   ];
   const hasKafka = options.eventLog !== "postgres";
   const secondServerPort = await freePort();
-  const front = hasKafka ? port : stack.use(await startBalancer([port, secondServerPort])).port;
+  const isReplicated = options.replicated === true;
+  const isPaired = isReplicated || !hasKafka;
+  const front = isPaired ? stack.use(await startBalancer([port, secondServerPort])).port : port;
+  const kafka =
+    isReplicated && hasKafka
+      ? stack.use(openCluster(stack.use(await startOwnCluster(BROKER_SETTINGS))))
+      : undefined;
   const password = randomBytes(16).toString("hex");
   const secret = randomBytes(32).toString("hex");
   const binaries = await postgresBinaries(user, join(tmpdir(), "weir-postgresql"));
@@ -93,7 +129,10 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     WEIR_KAFKA_CLIENT: process.env["WEIR_KAFKA_CLIENT"] ?? "",
     WEIR_PORT: String(port),
     WEIR_WORKERS_PORT: String(workersPort),
-    WEIR_KAFKA_BROKERS: hasKafka ? `127.0.0.1:${kafkaPort}` : "",
+    WEIR_KAFKA_BROKERS:
+      kafka?.nodes.map(({ address }) => address).join() ?? (hasKafka ? `127.0.0.1:${kafkaPort}` : ""),
+    // The default is lower while a broker is missing.
+    ...(kafka && { WEIR_TOPIC_REPLICATION: "3" }),
     WEIR_DATABASE_URL: databaseUrl,
     WEIR_JWT_ALGORITHM: "HS256",
     WEIR_JWT_SECRET: secret,
@@ -112,16 +151,19 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     await untilReady(child, () => respondsOk(`http://127.0.0.1:${at}/healthz`), { timeoutMs: 120_000 });
     return child;
   };
-  const postgres = (name: string, at: number): Promise<Child> =>
-    startPostgres({
-      binaries,
-      dataDir: join(folder, name),
-      logFile: join(folder, `${name}.log`),
-      port: at,
-      password,
-      user,
-      settings: options.postgresSettings ?? {},
-    });
+  const postgres = (name: string, at: number): PostgresOptions => ({
+    binaries,
+    dataDir: join(folder, name),
+    logFile: join(folder, `${name}.log`),
+    port: at,
+    password,
+    user,
+    settings: options.postgresSettings ?? {},
+  });
+  const pair =
+    isReplicated && !hasKafka
+      ? stack.use(await startReplicatedPostgres(postgres("postgres", postgresPort)))
+      : undefined;
   const start: Record<OwnPart, () => Promise<Child>> = {
     server: async () => served(await node("server", "server"), port),
     worker: async () => served(await node("worker", "workers", workerEnv), workersPort),
@@ -142,8 +184,8 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
         controllerPort,
       });
     },
-    PostgreSQL: () => postgres("postgres", postgresPort),
-    "application PostgreSQL": () => postgres("application", applicationPort),
+    PostgreSQL: () => startPostgres(postgres("postgres", postgresPort)),
+    "application PostgreSQL": () => startPostgres(postgres("application", applicationPort)),
   };
 
   const running = new Map<OwnPart, Child>();
@@ -151,11 +193,10 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     running.set(part, await start[part]());
   };
   const stopAll = async (): Promise<void> => {
-    for (const part of ["second server", "second worker", ...PARTS, "application PostgreSQL"] as const)
-      await running.get(part)?.stop();
+    for (const part of STOP_ORDER) await running.get(part)?.stop();
   };
   stack.defer(stopAll);
-  await Promise.all([hasKafka && begin("broker"), begin("PostgreSQL")]);
+  await Promise.all([hasKafka && !kafka && begin("broker"), !pair && begin("PostgreSQL")]);
   if (options.outbox === true) {
     await begin("application PostgreSQL");
     await queryOnce(applicationUrl, OUTBOX_INSTALL_SQL);
@@ -163,9 +204,18 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
   const setup = await node("setup", "setup");
   const exit = await setup.exited;
   if (exit.code !== 0) throw new Error(describeExit(setup));
-  await Promise.all([begin("server"), begin("worker")]);
-  if (options.secondWorker === true || !hasKafka) await begin("second worker");
-  if (!hasKafka) await begin("second server");
+  await Promise.all([
+    begin("server"),
+    begin("worker"),
+    isPaired && begin("second server"),
+    (isPaired || options.secondWorker === true) && begin("second worker"),
+  ]);
+
+  let turn = 0;
+  async function hitBroker(fault: (broker: OwnBroker) => Promise<void>): Promise<void> {
+    await fault(kafka!.nodes[turn++ % kafka!.nodes.length]!);
+    await kafka!.untilInSync(loadConfig(["topics"], {}).topics.events);
+  }
 
   const owned = stack.move();
   return {
@@ -175,12 +225,12 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     nodeUrls,
     brokers: env.WEIR_KAFKA_BROKERS,
     token: await new SignJWT({
-      scope: "events.write events.read admin.read subscriptions.read subscriptions.write",
+      scope: "events.write events.read admin.read subscriptions.read subscriptions.write deliveries.pull",
     })
       .setProtectedHeader({ alg: "HS256" })
       .setSubject("faults")
       .setIssuedAt()
-      .setExpirationTime("2h")
+      .setExpirationTime("7d")
       .sign(Buffer.from(secret)),
     async killAndRestart(part) {
       if (isNode(part)) {
@@ -188,9 +238,17 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
         await member.kill();
         return await member.start();
       }
-      const child = running.get(part);
-      child?.kill();
-      await child?.exited;
+      // Some freezes outlast a broker's session of 3 seconds, so that it wakes up as a leader that has been replaced.
+      if (part === "frozen broker") return await hitBroker(({ pid }) => freeze(pid, randomInt(500, 5_000)));
+      if (part === "broker" && kafka)
+        return await hitBroker((broker) => broker.kill().then(() => broker.start()));
+      if (part === "stalled standby") return await pair!.stall(randomInt(500, 3_000));
+      if (part === "primary") return await pair!.failOver(1_000);
+      if (part === "PostgreSQL" && pair) return await pair.restart();
+      const child = running.get(part)!;
+      if (child.exit() !== undefined) throw new Error(describeExit(child));
+      child.kill();
+      await child.exited;
       // A killed PostgreSQL's backends hold its shared memory until they notice.
       for (let attempt = 1; ; attempt++) {
         try {
@@ -205,6 +263,12 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
       await running.get("worker")?.stop();
       workerEnv = own;
       await begin("worker");
+    },
+    saveLogs() {
+      const saved = mkdtempSync(join(tmpdir(), "weir-fault-logs-"));
+      for (const name of globSync("*.log", { cwd: folder }))
+        copyFileSync(join(folder, name), join(saved, name));
+      return saved;
     },
     pid: (part) => running.get(part)!.pid,
     [Symbol.asyncDispose]: () => owned.disposeAsync(),

@@ -1,5 +1,4 @@
 import { randomBytes } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { type OutgoingRecord, type RecordHeader } from "#event-log/log.ts";
 import { topicsOf } from "#event-log/topics.ts";
@@ -7,6 +6,7 @@ import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { type LogAddress, openLogOf, readLog } from "../support/event-log.ts";
 import { silentLogger } from "../support/logger.ts";
+import { pause } from "./kills.ts";
 
 /** The outcome of the poison records. Each list has at most 20 entries. */
 export interface PoisonVerdict {
@@ -27,7 +27,7 @@ export interface PoisonVerdict {
 /** Writes poison records directly to the log, bypassing ingest, as another producer could. */
 export interface Poison {
   /** Writes the records in order, each once `isDue` allows it, and retries until it is acknowledged. */
-  send(isDue: (index: number) => boolean, giveUp: number): Promise<void>;
+  send(isDue: (index: number) => boolean, signal: AbortSignal): Promise<void>;
   /** Call this after the whole topic has been consumed. */
   compare(databaseUrl: string): Promise<PoisonVerdict>;
 }
@@ -44,7 +44,7 @@ export function createPoison(records: number, address: LogAddress): Poison {
   /** The position of each record, formatted as its dead letter's id. */
   const positions = new Map<number, string>();
   return {
-    async send(isDue, giveUp) {
+    async send(isDue, signal) {
       await using eventLog = await openLogOf(address);
       await using producer = eventLog.createProducer({
         topics: [{ name: topic, maxMessageBytes: 2_097_152 }],
@@ -53,7 +53,6 @@ export function createPoison(records: number, address: LogAddress): Poison {
       for (let index = 0; index < records; index++) {
         const record = poisonRecord(topic, index);
         for (;;) {
-          if (Date.now() > giveUp) throw new Error(`poison ${index} was never acknowledged`);
           if (isDue(index)) {
             const result = await producer.publish(record);
             if (result.outcome === "acknowledged") {
@@ -62,7 +61,7 @@ export function createPoison(records: number, address: LogAddress): Poison {
               break;
             }
           }
-          await sleep(20);
+          await pause(signal);
         }
       }
     },

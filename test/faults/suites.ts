@@ -2,55 +2,46 @@ import { randomInt } from "node:crypto";
 import { expect, onTestFailed, test } from "vitest";
 
 import { startDeliveryFixture } from "../deliveries/fixture.ts";
-import { DELIVER_SETTINGS, tortureDelivery } from "./deliver.ts";
-import { torture, type TortureOptions } from "./torture.ts";
+import { type ClusterOptions, type ClusterResult, tortureCluster } from "./cluster.ts";
+import { DELIVER_SETTINGS, type DeliverOptions, tortureDelivery } from "./deliver.ts";
+import { PAID_EVERY } from "./senders.ts";
 
-const TAILS = 4;
+/** Runs a short form of `npm run torture -- cluster`, with each fault once unless `kills` is given. */
+export async function runCluster(
+  options: Pick<ClusterOptions, "eventLog" | "events" | "parts"> & Partial<ClusterOptions>,
+): Promise<ClusterResult> {
+  const seed = randomInt(2 ** 31);
+  const say = (line: string): void => void process.stderr.write(`  faults: ${line}\n`);
+  say(`seed ${seed}`);
+  const result = await tortureCluster({
+    kills: options.parts.length,
+    poison: options.events / 100,
+    tails: 4,
+    seed,
+    say,
+    ...options,
+  });
+  say(JSON.stringify(result));
+  return result;
+}
 
-/** Declares the test that every acknowledged event is stored, although parts of Weir are killed. */
-export function testStoringKills({
-  eventLog,
-  events,
-  kills,
-  parts,
-}: Pick<TortureOptions, "eventLog" | "events" | "kills" | "parts">): void {
-  const poison = events / 100;
-  test(`${events} events survive ${kills} SIGKILLs of ${parts.join(", ")}: none is lost, duplicated or altered, ${poison} poison records are dead-lettered, every offset is accounted for, and each of ${TAILS} tails sees every event once and in order`, async () => {
-    const seed = Math.floor(Math.random() * 2 ** 31);
-    const say = (line: string): void => void process.stderr.write(`  faults: ${line}\n`);
-    say(`seed ${seed}`);
-    const result = await torture({
-      events,
-      poison,
-      dataBytes: 1_500,
-      kills,
-      parts,
-      eventLog,
-      tails: TAILS,
-      openWriter: false,
-      senders: 64,
-      seed,
-      say,
-    });
-    say(JSON.stringify(result));
+/** Declares the test that every acknowledged event is stored and delivered, although parts of a cluster fail. */
+export function testClusterFaults(options: Pick<ClusterOptions, "eventLog" | "events" | "parts">): void {
+  const { events, parts } = options;
+  test(`${events} events are stored once, tailed and delivered in order, and every offset is accounted for, after these faults: ${parts.join(", ")}`, async () => {
+    const result = await runCluster(options);
+
     expect(result).toMatchObject({
-      acknowledged: events,
+      isWell: true,
       rows: events,
-      lost: [],
-      doubled: [],
-      altered: [],
-      invented: [],
-      poison: { acknowledged: poison, lost: [], unlettered: [], invented: [] },
-      tails: { complete: events, twice: 0, outOfOrder: 0, invented: 0 },
-      audit: { stored: events, deadLetters: result.poison.rows, unaccounted: 0 },
+      subscriptions: { all: { accepted: events }, ordered: { accepted: events / PAID_EVERY } },
     });
-    expect(result.poison.letters).toBe(result.poison.rows);
-    expect(Object.values(result.killed).reduce((sum, count) => sum + count, 0)).toBe(kills);
+    expect(Object.keys(result.killed)).toEqual(parts);
   }, 600_000);
 }
 
 /** Declares the test that every event is delivered, although the worker is killed. */
-export function testDeliveryKills({ events, kills }: Pick<TortureOptions, "events" | "kills">): void {
+export function testDeliveryKills({ events, kills }: Pick<DeliverOptions, "events" | "kills">): void {
   test(`${events} events reach 105 flaky webhooks through ${kills} SIGKILLs of the worker, and repeat only under the same webhook-id`, async () => {
     await using fixture = await startDeliveryFixture({ workers: false, env: DELIVER_SETTINGS });
     const { weir } = fixture;

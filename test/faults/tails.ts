@@ -1,9 +1,10 @@
 import pg from "pg";
 
 import { createWeirTailClient } from "../../sdk/tail.ts";
-import { indexOf } from "./ledger.ts";
+import { createRandom } from "../server/fuzz/random.ts";
+import { indexOf, SOURCE } from "./ledger.ts";
 
-/** What the tails saw while following a run from its start. */
+/** What the tails have seen, which follow a run from its start. */
 export interface TailsVerdict {
   /** The number of tails, and of streams opened for them, including reconnects and restarts. */
   readonly tails: number;
@@ -16,42 +17,35 @@ export interface TailsVerdict {
   readonly invented: number;
 }
 
-/** A set of open tails. */
-export interface Tails {
-  /** Resolves once each tail has seen every event, or at the deadline (epoch milliseconds). */
-  end(giveUp: number): Promise<TailsVerdict>;
-}
-
 /** After at most this many events, a reader closes its tail and resumes from its saved cursor. */
 const MAX_EVENTS_PER_STREAM = 5_000;
 
 /**
- * Opens tails and follows them through every failure until each has seen all events. Each saves its cursor after every
- * event and occasionally resumes from it, like an application that restarts.
+ * Opens tails and follows them through every failure, until each has seen all events or `failed` is aborted. Each saves its cursor
+ * after every event and occasionally resumes from it, like an application that restarts.
  */
 export async function openTails(
   { baseUrl, token }: { readonly baseUrl: string; readonly token: string },
-  {
-    tails,
-    events,
-    random,
-  }: { readonly tails: number; readonly events: number; readonly random: () => number },
-): Promise<Tails> {
+  { tails, events, seed }: { readonly tails: number; readonly events: number; readonly seed: number },
+  failed: AbortController,
+): Promise<() => TailsVerdict> {
   const client = createWeirTailClient({ baseUrl, token });
-  const stop = new AbortController();
+  const { signal } = failed;
+  const random = createRandom(seed);
+  const readers = Array.from({ length: tails }, () => ({ count: 0 }));
   let [streams, twice, outOfOrder, invented] = [0, 0, 0, 0];
 
-  async function follow(opened: () => void): Promise<number> {
+  async function follow(reader: { count: number }, opened: () => void): Promise<void> {
     const seen = new Uint8Array(events);
     const last = new Map<number, bigint>();
-    let [count, cursor]: [number, string | undefined] = [0, undefined];
+    let cursor: string | undefined;
     const onOpen = (): void => {
       streams += 1;
       opened();
     };
-    while (count < events && !stop.signal.aborted) {
-      const tail = client.tail({ cursor, filter: "type = weir.test.fault", signal: stop.signal, onOpen });
-      let left = Math.ceil(random() * MAX_EVENTS_PER_STREAM);
+    while (reader.count < events && !signal.aborted) {
+      const tail = client.tail({ cursor, filter: `source = "${SOURCE}"`, signal, onOpen });
+      let left = 1 + random.below(MAX_EVENTS_PER_STREAM);
       for await (const { cloudEvent, position } of tail) {
         ({ cursor } = tail);
         const { partition, offset } = position!;
@@ -60,25 +54,23 @@ export async function openTails(
         const index = indexOf(cloudEvent!);
         if (index === undefined) invented += 1;
         else if (seen[index] === 1) twice += 1;
-        else count += seen[index] = 1;
+        else reader.count += seen[index] = 1;
         left -= 1;
-        if (left === 0 || count === events) break;
+        if (left === 0 || reader.count === events) break;
       }
     }
-    return count;
   }
 
-  const following: Promise<number>[] = [];
-  await Promise.all(
-    Array.from({ length: tails }, () => new Promise<void>((resolve) => following.push(follow(resolve)))),
-  );
-  return {
-    async end(giveUp) {
-      const timer = setTimeout(() => stop.abort(), Math.max(0, giveUp - Date.now()));
-      const counts = await Promise.all(following);
-      clearTimeout(timer);
-      return { tails, streams, complete: Math.min(events, ...counts), twice, outOfOrder, invented };
-    },
+  const open = (reader: { count: number }): Promise<void> =>
+    new Promise((resolve) => {
+      void follow(reader, resolve)
+        .catch((error: unknown) => failed.abort(error))
+        .finally(resolve);
+    });
+  await Promise.all(readers.map(open));
+  return () => {
+    const complete = Math.min(events, ...readers.map(({ count }) => count));
+    return { tails, streams, complete, twice, outOfOrder, invented };
   };
 }
 

@@ -30,28 +30,33 @@ export type Problems = Record<
   number[]
 >;
 
-/** A flaky webhook endpoint on loopback that checks every request. It shares no code with the sender. */
-export interface CheckingReceiver extends AsyncDisposable {
-  readonly url: string;
-  /** The subscription's `whsec_…` secret. Set it before the first request. */
-  secret: string;
+/** What has arrived for one subscription. */
+export interface Receiver {
   readonly counts: {
     readonly expected: number;
-    /** Events that got a 2xx response at least once. */
+    /** Events that it accepted at least once. */
     readonly accepted: number;
     /** Requests that it made fail. */
     readonly failed: number;
     /** Requests for an event that it had already accepted. */
     readonly repeats: number;
   };
-  problems(): Problems;
+  problems(): Partial<Problems>;
+}
+
+/** A flaky webhook endpoint on loopback that checks every request. It shares no code with the sender. */
+export interface CheckingReceiver extends Receiver, AsyncDisposable {
+  readonly url: string;
+  /** The subscription's `whsec_…` secret. Set it before the first request. */
+  secret: string;
 }
 
 const FAILURE_RATE = 0.1;
 const FAILURES = [408, 429, 500, 502, 503, "reset"] as const;
 /** The share of failures that are a response that never comes. It is small because each holds a slot until its timeout. */
 const HANG_RATE = 0.005;
-const MAX_EXAMPLES = 20;
+/** The length of each list of {@link Problems}. */
+export const MAX_EXAMPLES = 20;
 
 export async function startCheckingReceiver(
   expectation: Expectation,

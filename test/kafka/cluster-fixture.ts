@@ -9,6 +9,7 @@ import {
 
 import { isProtocolError } from "#event-log/kafka/platformatic/errors.ts";
 
+import { poll } from "../faults/kills.ts";
 import { type OwnBroker } from "./own-broker.ts";
 import { type Publisher } from "./publishers.ts";
 
@@ -84,12 +85,10 @@ export function openCluster(nodes: readonly OwnBroker[]): Cluster {
       }
     },
     async untilInSync(topic) {
-      for (;;) {
-        const all = await partitions(topic).catch(() => []);
-        if (all.length > 0 && all.every(({ leader, isr }) => leader > 0 && isr.length === nodes.length))
-          return;
-        await sleep(POLL_MS);
-      }
+      await poll(`the replicas of ${topic}`, async () => {
+        const all = await partitions(topic).catch(() => undefined);
+        return all?.every(({ leader, isr }) => leader > 0 && isr.length === nodes.length) || undefined;
+      });
     },
     async untilKnown(topic, config) {
       const wanted = Object.entries(config);
@@ -136,34 +135,30 @@ function createLoad(publisher: Publisher, partitions: number, atOnce = 8): Load 
   };
 }
 
-/** Kills and restarts one leader after another under load, each time with a response to every target in flight. */
-export async function killLeaders({
+/** Kills and restarts the leader of partition 0 under load, with a response to every target in flight. */
+export async function killLeader({
   cluster,
   targets,
   partitions,
-  rounds,
 }: {
   readonly cluster: Cluster;
   /** Each target has its own topic, and all topics have the same leaders. */
   readonly targets: readonly { readonly publisher: Publisher; readonly topic: string }[];
   readonly partitions: number;
-  readonly rounds: number;
 }): Promise<void> {
   const loads = targets.map(({ publisher }) => createLoad(publisher, partitions));
-  for (let round = 0; round < rounds; round += 1) {
-    const victim = await cluster.leader(targets[0]!.topic, round % partitions);
-    const withheld = victim.proxy.withheld(targets.length);
-    victim.proxy.mode = "swallow";
-    await withheld;
-    await victim.kill();
-    victim.proxy.mode = "pass";
-    // Wait for the other brokers to take over before restarting it.
-    const goals = loads.map((load) => [load, load.acknowledged + 100] as const);
-    while (goals.some(([load, goal]) => load.acknowledged < goal)) {
-      await sleep(POLL_MS);
-    }
-    await victim.start();
-    for (const { topic } of targets) await cluster.untilInSync(topic);
+  const victim = await cluster.leader(targets[0]!.topic, 0);
+  const withheld = victim.proxy.withheld(targets.length);
+  victim.proxy.mode = "swallow";
+  await withheld;
+  await victim.kill();
+  victim.proxy.mode = "pass";
+  // Wait for the other brokers to take over before restarting it.
+  const goals = loads.map((load) => [load, load.acknowledged + 100] as const);
+  while (goals.some(([load, goal]) => load.acknowledged < goal)) {
+    await sleep(POLL_MS);
   }
+  await victim.start();
+  for (const { topic } of targets) await cluster.untilInSync(topic);
   await Promise.all(loads.map((load) => load.stop()));
 }

@@ -7,6 +7,7 @@ import { loadConfig } from "#runtime/config.ts";
 import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
 
 import { type Broker, CLIENTS } from "./broker.ts";
+import { killLeader } from "./cluster-fixture.ts";
 import { useCluster } from "./cluster-suite.ts";
 import { type PublisherName, type Verdict } from "./publishers.ts";
 
@@ -71,6 +72,32 @@ test.each(CLIENTS)("%s raises min.insync.replicas to 2 once two replicas are in 
   // The value is not lowered while brokers are unavailable, even if an operator set it higher.
   await admin.changeTopic(settings.events, { "min.insync.replicas": "3" });
   expect((await ensureTopics(whileCopying, settings))[0]!.corrected).toEqual([]);
+});
+
+// Like silent-loss.slow.test.ts, but on a cluster whose leaders move.
+describe("when a leader is killed under load", () => {
+  let verdicts: ReadonlyMap<PublisherName, Verdict>;
+  beforeAll(async () => {
+    const replicas = [
+      [1, 2, 3],
+      [2, 3, 1],
+      [3, 1, 2],
+    ];
+    verdicts = await experiment(replicas, (all) =>
+      killLeader({ cluster: suite.cluster, targets: all, partitions: replicas.length }),
+    );
+  }, 120_000);
+
+  test("plain kafkajs loses or reorders records", () => {
+    const { lost, overtaken } = verdicts.get("plain kafkajs")!;
+    expect([...lost, ...overtaken]).not.toEqual([]);
+  });
+
+  test.each(CLIENTS)("Weir with %s loses nothing and preserves order", (name) => {
+    const verdict = verdicts.get(name);
+    expect(verdict).toMatchObject({ lost: [], published: [], overtaken: [] });
+    expect(verdict?.acknowledged).toBeGreaterThan(100);
+  });
 });
 
 describe("when leadership moves to a broker that has already acknowledged another partition", () => {

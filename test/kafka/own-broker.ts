@@ -19,6 +19,8 @@ export interface OwnBroker extends AsyncDisposable {
   kill(): Promise<void>;
   /** Restarts it with the same data. */
   start(): Promise<void>;
+  /** The id of its latest process. */
+  readonly pid: number;
   /** The broker's own port, bypassing the proxy. */
   readonly port: number;
   /** The port of its controller. */
@@ -56,9 +58,11 @@ export function startAddedBroker({ controllerPort }: OwnBroker, id: number): Pro
 
 /**
  * Starts three brokers, each behind its own proxy. Inter-broker traffic bypasses the proxies. Topics default to three
- * replicas with min.insync.replicas=2.
+ * replicas with min.insync.replicas=2. `settings` override the brokers' properties.
  */
-export async function startOwnCluster(): Promise<readonly OwnBroker[] & AsyncDisposable> {
+export async function startOwnCluster(
+  settings: Readonly<Record<string, string>> = {},
+): Promise<readonly OwnBroker[] & AsyncDisposable> {
   const ids = [1, 2, 3];
   const ports = await Promise.all(
     ids.map(async () => ({
@@ -82,6 +86,7 @@ export async function startOwnCluster(): Promise<readonly OwnBroker[] & AsyncDis
       "offsets.topic.replication.factor": "3",
       // A killed leader returns as a follower, so leadership never moves unexpectedly during a test.
       "auto.leader.rebalance.enable": "false",
+      ...settings,
     });
     nodes.push(await prepareNode(client, controller, { properties }));
   }
@@ -134,6 +139,9 @@ async function prepareNode(
     port,
     controllerPort,
     proxy,
+    get pid() {
+      return child!.pid;
+    },
     async start() {
       child = await startChild({
         name: "Kafka",

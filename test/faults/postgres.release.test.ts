@@ -1,0 +1,18 @@
+import { expect, test } from "vitest";
+
+import { runCluster } from "./suites.ts";
+
+test("the run finds the acknowledged events that a failover to an asynchronous standby loses", async () => {
+  const postgresSettings = { synchronous_standby_names: "" };
+
+  const result = await runCluster({
+    eventLog: "postgres",
+    events: 2_000,
+    parts: ["server", "primary"],
+    postgresSettings,
+    tails: 0,
+  });
+
+  expect(result.isWell).toBe(false);
+  expect(result.lost).not.toEqual([]);
+}, 600_000);
