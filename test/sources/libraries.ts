@@ -3,7 +3,6 @@ import { copyFileSync, mkdtempSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { vi } from "vitest";
 
 import { need } from "../interop/program.ts";
 
@@ -21,8 +20,6 @@ export interface Library {
   /** Returns the headers that sign a request. Where the library cannot sign, `accepts` vouches for them. */
   sign(secret: string, request: Request): Headers | Promise<Headers>;
   accepts(secret: string, request: Request): boolean | Promise<boolean>;
-  /** The body with which a handler answers the request. */
-  answer?(secret: string, request: Request): Promise<string>;
 }
 
 /** The part of the packages that is used here. The root package does not have their types. */
@@ -55,13 +52,6 @@ interface Packages {
       };
     };
   };
-  /** Its only function for signatures is not exported by name. */
-  "./node_modules/whatsapp/build/utils.js": { generateXHub256Sig(body: string, secret: string): string };
-  "@zoom/rivet/users": {
-    AwsLambdaReceiver: new (options: object) => {
-      start(): (request: object) => Promise<{ statusCode: number; body: string }>;
-    };
-  };
   square: { WebhooksHelper: { verifySignature(options: object): Promise<boolean> } };
 }
 
@@ -70,7 +60,7 @@ export function publicKeyOf(privateKey: string): string {
   return createPublicKey(privateKey).export({ format: "der", type: "spki" }).toString("base64");
 }
 
-type Name = "twilio" | "sendgrid" | "hubspot" | "linear" | "workos" | "square" | "meta" | "zoom";
+type Name = "twilio" | "sendgrid" | "hubspot" | "linear" | "workos" | "square";
 
 /** Installs the libraries of libraries/package-lock.json for this run. `accepts` may also throw to reject a request. */
 export async function installLibraries(): Promise<Readonly<Record<Name, Library>>> {
@@ -91,13 +81,6 @@ export async function installLibraries(): Promise<Readonly<Record<Name, Library>
   const { LinearWebhookClient } = load("@linear/sdk/webhooks");
   const workos = new (load("@workos-inc/node").WorkOS)("key").webhooks;
   const square = load("square").WebhooksHelper;
-  const meta = load("./node_modules/whatsapp/build/utils.js");
-  const { AwsLambdaReceiver } = load("@zoom/rivet/users");
-  function zoom(webhooksSecretToken: string, request: Request) {
-    // It prints every request.
-    using _ = vi.spyOn(console, "debug").mockImplementation(() => {});
-    return new AwsLambdaReceiver({ webhooksSecretToken }).start()(request);
-  }
 
   const hasHash = (url: string): boolean => url.includes("bodySHA256");
   const fieldsOf = (body: string): object => Object.fromEntries(new URLSearchParams(body));
@@ -169,22 +152,6 @@ export async function installLibraries(): Promise<Readonly<Record<Name, Library>
       },
       accepts: (secret, { body: payload, headers }) =>
         workos.verifyHeader({ secret, payload, sigHeader: headers["workos-signature"] }),
-    },
-    meta: {
-      sign: (secret, { body }) => ({
-        "x-hub-signature-256": `sha256=${meta.generateXHub256Sig(body, secret)}`,
-      }),
-      accepts: (secret, { body, headers }) =>
-        headers["x-hub-signature-256"] === `sha256=${meta.generateXHub256Sig(body, secret)}`,
-    },
-    zoom: {
-      sign(secret, { body }) {
-        const at = String(Math.floor(Date.now() / 1_000));
-        const signature = createHmac("sha256", secret).update(`v0:${at}:${body}`).digest("hex");
-        return { "x-zm-request-timestamp": at, "x-zm-signature": `v0=${signature}` };
-      },
-      accepts: async (secret, request) => (await zoom(secret, request)).statusCode === 200,
-      answer: async (secret, request) => (await zoom(secret, request)).body,
     },
     square: {
       sign: (secret, { url, body }) => ({

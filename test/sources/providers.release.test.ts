@@ -15,12 +15,28 @@ const PUBLIC_URL = "https://hooks.example.com/weir";
 const installed = await offer("the providers' libraries", installLibraries);
 const suite = useSources({ WEIR_PUBLIC_URL: PUBLIC_URL });
 
-/** GitLab has no library. */
-const gitlab: Library = {
-  sign: (secret) => ({ "x-gitlab-token": secret }),
-  accepts: (secret, { headers }) => headers["x-gitlab-token"] === secret,
+/** Signs as the provider documents. */
+function withoutLibrary(headersOf: (secret: string, request: Request) => Request["headers"]): Library {
+  return {
+    sign: headersOf,
+    accepts: (secret, request) =>
+      Object.entries(headersOf(secret, request)).every(([name, value]) => request.headers[name] === value),
+  };
+}
+
+const hexHmac = (secret: string, text: string): string =>
+  createHmac("sha256", secret).update(text).digest("hex");
+
+// GitLab has no library, and those of Meta and Zoom have no permissive licence.
+const OTHERS = {
+  gitlab: withoutLibrary((secret) => ({ "x-gitlab-token": secret })),
+  meta: withoutLibrary((secret, { body }) => ({ "x-hub-signature-256": `sha256=${hexHmac(secret, body)}` })),
+  zoom: withoutLibrary((secret, { body, headers }) => {
+    const at = headers["x-zm-request-timestamp"] ?? String(Math.floor(Date.now() / 1_000));
+    return { "x-zm-request-timestamp": at, "x-zm-signature": `v0=${hexHmac(secret, `v0:${at}:${body}`)}` };
+  }),
 };
-const libraries = "peer" in installed ? { ...installed.peer, gitlab } : undefined!;
+const libraries = "peer" in installed ? { ...installed.peer, ...OTHERS } : undefined!;
 
 const FORM_TYPE = { "content-type": "application/x-www-form-urlencoded" };
 const JSON_BODY = '{\n "id": "e1", "event_id": "e1", "big": 12345678901234567890, "text": "grün"\n}\n';
@@ -57,7 +73,6 @@ const CASES: Readonly<Record<string, Case>> = {
   workos: { provider: "workos", body: () => JSON_BODY },
   square: { provider: "square", body: () => JSON_BODY, headers: { "square-environment": "Sandbox" } },
   meta: { provider: "meta", body: () => JSON_BODY },
-  // Its library verifies the JSON that it has serialised again.
   zoom: { provider: "zoom", body: () => '{"event":"meeting.started"}', headers: { "x-zm-request-id": "r1" } },
   gitlab: {
     provider: "gitlab",
@@ -167,16 +182,6 @@ describe.skipIf("missing" in installed)("with the provider's library", () => {
     ]);
   });
 
-  test("Zoom's challenge gets the answer that its library gives", async () => {
-    await suite.output("sources create challenge --provider zoom --secret-env PROVIDER_SECRET");
-    const secret = suite.env["PROVIDER_SECRET"]!;
-    const url = `${suite.fixture.weir.baseUrl}/v1/inbound/challenge`;
-    const body = '{"payload":{"plainToken":"qgg8vlvZRS6UYooatFL8Aw"},"event":"endpoint.url_validation"}';
-    const sent = await signed(libraries.zoom, secret, { url, headers: {}, body });
-    const response = await fetch(url, { method: "POST", headers: sent.headers, body });
-    expect(await response.json()).toEqual(JSON.parse(await libraries.zoom.answer!(secret, sent)));
-  });
-
   test("Linear's retry is received, although its library rejects it after a minute", async () => {
     await suite.output("sources create late --provider linear --secret-env PROVIDER_SECRET");
     const secret = suite.env["PROVIDER_SECRET"]!;
@@ -222,9 +227,7 @@ describe.skipIf("missing" in installed)("with the provider's library", () => {
 
 test("a custom scheme's URL, method, header and milliseconds are verified, and signed anew for the handler", async () => {
   const signatureOf = (secret: string, { url, headers, body }: Request, time: string): string =>
-    createHmac("sha256", suite.env[secret]!)
-      .update(`POST|${url}|${headers["x-shop"]}|${time}|${body}`)
-      .digest("hex");
+    hexHmac(suite.env[secret]!, `POST|${url}|${headers["x-shop"]}|${time}|${body}`);
   await using handler = await startReceiver();
   await suite.output(
     "sources create custom --provider custom --secret-env PROVIDER_SECRET --signature-header X-Sig " +
