@@ -1,4 +1,4 @@
-import { type SignatureFormat } from "./providers.ts";
+import { type SignatureFormat } from "./formats.ts";
 import { isTimestamp, partsOf } from "./signed-text.ts";
 
 /** The pattern of a timestamp. With a leading zero, a digit could move between it and a body that is signed next to it. */

@@ -1,5 +1,5 @@
 import { type Crypto, type Key } from "./crypto.ts";
-import { type SignatureFormat } from "./providers.ts";
+import { type SignatureFormat } from "./formats.ts";
 
 /** A source has the public half, and a subscription the private one. */
 export type Half = "public" | "private";

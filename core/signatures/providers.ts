@@ -1,8 +1,6 @@
 import { type InboundFormat, type SignatureFormat } from "./formats.ts";
 import { META_HANDSHAKES, SLACK_HANDSHAKES, ZOOM_HANDSHAKES } from "./handshakes.ts";
 
-export type { InboundFormat, SignatureFormat };
-
 /** The values of Provider in proto/weir/v1/signature.proto, in its order from 1. */
 export const PROVIDER_NAMES = [
   "standard",

@@ -1,7 +1,7 @@
 import { decodeBase64 } from "../encoding/base64.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
-import { ENCODINGS, HASHES } from "./formats.ts";
-import { PROVIDER_NAMES, type ProviderName, PROVIDERS, type SignatureFormat } from "./providers.ts";
+import { ENCODINGS, HASHES, type SignatureFormat } from "./formats.ts";
+import { PROVIDER_NAMES, type ProviderName, PROVIDERS } from "./providers.ts";
 import { isTimestamp, placeholdersOf, signedHeadersOf } from "./signed-text.ts";
 
 /** A scheme as it is stored: a provider, and what the user chose if that is "custom" or "token". */

@@ -1,4 +1,4 @@
-import { type SignatureFormat } from "./providers.ts";
+import { type SignatureFormat } from "./formats.ts";
 
 /** Returns a request's header, by its name in any case. */
 export type HeaderOf = (name: string) => string | undefined;

@@ -1,7 +1,7 @@
 import { withQuery } from "../sources/kept.ts";
 import { type Crypto } from "./crypto.ts";
 import { readKey } from "./key-pair.ts";
-import { type SignatureFormat } from "./providers.ts";
+import { type SignatureFormat } from "./formats.ts";
 import { keyOf } from "./scheme.ts";
 import { compileSignedText, type Covered, type HeaderOf, timestampUnitOf } from "./signed-text.ts";
 import { hashOf, twilioBodyOf, withBodyHash } from "./twilio.ts";

@@ -2,7 +2,7 @@ import { essenceOf } from "../cloudevents/media-type.ts";
 import { decodeFormText } from "../encoding/percent.ts";
 import { decodeUtf8Lossy } from "../encoding/utf8.ts";
 import { type Crypto } from "./crypto.ts";
-import { type SignatureFormat } from "./providers.ts";
+import { type SignatureFormat } from "./formats.ts";
 import { type HeaderOf } from "./signed-text.ts";
 
 // Twilio signs a form's fields instead of its bytes. Any other body is covered by its hash, which is in the signed URL.

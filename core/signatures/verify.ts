@@ -1,7 +1,8 @@
 import { type Crypto } from "./crypto.ts";
 import { createValueReader, TIMESTAMP } from "./header-value.ts";
 import { readKey } from "./key-pair.ts";
-import { PROVIDERS, type SignatureFormat } from "./providers.ts";
+import { type SignatureFormat } from "./formats.ts";
+import { PROVIDERS } from "./providers.ts";
 import { keyOf, signsTimestamp, signsUrl } from "./scheme.ts";
 import {
   compileSignedText,
@@ -15,8 +16,6 @@ import { hashOf, twilioBodyOf } from "./twilio.ts";
 
 /** How far a signed timestamp may be from the server's clock, in either direction. */
 export const TOLERANCE_SECONDS = 300;
-
-export type { HeaderOf };
 
 /** A request before its body has arrived. Its URL is the public one, and matters only if it is signed. */
 export type RequestHead = Pick<Covered, "method" | "url" | "header">;

@@ -1,5 +1,4 @@
-import { type Handshake } from "../signatures/formats.ts";
-import { type InboundFormat } from "../signatures/providers.ts";
+import { type Handshake, type InboundFormat } from "../signatures/formats.ts";
 import { createFinder, type InboundRequest } from "./event.ts";
 
 /** The body of a response to a provider. Its type is never one that a browser runs as a page. */

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 
 import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
-import { type InboundFormat, PROVIDERS } from "../signatures/providers.ts";
+import { type InboundFormat } from "../signatures/formats.ts";
+import { PROVIDERS } from "../signatures/providers.ts";
 import { createEncoder, type WebhookContent } from "../subscriptions/webhook-content.ts";
 import { readRequest } from "./event.ts";
 import { withQuery } from "./kept.ts";

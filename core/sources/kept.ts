@@ -2,9 +2,9 @@ import { DEFAULT_LIMITS } from "../cloudevents/admission.ts";
 import { asciiSet, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
 import { decodeFormText, percentEncode } from "../encoding/percent.ts";
 import { type CloudEvent } from "../event.ts";
-import { type InboundFormat, type SignatureFormat } from "../signatures/providers.ts";
+import { type InboundFormat, type SignatureFormat } from "../signatures/formats.ts";
 import { signsUrl } from "../signatures/scheme.ts";
-import { type HeaderOf } from "../signatures/verify.ts";
+import { type HeaderOf } from "../signatures/signed-text.ts";
 import { checkCustomHeader } from "../subscriptions/custom-headers.ts";
 
 // How a request's headers and query travel on its event, from the source to the request that forwards it.

@@ -1,5 +1,5 @@
-import { type Location } from "../signatures/formats.ts";
-import { type InboundFormat, type ProviderName, PROVIDERS } from "../signatures/providers.ts";
+import { type InboundFormat, type Location } from "../signatures/formats.ts";
+import { type ProviderName, PROVIDERS } from "../signatures/providers.ts";
 
 /** The attributes whose place in a request the creator of a custom or token source names. */
 export const LOCATED_ATTRIBUTES = ["id", "type", "subject"] as const;

@@ -1,4 +1,5 @@
-import { EXTRA_PROVIDERS, PROVIDER_NAMES, type SignatureFormat } from "../signatures/providers.ts";
+import { type SignatureFormat } from "../signatures/formats.ts";
+import { EXTRA_PROVIDERS, PROVIDER_NAMES } from "../signatures/providers.ts";
 import { formatOf, readScheme, type Scheme, type SchemeMessage } from "../signatures/scheme.ts";
 import { checkCustomHeader } from "./custom-headers.ts";
 import { eventHeaderField, parseEventHeaders } from "./event-headers.ts";

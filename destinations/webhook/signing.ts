@@ -1,7 +1,8 @@
 import crypto, { createPrivateKey, generateKeyPairSync, randomBytes, sign } from "node:crypto";
 
 import { type Result } from "#core/reason.ts";
-import { PROVIDERS, type SignatureFormat } from "#core/signatures/providers.ts";
+import { type SignatureFormat } from "#core/signatures/formats.ts";
+import { PROVIDERS } from "#core/signatures/providers.ts";
 import { formatOf, type Scheme, withSecond } from "#core/signatures/scheme.ts";
 import {
   createSigner,

@@ -1,6 +1,7 @@
 import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
 
-import { PROVIDER_NAMES, PROVIDERS, type SignatureFormat } from "../../core/signatures/providers.ts";
+import { type SignatureFormat } from "../../core/signatures/formats.ts";
+import { PROVIDER_NAMES, PROVIDERS } from "../../core/signatures/providers.ts";
 import { formatOf, readScheme, type SchemeMessage, signsUrl } from "../../core/signatures/scheme.ts";
 import { NO_ID } from "../../core/sources/locations.ts";
 import { Provider } from "../gen/weir/v1/signature_pb.ts";

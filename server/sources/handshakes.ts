@@ -1,5 +1,5 @@
 import { Code } from "@connectrpc/connect";
-import { type HeaderOf } from "#core/signatures/verify.ts";
+import { type HeaderOf } from "#core/signatures/signed-text.ts";
 import { answerHandshake, type HandshakeResult, hasHandshake } from "#core/sources/handshake.ts";
 import { type HttpResponse } from "../http/exchange.ts";
 import { type HttpCall } from "../http/http-routes.ts";

@@ -1,7 +1,8 @@
 import { hash } from "node:crypto";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { PROVIDERS } from "#core/signatures/providers.ts";
-import { type HeaderOf, type Unverified } from "#core/signatures/verify.ts";
+import { type HeaderOf } from "#core/signatures/signed-text.ts";
+import { type Unverified } from "#core/signatures/verify.ts";
 import { deliveryIdOf, headersIn, readRequest } from "#core/sources/event.ts";
 import { answerHandshake } from "#core/sources/handshake.ts";
 import { keptQueryOf, MAX_QUERY_BYTES } from "#core/sources/kept.ts";

@@ -1,6 +1,7 @@
 import crypto, { createHmac, hash, randomUUID } from "node:crypto";
 import { formatOf, signsUrl } from "#core/signatures/scheme.ts";
-import { createVerifier, type HeaderOf, type RequestHead, type Verifier } from "#core/signatures/verify.ts";
+import { type HeaderOf } from "#core/signatures/signed-text.ts";
+import { createVerifier, type RequestHead, type Verifier } from "#core/signatures/verify.ts";
 import { type InboundSource } from "#core/sources/event.ts";
 import { type HandshakeSecrets } from "#core/sources/handshake.ts";
 import { withSignedHeaders } from "#core/sources/kept-lists.ts";

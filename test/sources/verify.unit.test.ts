@@ -1,6 +1,7 @@
 import crypto, { createHmac } from "node:crypto";
 import { expect, test } from "vitest";
-import { PROVIDERS, type SignatureFormat } from "#core/signatures/providers.ts";
+import { type SignatureFormat } from "#core/signatures/formats.ts";
+import { PROVIDERS } from "#core/signatures/providers.ts";
 import { createVerifier, type Unverified } from "#core/signatures/verify.ts";
 
 const NOW = 1_700_000_000;

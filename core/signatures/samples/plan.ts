@@ -1,5 +1,5 @@
 import { type WebhookDestination } from "../../subscriptions/subscription.ts";
-import { type SignatureFormat } from "../providers.ts";
+import { type SignatureFormat } from "../formats.ts";
 import { partsOf, placeholdersOf } from "../signed-text.ts";
 
 /** What a sample receiver gets. */
