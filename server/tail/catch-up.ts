@@ -1,4 +1,4 @@
-import { type LogOffsets } from "#core/tail/cursor.ts";
+import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
 import { type StoredLog, type LogFloor } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -36,7 +36,7 @@ export interface CatchUp {
   read(
     tail: { readonly tenant: string | undefined; readonly work?: WorkMeter | undefined },
     from: LogOffsets,
-    to: LogOffsets,
+    to: TailPosition,
     signal: AbortSignal,
   ): Promise<CatchUpRead>;
   /** How far retention has advanced. May be a few seconds stale. */
@@ -95,7 +95,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       if (permit === undefined) return { outcome: "busy" };
       using _ = tail.work && timeRead(tail.work);
       const readChunk = async (log: StoredLog, stored: LogOffsets): Promise<CatchUpRead> => {
-        if (hasReached(from, stored) && !hasReached(from, to)) return { outcome: "pending" };
+        if (hasReached(from, stored) && !hasReached(from, to.offsets)) return { outcome: "pending" };
         const canCache = makeRoom();
         const read = await log.readLog(
           topic,

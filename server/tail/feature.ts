@@ -28,6 +28,7 @@ export function tailFeature(context: ServerContext): FeatureParts {
     ...config.tail,
     tenantsOnly: config.tenants.tenantsOnly,
     store,
+    primary: hasReplica ? context.storeOn(context.adminDatabase) : store,
     schema,
     reader,
     viewerOf: context.viewerOf,

@@ -184,7 +184,7 @@ function createTail(
   /** The next message from the database for a tail that is behind the ring, or undefined if there is none yet. */
   async function fromStore(to: LogOffsets): Promise<TailMessage | undefined> {
     if (maySkip && (isTenant ? sentFromStore : distance(offsets, to)) > SKIP_RECORDS) return gapTo(to, "LAG");
-    const found = await catchUp.read(self, offsets, to, signal);
+    const found = await catchUp.read(self, offsets, { offsets: to, since }, signal);
     switch (found.outcome) {
       case "busy":
         return undefined;

@@ -1,4 +1,5 @@
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
+import { type StoredLog } from "#core/store/log.ts";
 import { type TailPosition } from "#core/tail/cursor.ts";
 
 import { type CatchUpOptions, createCatchUp } from "./catch-up.ts";
@@ -31,8 +32,12 @@ export type OpenTail = (
   signal: AbortSignal,
 ) => Promise<Opening>;
 
-/** Creates the function that opens tails, whether or not the installation has moved its log. */
-export function createOpenTail(shared: CatchUpOptions): OpenTail {
+/**
+ * Creates the function that opens tails, whether or not the installation has moved its log.
+ *
+ * @param primary knows where the earlier log ended, which a replica that lags may not.
+ */
+export function createOpenTail(shared: CatchUpOptions, primary: Pick<StoredLog, "logProgress">): OpenTail {
   const topic = POSTGRES_TOPICS.events;
   const catchUp = createCatchUp({ ...shared, topic });
   const plainCursorOf = createCursorOf(MOVED_TOPIC);
@@ -43,7 +48,7 @@ export function createOpenTail(shared: CatchUpOptions): OpenTail {
     const opening = { cursor: options.cursorOf(from), earlier: [], from };
     const mayBeEarlier = start.at === "time" || start.at === "moved" || lacking > 0;
     if (options.topic === topic || !mayBeEarlier) return opening;
-    const { passed: end, began, since } = await shared.store.logProgress({ group: shared.group, topic });
+    const { passed: end, began, since } = await primary.logProgress({ group: shared.group, topic });
     const cursorOf = (position: TailPosition): string => viewer.encrypt(plainCursorOf(position));
 
     if (start.at === "moved" && start.expiredCursor !== undefined) {

@@ -1,6 +1,6 @@
 import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { type StoredLog, type LogProgress } from "#core/store/log.ts";
+import { type LogProgress } from "#core/store/log.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -8,6 +8,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { hasReached } from "./offsets.ts";
 import { createRing, type Ring } from "./ring.ts";
 import { createChunk } from "./chunk.ts";
+import { type LiveLog } from "./stored.ts";
 
 /** Reads new events into the ring. All tails in a process share one reader. */
 export interface TailReader {
@@ -28,7 +29,7 @@ export interface TailReader {
 
 /** Dependencies of the reader. */
 export interface TailReaderOptions {
-  readonly store: Pick<StoredLog, "readLog">;
+  readonly store: LiveLog;
   readonly progress: Pick<Progress, "follow">;
   readonly topic: string;
   /** Returns a value that changes with every erasure, from the same database as the store reads. */
@@ -87,6 +88,7 @@ export function createTailReader(options: TailReaderOptions): TailReader {
           visibility: ALL_EVENTS,
           from,
           to: target,
+          since: logs.since,
           bytes: READ_BYTES,
         });
         telemetry.count("weir.tail.reads", { by: "reader" });

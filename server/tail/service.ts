@@ -24,6 +24,8 @@ import { createSharedSemaphore } from "../tenants/shares.ts";
 export interface TailServiceOptions {
   /** Has `reads` connections plus one for the reader. */
   readonly store: StoredLog;
+  /** The same as `store`, unless that reads a replica. */
+  readonly primary: Pick<StoredLog, "logProgress">;
   readonly schema: ReadSource;
   readonly reader: TailReader;
   readonly viewerOf: ViewerOf;
@@ -53,7 +55,7 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
   );
   const plainCursorOf = createCursorOf(topic);
   const catchUp = createCatchUp({ ...options, semaphore });
-  const openTail = createOpenTail({ ...options, semaphore });
+  const openTail = createOpenTail({ ...options, semaphore }, options.primary);
   return {
     async *tailEvents(request, context) {
       const viewer = await options.viewerOf(context);

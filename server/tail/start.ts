@@ -119,7 +119,7 @@ async function search(
   using _ = timeRead(work);
   return await readStored(
     options,
-    end,
+    { offsets: end, since: options.reader.logs.since },
     async (log, to) => {
       if (start.at === "time")
         return { offsets: await log.offsetsSince(topic, { time: start.time, to }, signal) };

@@ -9,6 +9,7 @@ import { beforeAll, describe, expect, test, vi } from "vitest";
 
 import { type StoredLog } from "#core/store/log.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { migrate } from "#event-store/setup.ts";
 import { type Event, Stage } from "#gen/weir/v1/event_pb.ts";
@@ -195,10 +196,20 @@ describe("behind a load balancer, when one server lacks events that another has 
 
   test("a tail that catches up reads them where it read the progress", async () => {
     const { catchUp } = tailParts(store, persist, ahead);
-    const read = () => catchUp.read({ tenant: undefined }, behind, ahead, signal);
+    const read = () => catchUp.read({ tenant: undefined }, behind, { offsets: ahead, since: 0 }, signal);
     route = [urls[1], urls[0]];
     expect(await read()).toEqual({ outcome: "pending" });
     expect(await read()).toMatchObject({ chunk: { events: [{}, {}], end: ahead } });
+  });
+
+  test("a server that still has an earlier log is not read, however far it got in that", async () => {
+    const { since } = await createEventStore(onPrimary).logProgress(persist);
+    const query = { visibility: ALL_EVENTS, from: behind, to: ahead, bytes: 1e6 };
+    route = [urls[0], urls[0]];
+    const read = (logSince: number) =>
+      readingReplicas({ ...persist, store }).readLog(persist.topic, { ...query, since: logSince });
+    expect((await read(since)).next).toEqual(ahead);
+    expect(await read(since + 1)).toEqual({ events: [], next: behind });
   });
 
   test.each(["fromTime", "last"] as const)("a tail with %s starts before them", async (kind) => {

@@ -16,6 +16,8 @@ import { useDatabase } from "../../postgres/fixture.ts";
 import { tailParts, tailQuery } from "./parts.ts";
 
 const suite = useDatabase();
+/** Stands for a replica that has nothing yet. */
+const lagging = useDatabase();
 
 test("after a move, a cursor from before a restore does not skip the offsets that were reused", async () => {
   const { db } = suite;
@@ -34,7 +36,7 @@ test("after a move, a cursor from before a restore does not skip the offsets tha
 
   const parts = tailParts(store, { group: "g", topic: "on-kafka" }, new Map());
   const open = (value: string, onLag: OnLag = OnLag.CATCH_UP) =>
-    createOpenTail(parts)(
+    createOpenTail(parts, store)(
       parts,
       tailQuery(parts.topic, { start: { case: "cursor", value }, onLag }),
       new AbortController().signal,
@@ -61,4 +63,18 @@ test("after a move, a cursor from before a restore does not skip the offsets tha
   ]);
   // As Weir 0.4 issued them.
   expect(await messagesFrom(encodeTailCursor({ ...position, since: 0 }, MOVED_TOPIC))).toEqual([]);
+});
+
+test("a tail stays in the earlier log while its replica lacks the end of that", async () => {
+  const { db } = suite;
+  const store = createEventStore(db);
+  const topic = POSTGRES_TOPICS.events;
+  await commit({ db, store }, [{ topic, partition: 1, offset: 0n }]);
+  const { since } = await store.logProgress({ group: "g", topic });
+  const value = encodeTailCursor({ offsets: new Map(), since }, MOVED_TOPIC);
+
+  const parts = tailParts(createEventStore(lagging.db), { group: "g", topic: "on-kafka" }, new Map());
+  const query = tailQuery(parts.topic, { start: { case: "cursor", value } });
+  const { cursor } = await createOpenTail(parts, store)(parts, query, new AbortController().signal);
+  expect(cursor).toBe(value);
 });
