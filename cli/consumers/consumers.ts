@@ -4,6 +4,7 @@ import { InvalidArgumentError, Option } from "commander";
 
 import { type Consumer, createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
+import { shellQuote } from "../../sdk/shell.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
@@ -243,9 +244,9 @@ function printCurl({ json }: Context["options"], curl: string): void {
 
 /** Returns the buf curl command that makes the same call. */
 function curlOf({ url }: Context, rpc: string, request: object): string {
-  const data = JSON.stringify(request).replaceAll("'", "'\\''");
+  const data = shellQuote(JSON.stringify(request));
   const service = `${url.replace(/\/$/, "")}/weir.admin.v1.ConsumerAdminService`;
-  return `npx @bufbuild/buf curl -H "authorization: Bearer $WEIR_TOKEN" -d '${data}' ${service}/${rpc}\n\n`;
+  return `npx @bufbuild/buf curl -H "authorization: Bearer $WEIR_TOKEN" -d ${data} ${service}/${rpc}\n\n`;
 }
 
 function timeoutOf({ waitSeconds }: Context): { readonly timeoutMs: number } {

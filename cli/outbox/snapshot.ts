@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type pg from "pg";
 
+import { shellQuote } from "../../sdk/shell.ts";
 import { outboxUrlOf } from "../command/connection.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { withoutControls } from "../output/control-characters.ts";
@@ -40,7 +41,7 @@ export async function snapshot(options: SnapshotOptions, table: string, given?: 
   using stop = stopOnSignals();
   let [after, recorded] = [options.after ?? null, 0];
   const resumeAdvice = (): string =>
-    `Recorded ${plural(recorded, "row")}. To continue from here, add --after '${after!.replaceAll("'", "'\\''")}'`;
+    `Recorded ${plural(recorded, "row")}. To continue from here, add --after ${shellQuote(after!)}`;
   try {
     await withDatabase("snapshot", url, async (client) => {
       const estimate = (await client.query<{ rows: number }>(ESTIMATE, [table])).rows[0]!.rows;

@@ -1,4 +1,5 @@
 import { type Subscription } from "../gen/weir/v1/subscription_pb.ts";
+import { shellQuote } from "../shell.ts";
 
 // What the CLI and the console both say about a backlog.
 
@@ -21,5 +22,5 @@ export function cancelUnmatchedCommand(name: string, filter: string): string {
 }
 
 function shellWord(text: string): string {
-  return /^[\w/-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
+  return /^[\w/-]+$/.test(text) ? text : shellQuote(text);
 }

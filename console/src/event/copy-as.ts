@@ -2,6 +2,7 @@ import { toJsonString } from "@bufbuild/protobuf";
 
 import { CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type CloudEvent, formatCloudEvent } from "#sdk/index.ts";
+import { shellQuote } from "#sdk/shell.ts";
 
 /** A curl command that sends the event. It refers to $TOKEN and never contains the token. */
 export function curlCommand(event: CloudEvent, apiUrl: string): string {
@@ -21,8 +22,4 @@ export function bufCurlCommand(event: CloudEvent, apiUrl: string): string {
     `-d ${shellQuote(`{"event":${toJsonString(CloudEventSchema, event)}}`)}`,
     shellQuote(`${apiUrl}/weir.v1.IngestService/CreateEvent`),
   ].join(" \\\n  ");
-}
-
-function shellQuote(text: string): string {
-  return `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
