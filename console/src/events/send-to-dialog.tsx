@@ -40,10 +40,12 @@ export default function SendToDialog({ view, searchedAt, onClose }: SendToDialog
   const request = { subscription: name, mode: RecoveryMode[mode], ...selection };
   if (isReviewing) return <RecoveryPlan request={request} onClose={onClose} />;
   const ownFilter = subscriptions.find((each) => each.name === name)?.filter;
+  // Without a filter, failed deliveries are retried whatever their events.
+  const isFiltered = mode !== "FAILED" || selection.filter !== "";
   return (
     <OptionsDialog
       title="Send these events to a subscription"
-      description="It gets only those that its own filter matches. Nothing is sent until you confirm the plan."
+      description={`${isFiltered ? "It gets only those that its own filter matches. " : ""}Nothing is sent until you confirm the plan.`}
       problem={name === "" ? "Choose a subscription." : undefined}
       onReview={() => setReviewing(true)}
       onClose={onClose}
