@@ -34,7 +34,7 @@ export function positiveNumber(text: string): number {
 export function duration(text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined) return ms;
-  throw new InvalidArgumentError("Use a duration such as 500ms, 30s, 5m, 2h or 7d.");
+  throw new InvalidArgumentError("Use a duration such as 30s, 5m, 2h or 7d.");
 }
 
 /** Collects the values of an option that can be repeated. */

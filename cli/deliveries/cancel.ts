@@ -1,7 +1,9 @@
 import { Option } from "commander";
 
-import { RecoveryMode, RecoveryState, SubscriptionState } from "../../sdk/deliveries.ts";
+import { type Recovery, RecoveryMode, RecoveryState, SubscriptionState } from "../../sdk/deliveries.ts";
+import { UNDO_SKIPS, undoFilterOf } from "../../sdk/deliveries/backlog.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
+import { shellQuote } from "../../sdk/shell.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { ask, canAsk, confirm } from "../command/confirm.ts";
@@ -9,8 +11,17 @@ import { nameOf } from "../command/layout.ts";
 import { type PlanOptions, withPlanOptions } from "../command/subcommand.ts";
 import { formatTimestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
+import { formatCount } from "../output/progress.ts";
 import { describeDelivery } from "./format.ts";
-import { explainOlderServer, filterOption, PLAN_CALL, printRecovery, type Selection } from "./recover.ts";
+import {
+  explainOlderServer,
+  filterOption,
+  howTo,
+  PLAN_CALL,
+  printRecovery,
+  type RecoveryResponse,
+  type Selection,
+} from "./recover.ts";
 import { addTenantOption, type Context, handle, subscriptionName, WRITE_SCOPE } from "./subcommand.ts";
 
 /** What to do before a cancellation starts. */
@@ -30,6 +41,8 @@ interface Offer {
   readonly reason: string;
   readonly action: string;
 }
+
+const NO_MATCH = "No unfinished delivery matches, so there is nothing to cancel.";
 
 /** Defines `weir deliveries cancel`. */
 export function defineCancel(group: WeirCommand): void {
@@ -66,13 +79,20 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
   const { client, options } = context;
   const { filter = "", since, until, all = false } = options;
   const request = { subscription: name, filter, since, until, all };
-  // Also with --yes, so that a request that the server rejects pauses and stops nothing.
-  const plan = await client.deliveries
-    .cancelDeliveries({ ...request, dryRun: true }, PLAN_CALL)
-    .catch(explainOlderServer);
-  let { state } = (await client.subscriptions.getSubscription({ name })).subscription!;
+  const count = () => client.deliveries.cancelDeliveries({ ...request, dryRun: true }, PLAN_CALL);
+  // Also with --yes, so that a request that is rejected or selects nothing pauses nothing.
+  let plan = await count().catch(explainOlderServer);
+  const { state } = (await client.subscriptions.getSubscription({ name })).subscription!;
   const { recoveries } = await client.deliveries.listRecoveries({ parent: name, pageSize: 1 });
   const running = recoveries.find((each) => each.state === RecoveryState.RUNNING);
+
+  // A running recovery may yet queue deliveries that match.
+  if (isEmpty(plan) && !running) {
+    const unpaused = options.pause && state === SubscriptionState.ACTIVE ? ", and was not paused" : "";
+    await printRecovery(context, plan);
+    process.stderr.write(`${NO_MATCH} The subscription is unchanged${unpaused}.\n`);
+    return 0;
+  }
 
   const offers: Offer[] = [];
   if (state === SubscriptionState.ACTIVE && !options.pause) {
@@ -88,10 +108,10 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
   const steps: Steps = { ...options };
   if (options.dryRun || !options.yes) {
     await printRecovery(context, plan);
-    const isEmpty = !plan.recovery!.counts?.cancelled && !plan.truncated && !running;
-    if (options.dryRun || options.json || isEmpty || !canAsk()) {
-      const next = isEmpty ? "There is nothing to cancel." : `${hints}Add --yes to cancel them.`;
-      process.stderr.write(`This is a plan, and nothing was changed.\n${next}\n`);
+    if (options.dryRun || options.json || !canAsk()) {
+      process.stderr.write(
+        `This is a plan, and nothing was changed.\n${hints}${howTo("cancel them", options)}\n`,
+      );
       return 0;
     }
     for (const { step, reason, action } of offers) {
@@ -103,26 +123,47 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
     if (!(await confirm("cancel"))) return 1;
   } else if (running && !steps.stopRecovery) return refuse(hints);
 
-  try {
-    if (steps.pause && state === SubscriptionState.ACTIVE)
-      ({ state } = (await client.subscriptions.pauseSubscription({ name })).subscription!);
-    if (running)
-      await client.deliveries.cancelRecovery({ name: running.name }).catch((error: unknown) => {
-        if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
-      });
-    const started = await client.deliveries.cancelDeliveries({ ...request, dryRun: false }, PLAN_CALL);
-    await printRecovery(context, started);
-    const startTime = formatTimestamp(started.recovery!.startTime!);
-    process.stderr.write(
-      `To undo it, run: weir deliveries recover ${name} --mode undo-cancel --failed-since ${startTime}\n`,
-    );
-    return 0;
-  } finally {
-    if (state !== SubscriptionState.ACTIVE)
-      process.stderr.write(
-        `The subscription is still ${nameOf(SubscriptionState, state)}. Once the deliveries are cancelled, run: weir subscriptions resume ${name}\n`,
-      );
+  const pauses = steps.pause && state === SubscriptionState.ACTIVE;
+  if (pauses) {
+    await client.subscriptions.pauseSubscription({ name });
+    process.stderr.write(`Paused ${name}.\n`);
   }
+  if (running) {
+    await client.deliveries.cancelRecovery({ name: running.name }).then(
+      () => process.stderr.write(`Stopped ${running.name}.\n`),
+      (error: unknown) => {
+        if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
+      },
+    );
+    if (isEmpty(plan)) plan = await count();
+  }
+  if (isEmpty(plan)) {
+    await printRecovery(context, plan);
+    process.stderr.write(`${NO_MATCH}\n`);
+    return 0;
+  }
+  const planned = formatCount(Number(plan.recovery!.counts?.cancelled ?? 0));
+  process.stderr.write(`Deliveries to cancel: ${plan.truncated ? "at least " : ""}${planned}.\n`);
+  const started = await client.deliveries.cancelDeliveries({ ...request, dryRun: false }, PLAN_CALL);
+  await printRecovery(context, started);
+  process.stderr.write(describeUndo(started.recovery!));
+  if (pauses || state !== SubscriptionState.ACTIVE)
+    process.stderr.write(
+      `The subscription stays ${pauses ? "paused" : nameOf(SubscriptionState, state)}. Once the deliveries are cancelled, run: weir subscriptions resume ${name}\n`,
+    );
+  return 0;
+}
+
+function isEmpty({ recovery, truncated }: RecoveryResponse): boolean {
+  return !recovery!.counts?.cancelled && !truncated;
+}
+
+function describeUndo(cancellation: Recovery): string {
+  const filter = undoFilterOf(cancellation);
+  const selection = `--failed-since ${formatTimestamp(cancellation.startTime!)}${filter && ` --filter ${shellQuote(filter)}`}`;
+  return `To undo it, run: weir deliveries recover ${cancellation.subscription} --mode undo-cancel ${selection}
+  That also undoes later cancellations${filter && " of matching events"}, unless you add --until with a time before them.
+  ${UNDO_SKIPS}\n`;
 }
 
 function refuse(advice: string): number {

@@ -70,11 +70,12 @@ export function describeRecoveries(recoveries: readonly Recovery[]): string {
     formatCount(queuedBy(each)),
     formatCount(Number(each.counts?.cancelled ?? 0)),
     time(each.startTime),
+    rangeOf(each),
     excerpt(each.filter),
     excerpt(each.error || each.waitingFor),
   ]);
   return table(
-    ["RECOVERY ", "STATE ", "MODE ", "QUEUED", "CANCELLED", "STARTED ", "FILTER ", "ERROR "],
+    ["RECOVERY ", "STATE ", "MODE ", "QUEUED", "CANCELLED", "STARTED ", "RANGE ", "FILTER ", "ERROR "],
     rows,
     "No recoveries.",
   );
@@ -91,7 +92,7 @@ export function describeRecovery(recovery: Recovery): string {
   const cancels = mode === RecoveryMode.CANCEL;
   const progress: Field[] = [
     [dryRun ? "To retry" : "Retried", mode !== RecoveryMode.MISSING && !cancels && retried],
-    [dryRun ? "To cancel" : "Cancelled", cancels && count(counts?.cancelled)],
+    [dryRun ? "To cancel" : "Cancelled so far", cancels && count(counts?.cancelled)],
     [dryRun ? "To create" : "Created", creates && count(counts?.created)],
     ["May repeat", creates && `${count(counts?.mayRepeat)} more, whose delivery records may have expired`],
   ];
@@ -115,11 +116,18 @@ function lastResultOf({ lastAttempt }: Delivery): string {
   return lastAttempt?.httpStatus ? String(lastAttempt.httpStatus) : (lastAttempt?.error ?? "");
 }
 
+function rangeOf({ mode, since, failedSince, until }: Recovery): string {
+  const ended = mode === RecoveryMode.UNDO_CANCEL ? "cancelled" : "failed";
+  const start = failedSince ?? since;
+  const bounds = (start ? ` since ${time(start)}` : "") + (until ? ` until ${time(until)}` : "");
+  return (failedSince ? ended : "events") + (bounds || " of any time");
+}
+
 function queuedBy({ counts }: Recovery): number {
   return counts === undefined ? 0 : Number(counts.retried + counts.created + counts.mayRepeat);
 }
 
 function stateOf({ state, failureReason }: Delivery): string {
   const name = nameOf(DeliveryState, state);
-  return failureReason === "" || failureReason === "CANCELLED" ? name : `${name} (${failureReason})`;
+  return failureReason === "" || failureReason === name.toUpperCase() ? name : `${name} (${failureReason})`;
 }

@@ -1,10 +1,12 @@
 import { InvalidArgumentError, Option } from "commander";
 
 import { type Recovery, RecoveryMode } from "../../sdk/deliveries.ts";
+import { UNDO_SKIPS } from "../../sdk/deliveries/backlog.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { Code, hasCode } from "../command/failure.ts";
+import { type PlanOptions } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeRecovery } from "./format.ts";
@@ -24,10 +26,9 @@ export interface Selection {
   readonly until?: Timestamp;
 }
 
-interface RecoverOptions extends Selection {
+interface RecoverOptions extends Selection, PlanOptions {
   readonly failedSince?: Timestamp;
   readonly mode: keyof typeof MODES;
-  readonly yes?: true;
 }
 
 /** The response to a request that plans or starts a recovery. */
@@ -43,7 +44,7 @@ export const PLAN_CALL = { timeoutMs: 60_000 };
 export function defineRecover(group: WeirCommand): void {
   const command = addTenantOption(group.command("recover"))
     .description(
-      "Retry the failed or cancelled deliveries of a time range, create the missing ones, or send everything again. Only plans, unless --yes is given",
+      "Retry the failed or cancelled deliveries of a time range, create the missing ones, or resend delivered ones too. Only plans, unless --yes is given",
     )
     .argument("<subscription>", "the subscription's id")
     .addOption(
@@ -60,11 +61,12 @@ export function defineRecover(group: WeirCommand): void {
     .addOption(
       new Option(
         "--mode <mode>",
-        "failed: retry them. missing: backfill matching events that have no delivery. all: both, and resend delivered ones. undo-cancel: queue cancelled ones again",
+        "failed: retry them. missing: backfill matching events that have no delivery. all: both, and resend delivered ones, but not cancelled ones. undo-cancel: queue cancelled ones again, if the subscription's filter matches them",
       )
         .choices(Object.keys(MODES))
         .default("failed"),
     )
+    .option("--dry-run", "only plan, even with --yes")
     .option("--yes", "start the recovery");
   handle(command, EXPOSE_SCOPES, recover);
 }
@@ -97,20 +99,28 @@ export async function printRecovery({ print }: Context, response: RecoveryRespon
     );
 }
 
+/** Says which options turn a plan into the action. */
+export function howTo(action: string, { dryRun }: PlanOptions): string {
+  return `${dryRun ? "Use --yes without --dry-run" : "Add --yes"} to ${action}.`;
+}
+
 async function recover(context: Context<RecoverOptions>, subscription: string): Promise<void> {
   const { client, options } = context;
-  const { since, failedSince, until, filter, mode, yes = false } = options;
+  const { since, failedSince, until, filter, mode } = options;
+  const dryRun = options.dryRun ?? !options.yes;
   if (since === undefined && failedSince === undefined)
     throw new UsageError(
       "Give the start of the range: --failed-since TIME, or --since TIME for event times.",
     );
+  if (failedSince !== undefined && (mode === "missing" || mode === "all"))
+    throw new UsageError(`--mode ${mode} selects by event time. Use --since instead of --failed-since.`);
   const request = {
     subscription: subscriptionName(subscription, options),
     since,
     failedSince,
     until,
     mode: MODES[mode],
-    dryRun: !yes,
+    dryRun,
   };
   // Servers of 0.4 have only StartRecovery.
   const response = await (filter === undefined && mode !== "undo-cancel"
@@ -119,6 +129,13 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
         .recoverDeliveries({ ...request, filter: filter ?? "" }, PLAN_CALL)
         .catch(explainOlderServer));
   await printRecovery(context, response);
-  if (!yes)
-    process.stderr.write("This is a plan, and nothing was changed. Add --yes to start the recovery.\n");
+  if (mode === "undo-cancel") process.stderr.write(`${UNDO_SKIPS}\n`);
+  if (mode === "all")
+    process.stderr.write(
+      "This leaves out cancelled deliveries. To queue those again, use --mode undo-cancel.\n",
+    );
+  if (dryRun)
+    process.stderr.write(
+      `This is a plan, and nothing was changed. ${howTo("start the recovery", options)}\n`,
+    );
 }

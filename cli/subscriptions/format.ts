@@ -93,7 +93,7 @@ export function describeWait(subscription: Subscription): string {
 }
 
 /**
- * Says that the backlog stays after a change of the filter, and how to cancel what no longer matches. Returns "" if it all does.
+ * Says that the backlog stays after a change of the filter, and how to cancel what no longer matches. Returns "" if it all surely does.
  *
  * @param shown what the command has in place of the filter.
  */

@@ -1,6 +1,8 @@
 import { type Duration } from "@bufbuild/protobuf/wkt";
 import { type ViolationCollector } from "#core/violations.ts";
 
+const UNITS = Object.entries({ day: 86_400_000, hour: 3_600_000, minute: 60_000 });
+
 /** The allowed values of a duration field, in milliseconds. */
 export interface DurationRange {
   readonly min: number;
@@ -20,7 +22,13 @@ export function readDuration(
     violations.add(
       field,
       "INVALID_REQUEST",
-      `Must be from ${min / 1_000}s to ${max / 1_000}s, but is ${ms / 1_000}s.`,
+      `Must be from ${inWords(min)} to ${inWords(max)}, but is ${inWords(ms)}.`,
     );
   return Math.ceil(ms);
+}
+
+/** Not "30d", which the CLI accepts and the API does not. */
+function inWords(ms: number): string {
+  const [unit, size] = UNITS.find(([, each]) => ms >= each && ms % each === 0) ?? ["second", 1_000];
+  return `${ms / size} ${unit}${ms === size ? "" : "s"}`;
 }

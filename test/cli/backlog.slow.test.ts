@@ -42,21 +42,38 @@ test("plans a cancellation, carries it out with --yes, and prints a command that
     recovery: { mode: "RECOVERY_MODE_CANCEL", counts: { cancelled: "2" } },
   });
   expect((await deliveries(`cancel ${queue.name} --until now-30d`)).stderr).toContain("nothing to cancel");
-  await deliveries(`${cancel} --pause --yes --dry-run`);
+  expect((await deliveries(`${cancel} --pause --yes --dry-run`)).stderr).toContain("without --dry-run");
+  expect(await deliveries(`cancel ${queue.name} --filter type=typo --pause --yes`)).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/nothing to cancel.* not paused\.\n$/) as string,
+  });
+  expect(
+    (await deliveries(`recover ${queue.name} --since now-1h --mode all --yes --dry-run`)).stderr,
+  ).toMatch(/leaves out cancelled[^]*This is a plan/);
   expect([await recoveriesOf(queue), await stateOf(queue)]).toEqual([[], SubscriptionState.ACTIVE]);
 
-  const { stderr } = await deliveries(`${cancel} --pause --yes`);
-  expect(stderr).toMatch(/still paused.* weir subscriptions resume /);
+  const { stderr } = await deliveries(`${cancel} --until 2100-01-01T00:00Z --pause --yes`);
+  expect(stderr).toMatch(
+    /^Paused .*\nDeliveries to cancel: 1\.\n[^]*stays paused.* weir subscriptions resume /,
+  );
+  expect(stderr).toMatch(/also undoes later cancellations of matching events.*\n.*An undo skips/);
   await startDeliverRole(fixture.weir);
   await untilIdle(queue);
   await queue.until("wrong", "CANCELLED");
-  expect((await deliveries(`recoveries ${queue.name}`)).stdout).toMatch(/completed +cancel +0 +1 .*wrong/);
+  expect((await deliveries(`recoveries ${queue.name}`)).stdout).toMatch(
+    /completed +cancel +0 +1 .*events until 2100-.*wrong/,
+  );
 
-  const undo = /To undo it, run: weir deliveries (.*)/.exec(stderr)![1]!;
-  expect((await deliveries(`${undo} --filter type=other`)).stdout).toMatch(/^To retry +0$/m);
+  const undo = /To undo it, run: weir deliveries (.*)/.exec(stderr)![1]!.replaceAll("'", "");
+  expect(await deliveries(`${undo} --filter type=other`)).toMatchObject({
+    stdout: expect.stringMatching(/^To retry +0$/m) as string,
+    stderr: expect.stringContaining("An undo skips") as string,
+  });
+  await deliveries(`cancel ${(await queue.delivery("right")).name}`);
   expect(await deliveries(`${undo} --yes`)).toMatchObject({ code: 0 });
   await queue.until("wrong", "PENDING");
-  expect((await queue.delivery("earlier")).state).toBe(DeliveryState.CANCELLED);
+  for (const id of ["earlier", "right"])
+    expect((await queue.delivery(id)).state).toBe(DeliveryState.CANCELLED);
 });
 
 test("changes nothing if the selection is missing, empty, contradictory or invalid", async () => {
@@ -96,7 +113,8 @@ test("stops a running recovery only if told to, and on a terminal offers that an
     await expect.poll(() => running.written).toContain(question);
     running.press(`${answer}\n`);
   }
-  await expect.poll(() => running.written).toContain("still paused");
+  await expect.poll(() => running.written).toContain("stays paused");
+  expect(running.written).toContain(`Stopped ${queue.name}/recoveries/`);
   running.type("");
   expect(await running.ended).toMatchObject({ code: 0 });
   expect(await stateOf(queue)).toBe(SubscriptionState.PAUSED);
@@ -104,4 +122,19 @@ test("stops a running recovery only if told to, and on a terminal offers that an
     { mode: RecoveryMode.CANCEL },
     { mode: RecoveryMode.FAILED, state: RecoveryState.CANCELLED },
   ]);
+
+  const typo = await deliveries(`cancel ${queue.name} --filter type=typo --stop-recovery --yes`);
+  expect(typo.stderr).toMatch(/^Stopped .*\n.*nothing to cancel\.\n$/);
+  expect(await recoveriesOf(queue)).toHaveLength(2);
+});
+
+test("lists a leased delivery as cancelled, and repeats no relative time in the undo", async () => {
+  const queue = await fixture.pull({});
+  await queue.publish("a");
+  await fixture.clients.deliveries.pullDeliveries({ subscription: queue.name });
+  const { stderr } = await deliveries(`cancel ${queue.name} --filter id=a\tOR\ttime>now-1h --yes`);
+  expect(stderr).toMatch(/--failed-since \S+\n/);
+  await startDeliverRole(fixture.weir);
+  await untilIdle(queue);
+  expect((await deliveries(`list ${queue.name}`)).stdout).toContain("pending (CANCELLED)");
 });

@@ -341,6 +341,9 @@ test("a maximum age is set by a file or an option, exported and removed", async 
   const name = "tenants/age/subscriptions/codes";
   expect(await apply(fileOf("age", "codes: {pull: {}, retry: {max_age: 15m}}"))).toMatchObject({ code: 0 });
   expect((await weir(`get ${name}`)).stdout).toMatch(/Maximum age:? +15m\n/);
+  expect((await weir(`update ${name} --max-age 31d`)).stderr).toContain(
+    "1 second to 30 days, but is 31 days",
+  );
   await weir(`update ${name} --max-age 2d`);
   expect((await weir("export --tenant age")).stdout).toContain("max_age: 2d");
   expect(await weir(`update ${name} --max-age 0`)).toMatchObject({ code: 0 });
@@ -352,7 +355,7 @@ test("another filter says how to cancel the rest of a backlog, in a command that
   const narrow = (id: string) => weir(`update ${queue.name} --filter source="${queue.source}"\tid!=${id}`);
   expect((await narrow("x")).stderr).toBe("");
   await queue.publish("a");
-  expect((await narrow("y")).stderr).toContain("The backlog stays");
+  expect((await narrow("y")).stderr).toMatch(/The backlog stays.* If the new filter excludes/);
   expect((await narrow("y")).stderr).toBe("");
 
   const file = (filter: string) =>

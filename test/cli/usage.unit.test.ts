@@ -65,6 +65,8 @@ test.each([
   ],
   [["subscriptions", "update", "a"], "at least one setting"],
   [["deliveries", "recover", "a"], "--failed-since TIME, or --since TIME"],
+  [["deliveries", "recover", "a", "--failed-since", "now", "--mode", "all"], "Use --since instead"],
+  [["subscriptions", "update", "a", "--max-age", "15"], "such as 30s,"],
   [["listen", "--forward-to", "3000"], "must be an http or https URL"],
   [["listen", "--forward-to", "localhost:3000", "--secret", "short"], "--secret must be whsec_"],
   [["send"], "missing required argument 'file'"],

@@ -53,6 +53,8 @@ it("an operator stops a recovery, pauses, cancels by filter, and undoes that", a
 
   await button(page, "Undo…").click();
   await expectCount(page, 2);
+  await expectText(page.getByRole("dialog"), /^type = /);
+  await expectText(page.getByRole("dialog"), "An undo skips");
   await confirm(page, "recover", "Start recovery");
   await countOf(name, DeliveryState.PENDING).toBe(3);
 

@@ -86,8 +86,7 @@ export function readSettings(members: unknown, report: Report): FileSettings {
   function readValue(field: DescField, value: unknown, path: Path): JsonValue | undefined {
     if (isDuration(field)) {
       const ms = typeof value === "string" || value === 0 ? parseDuration(String(value)) : undefined;
-      if (ms === undefined)
-        return report(path, "Give a duration with its unit, such as 500ms, 30s, 5m or 2h.");
+      if (ms === undefined) return report(path, "Give a duration with its unit, such as 30s, 5m or 2h.");
       return toJson(DurationSchema, create(DurationSchema, fromMillis(ms)));
     }
     if (field.message !== undefined) return readMessage(field.message, value, path);

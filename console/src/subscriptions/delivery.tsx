@@ -49,7 +49,10 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
                   />,
                 ],
                 ["Event type", current.eventType && <code>{current.eventType}</code>],
-                ["Ended because", current.failureReason && humanize(current.failureReason)],
+                [
+                  current.endTime ? "Ended because" : "Reason",
+                  current.failureReason && humanize(current.failureReason),
+                ],
                 ["Attempts used", current.attemptCount],
                 [
                   current.leased ? "Lease ends" : "Next attempt",

@@ -1,6 +1,8 @@
 import { useState } from "react";
 import { useLocation } from "wouter";
 
+import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { UNDO_SKIPS } from "#sdk/deliveries/backlog.ts";
 import { Choices, OptionsDialog } from "../admin/plan.tsx";
 import { idOf } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
@@ -82,6 +84,7 @@ export function RecoveryPlan({ request, onClose }: RecoveryPlanProps) {
       {(plan) => (
         <>
           <PlanSummary plan={plan} />
+          {request.mode === RecoveryMode.UNDO_CANCEL && <Notice tone="neutral">{UNDO_SKIPS}</Notice>}
           {Boolean(plan.recovery?.counts?.replayed) && (
             <Notice tone="warning">
               The receiver gets {plural(plan.recovery?.counts?.replayed ?? 0, "delivered event")} again. The

@@ -4,6 +4,7 @@ import { useState } from "react";
 
 import { DeliveryService, type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { undoFilterOf } from "#sdk/deliveries/backlog.ts";
 import { api, LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, labelOf, Text } from "../admin/values.tsx";
@@ -116,6 +117,7 @@ export function Recoveries({ parent, state }: RecoveriesProps) {
 function Cancelled({ recovery, state }: Pick<RecoveriesProps, "state"> & { readonly recovery: Recovery }) {
   const [isUndoing, setUndoing] = useState(false);
   const { subscription, startTime } = recovery;
+  const filter = undoFilterOf(recovery);
   const undo = (
     <Button size="small" scope="subscriptions.write" onClick={() => setUndoing(true)}>
       Undo…
@@ -128,7 +130,7 @@ function Cancelled({ recovery, state }: Pick<RecoveriesProps, "state"> & { reado
       {state === SubscriptionState.PAUSED && "The subscription is still paused. Resume it to send the rest."}
       {isUndoing && (
         <RecoveryPlan
-          request={{ subscription, mode: RecoveryMode.UNDO_CANCEL, failedSince: startTime }}
+          request={{ subscription, mode: RecoveryMode.UNDO_CANCEL, failedSince: startTime, filter }}
           onClose={() => setUndoing(false)}
         />
       )}
