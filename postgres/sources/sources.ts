@@ -40,7 +40,10 @@ export function loadSources(db: Database): Promise<readonly SourceRow[]> {
 }
 
 function selectSources(from: ReturnType<typeof ormRead>, where: SQL) {
-  const latest = sql`(select max(id) from admin.source_rejection as own where own.source = ${sources.key})`;
+  const newest = (condition: SQL) =>
+    sql`(select max(id) from admin.source_rejection as own where own.source = ${sources.key} and ${condition})`;
+  // A browser's GET must not hide why events are rejected.
+  const latest = sql`coalesce(${newest(sql`own.reason <> 'METHOD_NOT_ALLOWED'`)}, ${newest(sql`true`)})`;
   return from
     .select({ source: sources, lastRejection: rejections })
     .from(sources)

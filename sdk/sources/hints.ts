@@ -28,6 +28,8 @@ export function onlyRejects({ health, updateTime }: Source, nowMs: number = Date
   const isRecent = (time?: Timestamp): boolean => time !== undefined && timestampMs(time) >= startMs;
   const { lastRejection: rejection, lastAcceptTime, lastHandshakeTime } = health ?? {};
   if (rejection?.time === undefined || !isRecent(rejection.time)) return false;
+  // It cannot have been the provider's event. Someone may have opened the URL in a browser.
+  if (rejection.reason === "METHOD_NOT_ALLOWED") return false;
   const successes = [lastAcceptTime, lastHandshakeTime].filter(isRecent).map((time) => timestampMs(time!));
   if (successes.length === 0) return true;
   const looksGenuine = rejection.verified || SIGNED_REASONS.has(rejection.reason);

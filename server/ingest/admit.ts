@@ -53,7 +53,12 @@ export interface Submission {
 /** The outcome of a submission. */
 export type Admitted =
   | { readonly ok: true; readonly acceptance: Acceptance }
-  | { readonly ok: false; readonly failure: Failure };
+  | {
+      readonly ok: false;
+      readonly failure: Failure;
+      /** Why the event log did not acknowledge it. It can name the log's address. */
+      readonly detail?: string;
+    };
 
 /** Validates and publishes events. Every protocol goes through it. */
 export interface Admission {
@@ -153,7 +158,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
     published: Promise<PublishResult> | PublishRejection,
   ): Promise<Admitted> => {
     const result = await published;
-    if (result.outcome !== "acknowledged") return { ok: false, failure: failureOfPublish(result, path) };
+    if (result.outcome !== "acknowledged")
+      return { ok: false, failure: failureOfPublish(result, path), detail: result.detail };
     const { position } = result;
     return { ok: true, acceptance: { event, partitionKey: key, position, acceptTime } };
   };

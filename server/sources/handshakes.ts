@@ -28,9 +28,8 @@ export function answerOtherMethod(source: LoadedSource, call: HttpCall, header: 
     throw methodNotAllowed(call.method, hasGet ? ["GET", "POST"] : ["POST"]);
   const request = { header, query: call.rawQuery, body: call.body };
   const result = answerHandshake(source.inbound, request, "verify token", source.secretsFor?.());
-  return toResponse(
-    result ?? { problem: "The GET lacks the parameters of the provider's handshake. Events need a POST." },
-  );
+  if (result !== undefined) return toResponse(result);
+  throw methodNotAllowed("a GET without the parameters of the provider's handshake", ["POST"]);
 }
 
 /** Reads the body of a request without a signature, if its provider has such a handshake. Returns the answer if it is one. */

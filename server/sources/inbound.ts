@@ -131,8 +131,11 @@ export function createInboundRoute({
       signal,
     );
     if (!admitted.ok) {
-      const { failure } = admitted;
-      throw toConnectError(failure.reason === "TOO_LARGE" ? tooLarge(buffer.size, limits.body) : failure);
+      const { failure, detail } = admitted;
+      throw toConnectError(
+        failure.reason === "TOO_LARGE" ? tooLarge(buffer.size, limits.body) : failure,
+        detail,
+      );
     }
     activity.accepted(source.key, read.missing);
     return inbound.acknowledgement ? toResponse(inbound.acknowledgement) : ACCEPTED;
@@ -170,7 +173,7 @@ export function createInboundRoute({
         const deliveryId = deliveryIdOf(inbound, { header, body: verified ? buffer.bytes() : NO_BODY });
         const rejection = { ...cause, deliveryId, verified: verified !== undefined };
         activity.rejected(key, rejection, verified?.digest);
-        throw error;
+        throw forSender(error);
       }
     },
   };
@@ -254,6 +257,14 @@ function unauthenticated(problem: Unverified): ConnectError {
   return error;
 }
 
+/** The sender is an outsider, so it is not told what is wrong with Weir, which can name hosts and settings. */
+function forSender(error: unknown): unknown {
+  if (!(error instanceof ConnectError) || error.code !== Code.Unavailable) return error;
+  const message =
+    "The request cannot be completed now. Send it again later. The source's list of rejections has the cause.";
+  return Object.assign(new ConnectError(message, error.code, error.metadata), { details: error.details });
+}
+
 const MAX_CAUSE_LENGTH = 500;
 
 /** For the errors whose own message is written for the caller of an API. */
@@ -269,8 +280,7 @@ const CAUSES: Partial<Record<Failure["reason"], string>> = {
 function explain(error: unknown): { readonly reason: Failure["reason"]; readonly likelyCause: string } {
   const reason = error instanceof ConnectError ? reasonOf(error) : undefined;
   if (reason === undefined) return { reason: "INTERNAL", likelyCause: "Weir failed. See the server's log." };
-  return {
-    reason,
-    likelyCause: CAUSES[reason] ?? (error as ConnectError).rawMessage.slice(0, MAX_CAUSE_LENGTH),
-  };
+  const { rawMessage, cause } = error as ConnectError;
+  const detail = typeof cause === "string" ? ` Cause: ${cause}.` : "";
+  return { reason, likelyCause: `${CAUSES[reason] ?? rawMessage}${detail}`.slice(0, MAX_CAUSE_LENGTH) };
 }

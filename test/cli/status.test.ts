@@ -86,11 +86,13 @@ describe("with workers that do not deliver", () => {
         body: "{}",
         headers: { "x-token": token },
       });
+    // A browser's request neither causes the note nor hides it.
+    for (const id of ["mistyped", "unused"]) await fetch(`${weir.baseUrl}/v1/inbound/${id}`);
     const counts = async () =>
       (await sources.listSources({})).sources.map(
         ({ health }) => `${health?.acceptedCount}/${health?.rejectedCount}`,
       );
-    await expect.poll(counts, soon).toEqual(["1/1", "0/1", "0/0"]);
+    await expect.poll(counts, soon).toEqual(["1/1", "0/2", "0/1"]);
 
     await expect.poll(() => runCli(weir, "status"), soon).toMatchObject({ code: 0 });
     const { stdout } = await runCli(weir, "status");

@@ -99,9 +99,14 @@ export function describeHandshakes(clients: () => Clients): void {
       "nosniff",
       "<b>1 2</b>",
     ]);
-    for (const refused of [await get(""), await get("next"), await fetch(source.url)])
+    for (const refused of [await get(""), await get("next")])
       expect(await httpRejectionOf(refused)).toMatchObject({ status: 403 });
-    const health = await healthAfter(source, Array<string>(3).fill("HANDSHAKE_REJECTED"));
+    expect(await httpRejectionOf(await fetch(source.url))).toMatchObject({ status: 405 });
+    const health = await healthAfter(source, [
+      "HANDSHAKE_REJECTED",
+      "HANDSHAKE_REJECTED",
+      "METHOD_NOT_ALLOWED",
+    ]);
     expect(health).toMatchObject({ acceptedCount: 0n, lastHandshakeTime: { seconds: expect.anything() } });
 
     const body = '{"object": "page", "entry": [{"id": "1", "time": 1}, {"id": "2", "time": 1}]}';

@@ -150,10 +150,20 @@ test.concurrent("if the event log hangs, the provider gets 503 whatever the serv
   proxy.silence();
   const response = await post(source, await fromGitHub("{}", { id: "unlucky" }));
   expect(response.status).toBe(503);
+  expect(await response.json()).toMatchObject({
+    message: expect.stringMatching(/^The request cannot be completed now\./),
+    details: [
+      { debug: { reason: expect.stringMatching(/^(PRODUCER_UNAVAILABLE|PUBLISH_OUTCOME_UNKNOWN)$/) } },
+      {},
+    ],
+  });
+  expect(response.headers.get("retry-after")).toBe("1");
 
   await proxy.cut();
   await proxy.restore();
-  expect(await rejectionsOf(operator, "code", 1)).toMatchObject([{ deliveryId: "unlucky", verified: true }]);
+  expect(await rejectionsOf(operator, "code", 1)).toMatchObject([
+    { deliveryId: "unlucky", verified: true, likelyCause: expect.stringMatching(/ Cause: \w/) },
+  ]);
 });
 
 test.concurrent("unfinished requests cannot keep a signed one out, and get 504 whatever the server's own deadline", async ({

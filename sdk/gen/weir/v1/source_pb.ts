@@ -212,7 +212,7 @@ export type SourceHealth = Message<"weir.v1.SourceHealth"> & {
   rejectedCounts: { [key: string]: bigint };
 
   /**
-   * The latest rejection. Unset if there was none.
+   * The latest rejection. One for METHOD_NOT_ALLOWED is shown only if there is no other. Unset if there was none.
    *
    * @generated from field: weir.v1.Rejection last_rejection = 5;
    */
