@@ -7,12 +7,12 @@ import {
   RelayState,
   type Source,
 } from "../../sdk/admin.ts";
-import { type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
+import { CircuitState, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
 import { onlyRejects } from "../../sdk/sources/hints.ts";
 import { excerpt, nameOf } from "../command/layout.ts";
 import { toDate } from "../command/time.ts";
 import { formatBytes, formatCount, plural } from "../output/progress.ts";
-import { backlogOf, failedOf, problemsOf } from "../subscriptions/format.ts";
+import { backlogOf, failedOf, hasRecentFailures, problemsOf } from "../subscriptions/format.ts";
 
 /** The state of one part of Weir. A "note" is worth reading but is no failure. "skipped" means that it was not checked. */
 export interface Check {
@@ -123,24 +123,33 @@ export function checkConsumers(consumers: readonly Consumer[]): Check[] {
 }
 
 /**
- * Lists the subscriptions that are disabled or failing, and counts the others.
+ * Lists the subscriptions that are disabled or failing, and counts the others. A pause is deliberate, so what fails
+ * meanwhile, as with a maximum age, is only a note.
  *
- * @param subscriptions all of them, or at least those that need attention.
+ * @param subscriptions all of them, or at least those that need attention or are paused.
  */
 export function checkSubscriptions(subscriptions: readonly Subscription[], total: number): Check[] {
   const states = subscriptions.map(({ state }) => nameOf(SubscriptionState, state));
   const counts = [...Map.groupBy(states, String)].map(
     ([state, all]) => `${formatCount(all.length)} ${state}`,
   );
-  const failing = subscriptions.flatMap((each) => {
-    if (each.state === SubscriptionState.PAUSED) return [];
+  const failing = subscriptions.flatMap((each): Check | [] => {
+    if (each.state === SubscriptionState.PAUSED) {
+      if (!hasRecentFailures(each)) return [];
+      const detail = `paused, recent failures, backlog: ${backlogOf(each)}, failed: ${failedOf(each)}. To see them, run: weir deliveries list ${each.name} --state failed`;
+      return { name: each.name, status: "note", detail };
+    }
     const problems = each.state === SubscriptionState.DISABLED ? ["disabled"] : problemsOf(each);
     if (problems.length === 0) return [];
-    const { failed = 0n, lastError = "" } = each.health ?? {};
+    const { backlog, circuit, failed = 0n, lastError = "" } = each.health ?? {};
+    // Without a backlog there is no probe that could close it.
+    const staysOpen = backlog === 0n && (circuit === CircuitState.OPEN || circuit === CircuitState.HALF_OPEN);
     const sentences = [
       `${problems.join(", ")}, backlog: ${backlogOf(each)}${failed > 0n ? `, failed: ${failedOf(each)}` : ""}`,
       ...(lastError === "" ? [] : [`Last error: ${excerpt(lastError).replace(/\.$/, "")}`]),
-      `To see its deliveries, run: weir deliveries list ${each.name}`,
+      staysOpen
+        ? `Once the endpoint works, run: weir subscriptions resume ${each.name}`
+        : `To see its deliveries, run: weir deliveries list ${each.name}`,
     ];
     return check(each.name, false, sentences.join(". "));
   });

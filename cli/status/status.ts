@@ -1,5 +1,5 @@
 import { type WeirAdminClient } from "../../sdk/admin.ts";
-import { type WeirDeliveryClient } from "../../sdk/deliveries.ts";
+import { SubscriptionState, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions, isTenant } from "../command/connection.ts";
@@ -86,11 +86,10 @@ async function status(options: Options): Promise<number> {
 
 async function readSubscriptions(client: WeirDeliveryClient): Promise<Check[]> {
   const first = await client.subscriptions.listSubscriptions({ pageSize: 200 });
-  const relevant =
-    first.nextPageToken === ""
-      ? first.subscriptions
-      : (await listSubscriptions(client, { failing: true })).items;
-  return checkSubscriptions(relevant, first.totalSize);
+  if (first.nextPageToken === "") return checkSubscriptions(first.subscriptions, first.totalSize);
+  const failing = await listSubscriptions(client, { failing: true });
+  const paused = await listSubscriptions(client, { state: SubscriptionState.PAUSED });
+  return checkSubscriptions([...failing.items, ...paused.items], first.totalSize);
 }
 
 async function readSources(admin: WeirAdminClient): Promise<Check[]> {

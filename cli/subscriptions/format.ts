@@ -69,15 +69,19 @@ export function problemsOf(subscription: Subscription): string[] {
   const { health } = subscription;
   if (health === undefined) return [];
   const isOpen = health.circuit === CircuitState.OPEN || health.circuit === CircuitState.HALF_OPEN;
-  const failedAtMs = Number(health.lastFailureTime?.seconds ?? 0) * 1_000;
   return [
     ...(missingCredentialsOf(subscription) ? ["credentials missing"] : []),
     ...(isOpen ? [`circuit ${nameOf(CircuitState, health.circuit)}`] : []),
     ...(!isOpen && health.failingSince ? ["failing"] : []),
     ...(!isOpen && health.holdTime ? ["throttled"] : []),
     ...(health.lane === Lane.SLOW ? ["slow"] : []),
-    ...(Date.now() - failedAtMs < RECENT_FAILURE_MS ? ["recent failures"] : []),
+    ...(hasRecentFailures(subscription) ? ["recent failures"] : []),
   ];
+}
+
+/** Whether a delivery failed in the last day and was not retried. */
+export function hasRecentFailures({ health }: Subscription): boolean {
+  return Date.now() - Number(health?.lastFailureTime?.seconds ?? 0) * 1_000 < RECENT_FAILURE_MS;
 }
 
 /** Why the subscription's deliveries are not being sent, as a sentence about one of them, or "" if they are. */

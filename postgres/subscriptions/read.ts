@@ -52,8 +52,8 @@ const MAX_COUNTED_FOR_TENANT = 100_000;
 /** SQL: a failed delivery needs attention for a day. It cannot be dismissed, and is kept much longer. */
 export const RECENT_FAILURES_SINCE = "now() - interval '24 h'";
 
-const oldestIn = (state: string): SQL =>
-  sql`(select min(created_at) from delivery.delivery where subscription = ${subscriptions.key} and state = ${state})`;
+const oldestIn = (state: string, key: SQL = sql`${subscriptions.key}`): SQL =>
+  sql`(select min(created_at) from delivery.delivery where subscription = ${key} and state = ${state})`;
 
 const isFailed = (restriction: Restriction): SQL => and(sql`state = 'FAILED'`, shownBy(restriction))!;
 
@@ -68,11 +68,15 @@ function needsAttention(among: SQL | undefined, restriction: Restriction): SQL {
       ? sql`true`
       : sql`subscription = any(array(select key from ${subscriptions} where ${among} and deleted_at is null))`;
   const unsignable = restriction.tenant === undefined ? sql`${unsignableAmong(among)} union all` : sql``;
+  const key = sql`queue.subscription`;
+  const hasUndelivered = sql`coalesce(${oldestIn("RETRYING", key)}, ${oldestIn("PENDING", key)},
+    ${lastFailureOf(key, restriction)}) is not null`;
   return sql`(${subscriptions.state} = 'DISABLED' or ${subscriptions.state} = 'ACTIVE' and (
     ${subscriptions.destination} -> 'missingCredentials' is not null or ${subscriptions.key} in (
     ${unsignable}
     select subscription from delivery.queue
-    where ${isInSet} and (failing_since is not null or lane = 'SLOW' or circuit ->> 'state' <> 'CLOSED')
+    where ${isInSet} and (failing_since is not null and ${hasUndelivered}
+      or lane = 'SLOW' or circuit ->> 'state' <> 'CLOSED')
     union all
     select subscription from delivery.failure_summary where ${isInSet}
       and ${lastFailureOf(sql`failure_summary.subscription`, restriction)} > ${sql.raw(RECENT_FAILURES_SINCE)})))`;

@@ -79,7 +79,7 @@ function toHealthMessage(
         : describeFailure(visibleTo(context, lastError, !isPush(subscription.destination))),
     lastErrorTime: fromOptionalMicros(lastErrorAt),
     oldestPendingTime: fromOptionalMicros(view.oldestPending),
-    failingSince: fromOptionalMicros(failingSinceOf(queue)),
+    failingSince: fromOptionalMicros(failingSinceOf(view)),
     lastSuccessTime: fromOptionalMicros(queue.lastSuccessAt),
     ...(isPush(subscription.destination) && {
       circuit: CircuitState[queue.circuit?.state ?? "CLOSED"],
@@ -96,7 +96,10 @@ function toHealthMessage(
 }
 
 /** The queue has the time at which the first failed attempt began, and other requests can succeed while that one waits. */
-function failingSinceOf({ failingSince, lastSuccessAt }: SubscriptionView["queue"]): bigint | null {
+function failingSinceOf({ queue, backlog, failed }: SubscriptionView): bigint | null {
+  const { failingSince, lastSuccessAt, circuit } = queue;
+  // What failed has been cancelled or is gone, and no attempt is left that could succeed.
+  if (backlog + failed === 0 && (circuit?.state ?? "CLOSED") === "CLOSED") return null;
   if (failingSince === null || lastSuccessAt === null) return failingSince;
   return failingSince > lastSuccessAt ? failingSince : lastSuccessAt;
 }

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { CircuitState } from "#gen/weir/v1/subscription_pb.ts";
 
 import { describeDelivery } from "../../cli/journey/deliveries.ts";
+import { runCli } from "../cli/status.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
 import { startReceiver } from "./receiver.ts";
 
@@ -35,6 +36,9 @@ test("a paused webhook's delivery expires, the journey says why, and a retry sen
   await hook.publish("a");
   const expired = await hook.until("a", "FAILED");
   expect(describeDelivery(expired)).toMatch(new RegExp(`maximum age.*weir deliveries retry ${expired.name}`));
+  expect((await runCli(fixture.weir, "status")).stdout).toMatch(
+    new RegExp(`^${hook.name} +note +paused, recent failures, backlog: 0, failed: 1\\.`, "m"),
+  );
 
   // A second could run out on a busy machine.
   await subscriptions.updateSubscription({

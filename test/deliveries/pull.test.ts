@@ -60,6 +60,23 @@ describe("a pull subscription", () => {
     ]);
   });
 
+  it("stops counting as failing when what failed is cancelled", async () => {
+    const { deliveries, subscriptions } = fixture.clients;
+    const queue = await fixture.pull({}, { retry: { delays: [millis(3_600_000)] } });
+    const query = queue.source.slice(1);
+    const failing = async () => [
+      (await subscriptions.listSubscriptions({ query, failing: true })).totalSize,
+      (await subscriptions.getSubscription({ name: queue.name })).subscription!.health!.failingSince !==
+        undefined,
+    ];
+    await queue.publish("a");
+    await deliveries.nackDeliveries(leases(queue, await pull(queue)));
+    const { name } = await queue.until("a", "RETRYING");
+    expect(await failing()).toEqual([1, true]);
+    await deliveries.cancelDelivery({ name });
+    expect(await failing()).toEqual([0, false]);
+  });
+
   it("coalesces waiting events of one subject, but never into a leased one or without a subject", async () => {
     const queue = await fixture.pull({ coalesce: true });
     const about = (id: string) => ({ id, subject: "order" });

@@ -7,7 +7,12 @@ import {
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { type ListOutboxesResponse, OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { StatusService } from "#gen/weir/admin/v1/status_pb.ts";
-import { type ListSubscriptionsResponse, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import {
+  type ListSubscriptionsResponse,
+  type Subscription,
+  SubscriptionService,
+  SubscriptionState,
+} from "#gen/weir/v1/subscription_pb.ts";
 import { idOf } from "../admin/values.tsx";
 import { messageOf } from "../api/errors.ts";
 import { useMissingScope } from "../auth/session.ts";
@@ -15,7 +20,12 @@ import { formatOldestAge, isBehind, statusOf as consumerStatus } from "../consum
 import { formatCount, plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { countsOf, relayProblemOf } from "../outboxes/status.tsx";
-import { formatBacklog, formatFailed, statusOf as subscriptionStatus } from "../subscriptions/status.tsx";
+import {
+  formatBacklog,
+  formatFailed,
+  hasRecentFailures,
+  statusOf as subscriptionStatus,
+} from "../subscriptions/status.tsx";
 import { type Tone } from "../ui/feedback.tsx";
 
 /** Something that an operator should look at. */
@@ -51,6 +61,11 @@ export function useHealth(): readonly Figure[] {
     { failing: true, pageSize: 50 },
     options(noSubscriptions),
   );
+  const paused = useQuery(
+    SubscriptionService.method.listSubscriptions,
+    { state: SubscriptionState.PAUSED, pageSize: 200 },
+    options(noSubscriptions),
+  );
   const outboxes = useQuery(OutboxAdminService.method.listOutboxes, {}, options(noAdmin));
   return [
     figureOf("Consumer lag", "/consumers", noAdmin, consumers, readConsumers),
@@ -60,7 +75,7 @@ export function useHealth(): readonly Figure[] {
       "/subscriptions?show=failing",
       noSubscriptions,
       subscriptions,
-      readSubscriptions,
+      (failing) => readSubscriptions(failing, paused.data?.subscriptions ?? []),
     ),
     figureOf("Outbox backlog", "/outboxes", noAdmin, outboxes, readOutboxes),
   ];
@@ -133,8 +148,13 @@ function readDepth({ unresolved = 0n }: GetDeadLetterDepthResponse): Reading {
   return { value: formatCount(unresolved), note: "Unresolved", problems: unresolved > 0n ? [problem] : [] };
 }
 
-function readSubscriptions({ subscriptions, totalSize }: ListSubscriptionsResponse): Reading {
-  const problems = subscriptions.map((subscription): Problem => {
+function readSubscriptions(
+  { subscriptions, totalSize }: ListSubscriptionsResponse,
+  paused: readonly Subscription[],
+): Reading {
+  // A paused subscription is not failing, but its deliveries can expire.
+  const listed = [...subscriptions, ...paused.filter(({ health }) => hasRecentFailures(health))];
+  const problems = listed.map((subscription): Problem => {
     const { name, disabledReason, health } = subscription;
     const { label, tone } = subscriptionStatus(subscription);
     const counts = `Backlog of ${formatBacklog(subscription)}${health?.failed ? `, ${formatFailed(subscription)} failed` : ""}.`;

@@ -118,6 +118,7 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
     return (
       <Notice tone="warning">
         This subscription is paused. Deliveries are still collected, and are sent when you resume it.
+        {hasRecentFailures(health) && " Some have failed. Use Recover to queue them again."}
       </Notice>
     );
   if (health?.failingSince === undefined && health?.holdTime === undefined) {

@@ -623,7 +623,8 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
 
   /**
    * Every attempt that ended after this time has failed. It is never before last_success_time, and is absent if the last
-   * attempt succeeded. Requests of TestSubscription do not count.
+   * attempt succeeded, or if the circuit is closed and no delivery is unfinished or failed, as after a cancellation.
+   * Requests of TestSubscription do not count.
    *
    * Except for a tenant token, it is also set while a worker lacks the key to the webhook's secrets, even if other
    * workers send it. last_error then names that worker.
@@ -870,7 +871,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
 
   /**
    * Only subscriptions that need attention: those that are disabled, and active ones that lack credentials, are in the
-   * slow lane, have an open circuit, failed their last attempt, or still have a delivery that failed in the last 24 hours.
+   * slow lane, have an open circuit, have a failing_since, or still have a delivery that failed in the last 24 hours.
    *
    * @generated from field: bool failing = 5;
    */
