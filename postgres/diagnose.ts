@@ -178,6 +178,8 @@ function connectionRemedy(error: unknown, variable: string): string {
   const code = error instanceof pg.DatabaseError ? error.code : undefined;
   if (code?.startsWith("28")) return `Check the user, password and sslmode in ${variable}, and pg_hba.conf.`;
   if (code === "3D000") return `Create the database, or correct its name in ${variable}.`;
+  if (code === "55000")
+    return "The database is closed to connections. Unless it is under maintenance, connect to another one and run: alter database NAME allow_connections true";
   if (isOutOfSlots(error)) return SLOTS_REMEDY;
   if (messageOf(error).includes("unsupported startup parameter"))
     return `The pooler rejects this parameter. Remove it from ${variable}, and unset PGOPTIONS.`;

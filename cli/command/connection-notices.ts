@@ -1,6 +1,17 @@
+interface CallError {
+  readonly message: string;
+  readonly reason?: string | undefined;
+}
+
+/** Says that a call is retried. An error with a reason is the server's answer, so the connection is not at fault. */
+export function describeRetry(url: string, { message, reason }: CallError, ifUnanswered: string): string {
+  const what = reason === undefined ? `${ifUnanswered} ${url}` : `${url} answered with an error`;
+  return `${what}, retrying: ${message}\n`;
+}
+
 /** Reports each outage on standard error: once when it starts and once when it ends. */
 export function connectionNotices(url: string): {
-  onLost: (error: { message: string; reason?: string | undefined }) => void;
+  onLost: (error: CallError) => void;
   onOpen: () => void;
 } {
   let isLost = false;
@@ -14,8 +25,8 @@ export function connectionNotices(url: string): {
         isLimited = true;
         return;
       }
-      const what = hasOpened ? "Lost the connection" : "Cannot connect";
-      if (!isLost) process.stderr.write(`${what} to ${url}, retrying: ${message}\n`);
+      const what = hasOpened ? "Lost the connection to" : "Cannot connect to";
+      if (!isLost) process.stderr.write(describeRetry(url, { message, reason }, what));
       isLost = true;
     },
     onOpen() {

@@ -6,6 +6,7 @@ import { type Consumer, createWeirAdminClient, toApiJson, type WeirAdminClient }
 import { weirErrorOf } from "../../sdk/index.ts";
 import { shellQuote } from "../../sdk/shell.ts";
 import { type WeirCommand } from "../command/command.ts";
+import { describeRetry } from "../command/connection-notices.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { createHandle, type PlanOptions, runPlan, type SubcommandContext } from "../command/subcommand.ts";
@@ -177,7 +178,7 @@ async function display(
   const describeError = (error: unknown): string => {
     const weirError = weirErrorOf(error);
     if (weirError === undefined) throw error;
-    const message = `Cannot reach ${url}, retrying: ${weirError.message}\n`;
+    const message = describeRetry(url, weirError, "Cannot reach");
     if (!options.json) return message;
     process.stderr.write(message);
     return "";

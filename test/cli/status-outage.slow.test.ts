@@ -1,11 +1,14 @@
+import { tmpdir } from "node:os";
+
 import { expect, test } from "vitest";
 
 import { queryOnce } from "../faults/query.ts";
+import { diagnose } from "../postgres/compatibility/diagnose.ts";
 import { createClients, rejectionOf } from "../server/clients.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
 import { startWeir } from "../support/weir.ts";
-import { runWithEnv } from "./command.ts";
+import { runWithEnv, startCommand } from "./command.ts";
 
 const soon = { timeout: 20_000, interval: 250 };
 
@@ -37,6 +40,13 @@ test("with the log in PostgreSQL, a read-only or closed database is named as the
   expect
     .soft((await cli("publish", "--type", "t", "--source", "/s")).stderr)
     .toMatch(/PostgreSQL .*not currently accepting connections/);
+  expect.soft((await diagnose(database.url))["PostgreSQL connection"]).toMatchObject({
+    remedy: expect.stringContaining("allow_connections true"),
+  });
+  const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN };
+  const tail = startCommand(["tail"], { cwd: tmpdir(), env, shell: 'exec "$@" 2>&1' });
+  await expect.poll(() => tail.written, soon).toContain("retrying");
+  expect.soft(tail.written).toContain(`${weir.baseUrl} answered with an error, retrying: PostgreSQL`);
   await expect.poll(async () => (await searchFailure()).message, soon).toContain("token cannot be checked");
   expect.soft((await searchFailure()).message).toContain("PostgreSQL is unavailable, so the token");
 
