@@ -1,6 +1,6 @@
 import { asciiSet, consistsOf, LETTERS_AND_DIGITS } from "./encoding/ascii.ts";
 import { reject } from "./violations.ts";
-import { percentDecode, percentEncode, UNRESERVED } from "./encoding/percent.ts";
+import { percentDecode } from "./encoding/percent.ts";
 import { type Result } from "./reason.ts";
 
 const ENCODED = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
@@ -16,7 +16,15 @@ export interface EventIdentity {
  * characters are kept, and every other UTF-8 byte becomes uppercase %XX.
  */
 export function formatEventName(source: string, id: string): string {
-  return `events/${percentEncode(source, UNRESERVED)}:${percentEncode(id, UNRESERVED)}`;
+  return `events/${encodePart(source)}:${encodePart(id)}`;
+}
+
+// Not percentEncode, which would add half a kilobyte to every page that uses the SDK.
+function encodePart(text: string): string {
+  return encodeURIComponent(text.toWellFormed()).replaceAll(
+    /[!'()*]/g,
+    (each) => `%${each.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
 }
 
 /**
