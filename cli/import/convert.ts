@@ -50,7 +50,6 @@ export function convert(
   const lostHeaders = [...settings.hiddenHeaders, ...headers.map(([name]) => name).filter(isLost)];
   const isEd25519 = /^wh[ps]k\d*_/.test(settings.key);
   const { secret, extraSecret } = isEd25519 ? { secret: "", extraSecret: "" } : secretsOf(settings.key);
-  const rateLimits = [endpoint.rateLimit, application.rateLimit].filter((each) => each !== undefined);
 
   const reasons = [
     endpoint.isDisabled && "It was disabled before it was imported.",
@@ -80,7 +79,7 @@ export function convert(
         headers: Object.fromEntries(headers.filter(([name]) => !isLost(name))),
         format: WebhookFormat.BINARY,
         extraSignature: { scheme: { provider: Provider.SVIX }, secret: extraSecret },
-        maxPerSecond: rateLimits.length === 0 ? 0 : Math.min(...rateLimits),
+        maxPerSecond: endpoint.rateLimit ?? application.rateLimit ?? 0,
         ...(hasCa && { tls: { ca: settings.ca } }),
       },
     },

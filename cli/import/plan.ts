@@ -12,6 +12,8 @@ import {
   type Endpoint,
   type EndpointSettings,
   hasSinks,
+  isApplicationDeleted,
+  isEndpointDeleted,
   readApplications,
   readEndpoints,
   readEventTypes,
@@ -68,6 +70,7 @@ interface Target {
 }
 
 const MAX_DISPLAY_NAME = 200;
+const DELETED = "was deleted at Svix during the import, and is skipped.";
 
 /** Reads the account, compares it with Weir's tenants, and has Weir validate each new subscription. It changes nothing. */
 export async function planImport(
@@ -87,10 +90,17 @@ export async function planImport(
   let needsAllTypes = false;
   for (const target of targets) {
     request.onProgress(applications.length, targets.length);
-    const endpoints = await readEndpoints(svix, target.application);
-    applications.push(await planApplication(weir, svix, target, endpoints));
-    for (const type of endpoints.flatMap((each) => each.types)) types.add(type);
-    needsAllTypes ||= endpoints.some((each) => each.types.length === 0);
+    const { application, tenant } = target;
+    try {
+      const endpoints = await readEndpoints(svix, application);
+      applications.push(await planApplication(weir, svix, target, endpoints));
+      for (const type of endpoints.flatMap((each) => each.types)) types.add(type);
+      needsAllTypes ||= endpoints.some((each) => each.types.length === 0);
+    } catch (error) {
+      if (!(await isApplicationDeleted(svix, application, error))) throw error;
+      const warnings = [`The application ${DELETED}`];
+      applications.push({ application: application.id, tenant, displayName: "", endpoints: [], warnings });
+    }
   }
   if (needsAllTypes) for (const type of await readEventTypes(svix)) types.add(type);
   return { applications, typesToMakePublic: [...types].filter((type) => !publicTypes.has(type)).toSorted() };
@@ -157,13 +167,16 @@ async function planApplication(
     if (names.has(name)) plans.push({ endpoint: endpoint.id, action: "keep", name });
     else if (room <= 0) plans.push({ endpoint: endpoint.id, action: "skip", reason: overLimit });
     else {
-      const settings = await readSettings(svix, application, endpoint);
+      const settings = await readSettings(svix, application, endpoint).catch(async (error: unknown) => {
+        if (!(await isEndpointDeleted(svix, application, endpoint, error))) throw error;
+        warnings.add(`The endpoint ${endpoint.id} ${DELETED}`);
+      });
+      if (settings === undefined) continue;
       const plan = await planEndpoint(weir, parent, application, endpoint, settings);
       plans.push(plan);
       if (plan.action !== "create") continue;
       room -= 1;
-      for (const warning of warningsOf(application, endpoint, settings, endpoints.length))
-        warnings.add(warning);
+      for (const warning of warningsOf(endpoint, settings)) warnings.add(warning);
     }
   }
   if (await hasSinks(svix, application))
@@ -206,16 +219,8 @@ async function planEndpoint(
   }
 }
 
-function warningsOf(
-  { rateLimit }: Application,
-  { unknownFields }: Endpoint,
-  { refused }: EndpointSettings,
-  endpointCount: number,
-): string[] {
+function warningsOf({ unknownFields }: Endpoint, { refused }: EndpointSettings): string[] {
   return [
-    rateLimit !== undefined &&
-      endpointCount > 1 &&
-      `Its rate limit of ${rateLimit} a second applies to each subscription, and not to their sum.`,
     unknownFields.length > 0 &&
       `Endpoints have settings that weir does not know, and leaves out: ${unknownFields.join(", ")}.`,
     refused.length > 0 &&

@@ -6,7 +6,7 @@ export interface Application {
   readonly id: string;
   readonly uid: string | undefined;
   readonly name: string;
-  /** Messages per second. */
+  /** Messages per second, for each endpoint that has no limit of its own. */
   readonly rateLimit: number | undefined;
 }
 
@@ -136,6 +136,25 @@ export async function hasSinks(svix: SvixClient, application: Application): Prom
   return typeof page === "object" && page.required("data", "list").length > 0;
 }
 
+/** Whether an error came from reading an application that Svix no longer has. */
+export async function isApplicationDeleted(
+  svix: SvixClient,
+  { id }: Application,
+  error: unknown,
+): Promise<boolean> {
+  return isNotFound(error) && (await readObject(svix, `/app/${id}`).catch(ignoreMissing)) === undefined;
+}
+
+/** Whether an error came from reading an endpoint that its application no longer has. */
+export async function isEndpointDeleted(
+  svix: SvixClient,
+  application: Application,
+  { id }: Endpoint,
+  error: unknown,
+): Promise<boolean> {
+  return isNotFound(error) && (await readEndpoints(svix, application)).every((each) => each.id !== id);
+}
+
 /** Returns the names of the event types that are not archived. */
 export async function readEventTypes(svix: SvixClient): Promise<string[]> {
   return (await readList(svix, "/event-type")).map((each) => each.required("name", "text"));
@@ -176,7 +195,11 @@ function readInternal(svix: SvixClient, path: string): Promise<Members | "refuse
 
 /** Svix answers 404 for a setting that is not set, and its open-source server for a feature that it lacks. */
 function ignoreMissing(error: unknown): undefined {
-  if (!(error instanceof SvixError && error.status === 404)) throw error;
+  if (!isNotFound(error)) throw error;
+}
+
+function isNotFound(error: unknown): boolean {
+  return error instanceof SvixError && error.status === 404;
 }
 
 function membersOf(json: unknown, path: string): Members {

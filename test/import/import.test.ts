@@ -289,9 +289,9 @@ test("what cannot exist in Weir is skipped, the rest is imported, and each diffe
     { rateLimit: 20, description: "é".repeat(600), "new\u202e": 1 },
     { ca: { cert: certificate } },
   );
-  const unnameable = endpoint();
+  const [plain, unnameable] = [endpoint(), endpoint()];
   await using svix = await startSvixServer([
-    application({ uid: "partial", throttleRate: 10 }, [internal, good], [POLLING_SINK]),
+    application({ uid: "partial", throttleRate: 10 }, [internal, good, plain], [POLLING_SINK]),
     application({ uid: "a".repeat(129) }, [unnameable]),
   ]);
   svix.intercept = (path) => (path.endsWith("/oauth") ? failure(403, "Not on this plan") : undefined);
@@ -300,7 +300,6 @@ test("what cannot exist in Weir is skipped, the rest is imported, and each diffe
   for (const text of [
     `Skip ${internal.id}. url: 10.0.0.1 is a private`,
     `Skip ${unnameable.id}. The application's uid is not a valid tenant id`,
-    "rate limit of 10 a second applies to each subscription",
     "does not know, and leaves out: new\ufffd.",
     "refused to say whether endpoints use OAuth.",
     "such as polling endpoints",
@@ -309,8 +308,31 @@ test("what cannot exist in Weir is skipped, the rest is imported, and each diffe
   expect(await stored("partial", good)).toMatchObject({
     state: SubscriptionState.ACTIVE,
     description: "é".repeat(512),
-    destination: { value: { maxPerSecond: 10, tls: { ca: certificate } } },
+    destination: { value: { maxPerSecond: 20, tls: { ca: certificate } } },
   });
+  expect((await stored("partial", plain)).destination.value).toHaveProperty("maxPerSecond", 10);
+  expect(stderr).not.toContain("rate limit");
+});
+
+test("what is deleted during the import is skipped, but no other 404 is", async () => {
+  const [trigger, gone, kept] = [endpoint(), endpoint(), endpoint()];
+  const endpoints = [gone, kept];
+  const [early, late] = [application({}, [endpoint()]), application({}, [endpoint(), trigger])];
+  await using svix = await startSvixServer([early, late, application({ uid: "stays" }, endpoints)]);
+  svix.intercept = (path) => (path.endsWith(`${kept.id}/secret`) ? failure(404, "Not found") : undefined);
+  expect(await importFrom(svix)).toMatchObject({ code: 3 });
+
+  const deleted = [early.id];
+  svix.intercept = (path) => {
+    if (path.includes(trigger.id)) deleted.push(late.id);
+    if (path.includes(gone.id) && endpoints[0] === gone) endpoints.shift();
+    return [gone.id, ...deleted].some((id) => path.includes(id)) ? failure(404, "Not found") : undefined;
+  };
+  const { code, stdout, stderr } = await importFrom(svix);
+  expect([code, stdout]).toEqual([0, `Named tenants/stays\nCreated ${nameOf("stays", kept)}\n`]);
+  for (const { id } of [early, late])
+    expect(stderr).toContain(`${id}\n  Warning: The application was deleted`);
+  expect(stderr).toContain(`Warning: The endpoint ${gone.id} was deleted`);
 });
 
 test("nothing changes if Svix fails on the last endpoint, or its token is missing", async () => {
