@@ -9,12 +9,17 @@ test.each([
   ["%YAML 1.1\n---\n[no, 2026-01-01]", '["no","2026-01-01"]'],
   ["{007: a, 1.10: b, __proto__: c}", '{"007":"a","1.10":"b","__proto__":"c"}'],
   ["a: &a {b: 1.0}\nc: {<<: *a, d: 2}", '{"a":{"b":1.0},"c":{"b":1.0,"d":2}}'],
+  ["---\na: 1\n---\n", '{"a":1}'],
+  ["---\n# None.\n---\na: 1\n...\n--- # None.\n---", '{"a":1}'],
+  ["---\n---\n", "null"],
+  ["a: !!str 1\nb: '! c'\nd: e != f\ng: |\n  ! h\n", '{"a":"1","b":"! c","d":"e != f","g":"! h\\n"}'],
 ])("reads %j", (yaml, json) => {
   expect(JSON.stringify(parseYaml(yaml))).toBe(json);
 });
 
 test.each([
   ["a: 1\n---\nb: 2", "several YAML documents"],
+  ["a: 1\n---\n---\nnull", "another starts at line 3"],
   ["a: 1\na: 2", "unique at line 2"],
   ["a: .inf", "which JSON does not have"],
   ["a: !include b.yaml", "!include"],
@@ -22,6 +27,45 @@ test.each([
   ["a: &a [*a]", "refers to itself"],
 ])("rejects %j", (yaml, message) => {
   expect(() => parseYaml(yaml)).toThrow(message);
+});
+
+test.each([
+  'b: ! type = "a"',
+  'b: !type = "a"',
+  'b: !type="a"',
+  'b: !(type = "a")',
+  'b: ! "a" OR c',
+  'b: !!type = "a"',
+  'b: &x !\n  type = "a"',
+  "b: !",
+  "b: [c, ! d]",
+  "b: ! {c: d}",
+  "! b: c",
+  "--- !",
+])("rejects the tag in %j, and says to quote", (line) => {
+  for (const mayQuote of [true, false])
+    expect(() => parseYaml(`a: 1\n${line}\n`, mayQuote)).toThrow(/line 2: .* tag\. .* single quotes/);
+});
+
+test.each(["*x", "{<<: *x}"])("reads and keeps 150 uses of one anchor as %s", (use) => {
+  const yaml = `a: &x {b: 1}\nc:\n${`  - ${use}\n`.repeat(150)}`;
+  const value = { a: { b: 1 }, c: Array.from({ length: 150 }, () => ({ b: 1 })) };
+  expect(parseYaml(yaml)).toEqual(value);
+  expect(updateYaml(yaml, { ...value, d: 2 })).toBe(`${yaml}d: 2\n`);
+});
+
+test.each([
+  ["lists", "[]", 30, "[USES]"],
+  ["merges", "{}", 30, "{<<: [USES]}"],
+  ["a long text", "a".repeat(20_000), 3, "[USES]"],
+])("rejects aliases that multiply %s", (_, first, levels, form) => {
+  const lines = Array.from(
+    { length: levels },
+    (_, level) => `- &x${level + 1} ${form.replace("USES", `*x${level},`.repeat(9))}`,
+  );
+  expect(() => parseYaml([`- &x0 ${first}`, ...lines].join("\n"))).toThrow(
+    /line \d+ makes the aliases expand/,
+  );
 });
 
 const FILE = `# Owned by billing.
@@ -57,6 +101,27 @@ test.each<[string, unknown]>([
   ["a:\nb: {c}", { a: 1, b: { c: [] } }],
 ])("%j becomes %j", (yaml, value) => {
   expect(parseYaml(updateYaml(yaml, value))).toEqual(value);
+});
+
+const X = "a: &x {c: 1, d: 2}\n";
+
+test.each([
+  ["keeps a merge", `${X}b: {<<: *x, e: 3}\n`, `${X}b: {<<: *x, e: 4}\n`],
+  ["overrides a merged key", `${X}b: {<<: *x}\n`, `${X}b: {<<: *x, c: 3}\n`],
+  ["follows an anchor", `${X}b: {<<: *x}\n`, "a: &x {c: 3, d: 4}\nb: {<<: *x, d: 2}\n"],
+  ["follows the anchor of a scalar", "a: &x 1\nb: *x\n", "a: &x 2\nb: *x\n"],
+  ["takes a key from the first mapping", `${X}b: {<<: [*x, {c: 3}]}\n`, `${X}b: {<<: [*x, {c: 3}], c: 3}\n`],
+  ["drops a mapping with a removed key", `${X}b: {<<: [*x, {e: 3}]}\n`, `${X}b: {<<: [{e: 3}], c: 1}\n`],
+  ["drops a merge whose anchor is gone", `${X}b: {<<: *x}\n`, "b: {c: 1, d: 2}\n"],
+  [
+    "keeps an anchor in a merge",
+    "a: {<<: &x {c: 1}}\nb: {<<: *x}\n",
+    "a: {<<: &x {c: 1}}\nb: {<<: *x, d: 2}\n",
+  ],
+  ["makes a merge of an alias that gains a key", `${X}b: *x\n`, `${X}b:\n  <<: *x\n  e: 3\n`],
+  ["keeps empty documents", "---\n# A.\n---\na: 1\n---\n# B.\n", "---\n# A.\n---\na: 2\n---\n# B.\n"],
+])("an update %s", (_, before, after) => {
+  expect(updateYaml(before, parseYaml(after))).toBe(after);
 });
 
 test("an update that would be read differently is an error", () => {

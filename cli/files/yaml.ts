@@ -1,15 +1,19 @@
 import { isDeepStrictEqual } from "node:util";
 
 import {
+  CST,
   Document,
   type ErrorCode,
   isAlias,
+  isCollection,
   isMap,
   isNode,
   isScalar,
   isSeq,
   type Node,
-  parseDocument,
+  type Pair,
+  parseAllDocuments,
+  Parser,
   type ScalarTag,
   type ToStringOptions,
   visit,
@@ -19,6 +23,14 @@ import {
 
 import { escapeControls } from "../output/control-characters.ts";
 import { isExactNumber, isObject, parseExact } from "./exact-json.ts";
+
+type Members = Readonly<Record<string, unknown>>;
+
+/** A document that is being updated, and the new values of the anchors that the update has passed. */
+interface Edit {
+  readonly document: Document;
+  readonly anchors: Map<string, unknown>;
+}
 
 /** Keeps all the digits of a number that is written as in JSON. */
 const EXACT_NUMBER: ScalarTag = {
@@ -38,6 +50,12 @@ const QUOTING_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "UNEXPECTED_TOKEN",
 ]);
 
+const QUOTE = "If the value there is text, put it in single quotes.";
+
+/** How many characters the aliases of a file may stand for. It replaces the library's limit of 100 uses of an anchor. */
+const MAX_ALIASED_LENGTH = 10_000_000;
+const ANY_ALIAS_COUNT = { maxAliasCount: -1 };
+
 /** The common ways to lay out YAML. */
 const LAYOUTS: readonly ToStringOptions[] = [2, 4].flatMap((indent) =>
   [true, false].flatMap((indentSeq) =>
@@ -48,33 +66,41 @@ const LAYOUTS: readonly ToStringOptions[] = [2, 4].flatMap((indent) =>
 );
 
 /**
- * Like `parseExact`, for one YAML 1.2 document. Throws an Error with a line number if it is invalid, or has what JSON cannot
- * express.
+ * Like `parseExact`, for one YAML 1.2 document. Empty documents around it are ignored. Throws an Error with a line number if it
+ * is invalid, or has what JSON cannot express.
  *
  * @param mayQuote false if the text can have a secret in it, which the error must then not repeat.
  */
 export function parseYaml(text: string, mayQuote = true): unknown {
-  const document = parse(text, mayQuote);
+  const { document } = parse(text, mayQuote);
   const rejected = (node: Node, problem: string): Error =>
     new Error(`The value at line ${lineAt(text, node.range![0])} ${problem}`);
+  const anchors = new Map<string, Node>();
+  /** For each node with aliases in it, the length of the text that they stand for. */
+  const aliased = new Map<unknown, number>();
   visit(document, {
     Alias(_, alias, path) {
-      const target = alias.resolve(document);
+      const target = anchors.get(alias.source);
       if (target === undefined)
         throw rejected(alias, "is an alias without an anchor before it. If it is text, put it in quotes.");
       if (path.includes(target)) throw rejected(alias, "is an alias that refers to itself.");
+      const length = target.range![1] - target.range![0] + (aliased.get(target) ?? 0);
+      for (const holder of path) aliased.set(holder, (aliased.get(holder) ?? 0) + length);
+      if (aliased.get(document)! > MAX_ALIASED_LENGTH)
+        throw rejected(alias, "makes the aliases expand to over 10 million characters. Use fewer.");
     },
-    Scalar(_, scalar) {
-      if (typeof scalar.value === "number" && !Number.isFinite(scalar.value))
-        throw rejected(scalar, `is ${scalar.value}, which JSON does not have.`);
+    Value(_, node) {
+      if (node.anchor !== undefined) anchors.set(node.anchor, node);
+      if (isScalar(node) && typeof node.value === "number" && !Number.isFinite(node.value))
+        throw rejected(node, `is ${node.value}, which JSON does not have.`);
     },
   });
-  return parseExact(JSON.stringify(document.toJS()));
+  return parseExact(JSON.stringify(document.toJS(ANY_ALIAS_COUNT)));
 }
 
 /** For a valid YAML text, returns what finds the line of a key or item. If there is none, it gives the nearest above it. */
 export function createLineFinder(text: string): (path: readonly string[]) => number {
-  const document = parse(text);
+  const { document } = parse(text);
   return (path) => {
     let node: unknown = document.contents;
     let found = node;
@@ -96,13 +122,13 @@ export function formatYaml(value: unknown): string {
   return escapeControls(document.toString({ lineWidth: 0, flowCollectionPadding: false }));
 }
 
-/** Returns a YAML text with another value. What is the same keeps its place, style and comments. */
+/** Returns a YAML text with another value. What is the same keeps its place, style and comments, and merges stay if they can. */
 export function updateYaml(
   text: string,
   value: unknown,
   { inlineLists = false }: { readonly inlineLists?: boolean } = {},
 ): string {
-  const document = parse(text);
+  const { document, before, after } = parse(text);
   const lines = new Set(text.split(/\r?\n/));
   const changedLines = (layout: ToStringOptions): number =>
     document
@@ -111,31 +137,66 @@ export function updateYaml(
       .filter((line) => !lines.has(line)).length;
   const counts = LAYOUTS.map(changedLines);
   const layout = LAYOUTS[counts.indexOf(Math.min(...counts))];
-  document.contents = update(document, document.contents, value) as Document["contents"];
+  const edit: Edit = { document, anchors: new Map() };
+  document.contents = update(edit, document.contents, value) as Document["contents"];
   if (inlineLists) inlineNewLists(document);
-  const updated = document.toString(layout).replace(/\r?\n/g, text.includes("\r\n") ? "\r\n" : "\n");
+  const ending = text.includes("\r\n") ? "\r\n" : "\n";
+  const updated = (before + document.toString(layout) + after).replace(/\r?\n/g, ending);
   // For example, a new key "<<" would be read as a merge.
   if (!isDeepStrictEqual(parseYaml(updated), value))
     throw new Error("It cannot be updated in place. Delete it, and run the command again.");
   return updated;
 }
 
-function parse(text: string, mayQuote = true): Document {
-  const document = parseDocument(text, {
+/** Returns the one document that is not empty, and the text of the empty ones around it. */
+function parse(text: string, mayQuote = true): { document: Document; before: string; after: string } {
+  const documents = parseAllDocuments(text, {
     schema: "core",
     merge: true,
     stringKeys: true,
     resolveKnownTags: false,
     customTags: (tags) => [EXACT_NUMBER, ...tags],
   });
-  const [problem] = [...document.errors, ...document.warnings];
-  if (problem === undefined) return document;
-  const line = lineAt(text, problem.pos[0]);
-  if (problem.code === "MULTIPLE_DOCS")
+  const [document = documents[0] ?? new Document(), another] = documents.filter((each) => !isEmpty(each));
+  // First, because the syntax errors that follow a tag do not name it.
+  const tag = findUnknownTag(text, document);
+  if (tag !== undefined) {
+    const word = mayQuote ? `"${tag.source}"` : 'a word that starts with "!"';
+    throw new Error(`Invalid YAML at line ${lineAt(text, tag.offset)}: ${word} is read as a tag. ${QUOTE}`);
+  }
+  const reports = "empty" in documents ? [documents] : documents;
+  const [problem] = reports.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
+  if (problem !== undefined) {
+    const message = problem.message.split("\n")[0]!.replace(/:$/, ".");
+    if (mayQuote || !QUOTING_ERRORS.has(problem.code)) throw new Error(message);
+    throw new Error(`Invalid YAML at line ${lineAt(text, problem.pos[0])}. ${QUOTE}`);
+  }
+  if (another !== undefined) {
+    const line = lineAt(text, another.range[0]);
     throw new Error(`It has several YAML documents: another starts at line ${line}. Give each its own file.`);
-  const message = problem.message.split("\n")[0]!.replace(/:$/, ".");
-  if (mayQuote || !QUOTING_ERRORS.has(problem.code)) throw new Error(message);
-  throw new Error(`Invalid YAML at line ${line}. If the value there is text, put it in single quotes.`);
+  }
+  const index = documents.findIndex((each) => each === document);
+  const before = text.slice(0, documents[index - 1]?.range[2] ?? 0);
+  return { document, before, after: index + 1 < documents.length ? text.slice(document.range![2]) : "" };
+}
+
+function isEmpty({ contents }: Document.Parsed): boolean {
+  return contents === null || (isScalar(contents) && contents.range[0] === contents.range[1]);
+}
+
+/** Looks at the tokens, because the library accepts a lone "!", and then drops it from the value. */
+function findUnknownTag(text: string, { directives, schema }: Document): CST.SourceToken | undefined {
+  const tags: CST.SourceToken[] = [];
+  for (const token of new Parser().parse(text)) {
+    if (token.type === "document")
+      CST.visit(
+        token,
+        ({ start, sep = [] }) => void tags.push(...[...start, ...sep].filter(({ type }) => type === "tag")),
+      );
+  }
+  return tags.find(
+    ({ source }) => !schema.tags.some(({ tag }) => tag === directives!.tagName(source, () => {})),
+  );
 }
 
 function inlineNewLists(document: Document): void {
@@ -151,46 +212,85 @@ function keyOf(key: unknown): string {
 }
 
 /** Goes in the order of the text, so that an alias is compared with what its anchor has become. */
-function update(document: Document, node: unknown, value: unknown): unknown {
-  if (jsonOf(document, node) === JSON.stringify(value)) return node;
-  if (isMap(node) && isObject(value)) return updateMap(document, node, value);
-  if (isSeq(node) && Array.isArray(value)) return updateSequence(document, node, value);
+function update(edit: Edit, node: unknown, value: unknown): unknown {
+  const { document, anchors } = edit;
+  if (isAlias(node)) {
+    const shared = anchors.get(node.source);
+    if (isDeepStrictEqual(shared, value)) return node;
+    const isExtended = isObject(value) && canMerge(shared, value) && overlap(shared, value);
+    if (isExtended) return updateMap(edit, document.createNode({ "<<": node }), value);
+  } else if (isNode(node) && node.anchor !== undefined) anchors.set(node.anchor, value);
+  if (isMap(node) && isObject(value)) return updateMap(edit, node, value);
+  if (isSeq(node) && Array.isArray(value)) return updateSequence(edit, node, value);
+  if (!isAlias(node) && !isCollection(node) && jsonOf(document, node) === JSON.stringify(value)) return node;
   const created = document.createNode(value, { aliasDuplicateObjects: false });
   if (!isNode(node)) return created;
-  const { comment, commentBefore, spaceBefore } = node;
+  const { anchor, comment, commentBefore, spaceBefore } = node;
   const isText = isScalar(node) && typeof node.value === "string" && typeof value === "string";
-  return Object.assign(created, { comment, commentBefore, spaceBefore }, isText && { type: node.type });
+  Object.assign(created, { anchor, comment, commentBefore, spaceBefore }, isText && { type: node.type });
+  return created;
 }
 
-function updateMap(document: Document, map: YAMLMap, value: Readonly<Record<string, unknown>>): YAMLMap {
+function updateMap(edit: Edit, map: YAMLMap, value: Members): YAMLMap {
   // An empty mapping can only be written as {}, which says nothing about the style that its author prefers.
-  if (map.items.length === 0) map.flow = false;
+  if (map.items.length === 0 && Object.keys(value).length > 0) map.flow = false;
   const remaining = new Map(Object.entries(value));
-  map.items = map.items.filter(({ key }) => remaining.has(keyOf(key)));
-  for (const pair of map.items) {
-    pair.value = update(document, pair.value, remaining.get(keyOf(pair.key)));
-    remaining.delete(keyOf(pair.key));
+  let merged: Members[] = [];
+  map.items = map.items.filter((pair) => {
+    const key = keyOf(pair.key);
+    if (key === "<<") return (merged = updateMerge(edit, pair, value)).length > 0;
+    if (remaining.has(key)) pair.value = update(edit, pair.value, value[key]);
+    return remaining.delete(key);
+  });
+  for (const [key, each] of remaining) {
+    const inherited = merged.find((members) => Object.hasOwn(members, key))?.[key];
+    if (!isDeepStrictEqual(inherited, each))
+      map.items.push(edit.document.createPair(key, each, { aliasDuplicateObjects: false }));
   }
-  for (const [key, each] of remaining) map.items.push(document.createPair(key, each));
   return map;
 }
 
-function updateSequence(document: Document, sequence: YAMLSeq, values: readonly unknown[]): YAMLSeq {
+/** Removes from a merge the mappings that do not fit into `value`, and returns the values of the others. */
+function updateMerge(edit: Edit, pair: Pair, value: Members): Members[] {
+  const merged: Members[] = [];
+  const kept = (isSeq(pair.value) ? pair.value.items : [pair.value]).filter((node) => {
+    const members = isAlias(node)
+      ? edit.anchors.get(node.source)
+      : parseExact(jsonOf(edit.document, node) ?? "null");
+    if (!canMerge(members, value)) return false;
+    update(edit, node, members);
+    merged.push(members);
+    return true;
+  });
+  if (isSeq(pair.value)) pair.value.items = kept;
+  return merged;
+}
+
+/** A mapping can override a merged key, but cannot remove one. */
+function canMerge(members: unknown, value: Members): members is Members {
+  return isObject(members) && Object.keys(members).every((key) => Object.hasOwn(value, key));
+}
+
+function overlap(first: Members, second: Members): boolean {
+  return Object.keys(first).some((key) => isDeepStrictEqual(first[key], second[key]));
+}
+
+function updateSequence(edit: Edit, sequence: YAMLSeq, values: readonly unknown[]): YAMLSeq {
   // An item that only moves takes its comment along. The others change in order.
-  const byJson = Map.groupBy(sequence.items, (item) => jsonOf(document, item));
+  const byJson = Map.groupBy(sequence.items, (item) => jsonOf(edit.document, item));
   const same = values.map((value) => byJson.get(JSON.stringify(value))?.shift());
   const kept = new Set(same);
   const others = sequence.items.filter((item) => !kept.has(item));
   const isResized = values.length !== sequence.items.length;
   sequence.items = same.map((item) => item ?? (isResized ? undefined : others.shift()));
   for (const [index, value] of values.entries())
-    sequence.items[index] = update(document, sequence.items[index], value);
+    sequence.items[index] = update(edit, sequence.items[index], value);
   return sequence;
 }
 
 function jsonOf(document: Document, node: unknown): string | undefined {
   try {
-    return JSON.stringify(isNode(node) ? node.toJS(document) : node);
+    return JSON.stringify(isNode(node) ? node.toJS(document, ANY_ALIAS_COUNT) : node);
   } catch {
     // It has an alias whose anchor is gone.
     return undefined;

@@ -209,6 +209,20 @@ test("export updates a file in place, and keeps its comments and variables", asy
   expect(await weir("apply FILE")).toMatchObject(NOTHING);
 });
 
+test("export keeps the merges of a file, and writes what differs beside them", async () => {
+  const shared = "x-base: &base {description: Shared, filter: id = a, ordered: false}\n";
+  const entries = ["same", "changed", "cleared"].map((id) => `${id}: {<<: *base, pull: {}}`);
+  await apply(`${shared}${fileOf("merged", ...entries)}---\n`);
+  await weir("update changed --tenant merged --description Own");
+  await weir("update cleared --tenant merged --description=");
+  await weir("export FILE");
+  expect(readFileSync(FILE, "utf8").replace(/\s+/g, " ")).toMatch(
+    /same: { ?<<: \*base, (?!.*Shared).*changed: { ?<<: \*base, .*description: Own.*cleared: { ?pull: .*--- $/,
+  );
+  expect(await weir("apply FILE")).toMatchObject(NOTHING);
+  expect((await weir("export FILE")).stdout).toContain("unchanged");
+});
+
 test("every problem is found before anything changes", async () => {
   const url = "url: 'http://127.0.0.1:1'";
   const template = `template: '"a"'`;

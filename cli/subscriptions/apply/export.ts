@@ -8,6 +8,7 @@ import { toText } from "../../command/layout.ts";
 import { UsageError } from "../../command/usage-error.ts";
 import { type Context } from "../../deliveries/subcommand.ts";
 import { reading, writeText } from "../../files/documents.ts";
+import { isObject } from "../../files/exact-json.ts";
 import { formatYaml, updateYaml } from "../../files/yaml.ts";
 import { plural } from "../../output/progress.ts";
 import { tenantName } from "../../tenants/name.ts";
@@ -52,13 +53,16 @@ export async function exportSubscriptions(
   for (const subscription of stored) {
     const [parent, id] = [parentOf(subscription), subscription.name.split("/").at(-1)!];
     const key = `${parent} ${id}`;
-    branchOf(members, pathOfOwner(parent))[id] = toMembers(subscription, entries.get(key), (at) =>
+    const branch = branchOf(members, pathOfOwner(parent));
+    const settings = toMembers(subscription, entries.get(key), (at) =>
       nameVariable([
         tenantIdIn(subscription.name) ?? "",
         id,
         ...at.slice(at.includes("extra_signature") ? -2 : -1),
       ]),
     );
+    keepEmptyValues(branch[id], settings);
+    branch[id] = settings;
     entries.delete(key);
   }
   const others = [...entries.values()].filter(
@@ -108,6 +112,15 @@ function toMembers(
   if (hasSigningSecret(subscription) && (entry === undefined || env !== undefined))
     setAt(members, SIGNING_SECRET, { env: env ?? nameVariable(SIGNING_SECRET) });
   return members;
+}
+
+/** Copies the values that mean the same as no value, such as `ordered: false`. A merge that has one could not stay without it. */
+function keepEmptyValues(written: unknown, settings: unknown): void {
+  if (!isObject(written) || !isObject(settings)) return;
+  for (const [key, value] of Object.entries(written)) {
+    if (Object.hasOwn(settings, key)) keepEmptyValues(value, settings[key]);
+    else if (Array.isArray(value) ? value.length === 0 : !value) Object.assign(settings, { [key]: value });
+  }
 }
 
 /** Returns what makes a variable's name from words. No two settings get the same one. */

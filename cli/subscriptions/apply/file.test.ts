@@ -74,6 +74,7 @@ test.each([
   [one("fliter: a"), "line 3: subscriptions.a.fliter: Unknown key. Use: description, filter,"],
   [one("state: paused"), "line 3: subscriptions.a.state: Unknown key"],
   [one("filter:"), "line 3: subscriptions.a.filter: The value is missing"],
+  [one('filter: ! type = "com.acme.ping"'), 'line 3: a word that starts with "!" is read as a tag'],
   [one("ordered: no"), "line 3: subscriptions.a.ordered: Write true or false"],
   [one("description: 1e3"), "line 3: subscriptions.a.description: YAML reads this as a number"],
   [one("description: .inf"), "line 3 is Infinity"],
