@@ -111,16 +111,16 @@ export async function tortureOpenSearch(
     const replicas = await ledger.compare(documentsOf(cluster, "_replica"));
     return { primaries, replicas, notices, audit, shares: await readShares(cluster) };
   }, say);
-  const { stored: counted, duplicates, ...others } = stored.audit;
+  const { stored: counted, deadLetters, skipped, unaccounted, contradicted } = stored.audit;
   const isWell =
     delivered.isWell &&
     [stored.primaries, stored.replicas].every(
       ({ rows, lost, altered }) => rows === events && lost.length + altered.length === 0,
     ) &&
     counted === events + stored.notices &&
-    // The publisher's own retries are duplicates too.
-    duplicates >= repeats &&
-    Object.values(others).every((count) => count === 0);
+    // A repeat's other key makes it a conflict. The publisher's own retry of one is another.
+    deadLetters >= repeats &&
+    skipped + unaccounted + contradicted === 0;
   return { ...delivered, isWell, repeats, ...stored };
 }
 
