@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 
 import { settingsPage } from "#runtime/settings-page.ts";
-import { telemetryPage } from "#runtime/telemetry-page.ts";
+import { telemetryPage } from "#runtime/telemetry/telemetry-page.ts";
 
 // `npm run check`: runs the static checks. Prints one line with the duration of each, then the output of those that
 // failed. Arguments select checks by name (`npm run check -- types`), or leave one out (`--except=types`).
@@ -62,7 +62,11 @@ const CHECKS: Readonly<Record<string, Check>> = {
   "contract-breaking": checkBreaking,
   settings: () => checkPage("docs/settings.md", settingsPage(), "runtime/settings"),
   telemetry: () =>
-    checkPage("docs/telemetry.md", telemetryPage(), "runtime/instruments.ts and runtime/spans.ts"),
+    checkPage(
+      "docs/telemetry.md",
+      telemetryPage(),
+      "runtime/telemetry/instruments.ts and runtime/telemetry/spans.ts",
+    ),
 };
 
 /** Generates the code into a temporary folder, so that uncommitted changes are checked and nothing is overwritten. */

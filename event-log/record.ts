@@ -5,7 +5,7 @@ import { decodeKafkaRecord, encodeKafkaBinary } from "#core/cloudevents/kafka-bi
 import { partitionForKey, partitionKey } from "#core/partition-key.ts";
 import { type Result } from "#core/reason.ts";
 import { decodeUtf8, encodeUtf8 } from "#core/encoding/utf8.ts";
-import { type TraceContext, traceContextOf } from "#runtime/trace-context.ts";
+import { type TraceContext, traceContextOf } from "#runtime/telemetry/trace-context.ts";
 
 import { type OutgoingHeader, type OutgoingRecord, type ReceivedRecord, type RecordContent } from "./log.ts";
 

@@ -1,6 +1,6 @@
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
-import { isSampled, type TraceContext } from "#runtime/trace-context.ts";
-import { type Span, type Tracer } from "#runtime/tracing.ts";
+import { isSampled, type TraceContext } from "#runtime/telemetry/trace-context.ts";
+import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
 
 import {
   type ConsumerHandler,

@@ -1,5 +1,5 @@
 import { weirCommand } from "./installation.ts";
-import { type ExportConfig, resolveExportConfig } from "./export-config.ts";
+import { type ExportConfig, resolveExportConfig } from "./telemetry/export-config.ts";
 import { SETTINGS } from "./settings.ts";
 import { type AnyGroup, type Report, type Setting } from "./settings/setting.ts";
 

@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { unknownVariables } from "./config.ts";
 import { settingsJson, settingsProblems, settingsList, settingsPage } from "./settings-page.ts";
-import { telemetryPage } from "./telemetry-page.ts";
+import { telemetryPage } from "./telemetry/telemetry-page.ts";
 
 // `npm run config` lists every setting with its current value, and prints problems to standard error. It exits with 1
 // if a process would not start. With --markdown it writes docs/settings.md and docs/telemetry.md instead.

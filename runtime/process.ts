@@ -1,10 +1,10 @@
 import { type Config, ConfigError, loadConfig, loadExportConfig, unknownVariables } from "./config.ts";
 import { createLogger, type Logger } from "./log.ts";
-import { observeProcess } from "./process-metrics.ts";
+import { observeProcess } from "./telemetry/process-metrics.ts";
 import { type Service } from "./service.ts";
 import { createTelemetry, type Telemetry } from "./telemetry.ts";
-import { createTracer } from "./create-tracer.ts";
-import { type Tracer } from "./tracing.ts";
+import { createTracer } from "./telemetry/create-tracer.ts";
+import { type Tracer } from "./telemetry/tracing.ts";
 
 /** What a process provides to its composition root. */
 export interface ProcessContext<G extends keyof Config> {
@@ -182,7 +182,8 @@ async function startTelemetry(
   for (const warning of warnings) log.warn(warning);
   const metricsLog = log.scope("telemetry");
   const push =
-    metrics && (await import("./otlp/metrics.ts")).createMetricPush(metrics, serviceName, metricsLog);
+    metrics &&
+    (await import("./telemetry/otlp/metrics.ts")).createMetricPush(metrics, serviceName, metricsLog);
   const telemetry = resources.use(createTelemetry(metricsLog, push));
   resources.use(observeProcess(telemetry));
   const tracer = resources.use(

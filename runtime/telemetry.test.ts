@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Logger } from "./log.ts";
-import { observeProcess } from "./process-metrics.ts";
+import { observeProcess } from "./telemetry/process-metrics.ts";
 import { createTelemetry } from "./telemetry.ts";
 
 /** A logger that collects error messages. */

@@ -7,7 +7,14 @@ import {
   MeterProvider,
   MetricReader,
 } from "@opentelemetry/sdk-metrics";
-import { COUNTERS, type Counters, GAUGES, type Gauges, HISTOGRAMS, type Histograms } from "./instruments.ts";
+import {
+  COUNTERS,
+  type Counters,
+  GAUGES,
+  type Gauges,
+  HISTOGRAMS,
+  type Histograms,
+} from "./telemetry/instruments.ts";
 import { type Logger } from "./log.ts";
 
 /** One value of a gauge with its labels. */

@@ -4,7 +4,7 @@ import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 import { createSemaphore, type Semaphore } from "#runtime/semaphore.ts";
-import { type Span, type Tracer } from "#runtime/tracing.ts";
+import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
 
 import { conditionOf } from "./errors.ts";
 import { createListener, type Listener } from "./listener.ts";

@@ -1,6 +1,6 @@
 import pg from "pg";
 
-import { type Span } from "#runtime/tracing.ts";
+import { type Span } from "#runtime/telemetry/tracing.ts";
 
 import { classify, isReadOnly } from "./errors.ts";
 import { runPipeline, type Statement } from "./pipeline.ts";

@@ -1,6 +1,6 @@
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type TraceContext } from "#runtime/trace-context.ts";
-import { type Tracer } from "#runtime/tracing.ts";
+import { type TraceContext } from "#runtime/telemetry/trace-context.ts";
+import { type Tracer } from "#runtime/telemetry/tracing.ts";
 import { type Authorize, type Caller } from "../auth/auth.ts";
 import { type BodyBudget } from "./body-budget.ts";
 import { measureRequest } from "../rpc/call.ts";

@@ -1,8 +1,8 @@
 import { Code } from "@connectrpc/connect";
 import { codeToString } from "@connectrpc/connect/protocol-connect";
 import { type Reason } from "#core/reason.ts";
-import { type TraceContext, traceContextOf } from "#runtime/trace-context.ts";
-import { type Tracer } from "#runtime/tracing.ts";
+import { type TraceContext, traceContextOf } from "#runtime/telemetry/trace-context.ts";
+import { type Tracer } from "#runtime/telemetry/tracing.ts";
 import { type ServerRequest } from "./exchange.ts";
 
 /** The span of one request. */

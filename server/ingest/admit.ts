@@ -17,7 +17,7 @@ import {
 } from "#event-log/log.ts";
 import { encodeRecord } from "#event-log/record.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type TraceContext } from "#runtime/trace-context.ts";
+import { type TraceContext } from "#runtime/telemetry/trace-context.ts";
 
 import { type Failure, failureOf } from "../rpc/errors.ts";
 import { type Acceptance } from "../rpc/mappers.ts";

@@ -2,7 +2,7 @@ import { type DescMessage, type MessageShape, toJson } from "@bufbuild/protobuf"
 import { Code } from "@connectrpc/connect";
 import { errorToJson } from "@connectrpc/connect/protocol-connect";
 import { EventResultSchema, ValidateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
-import { traceContextOf } from "#runtime/trace-context.ts";
+import { traceContextOf } from "#runtime/telemetry/trace-context.ts";
 import { type Admission, type Admitted, type Submission } from "./admit.ts";
 import { throwIfInvalid, DETAIL_TYPES, type Failure, toHttpResponse, toConnectError } from "../rpc/errors.ts";
 import { type Arrival, decodeBatch, decodeEvent, isBatch } from "./event-formats.ts";

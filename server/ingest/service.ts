@@ -18,7 +18,7 @@ import { waitTime } from "./receipts.ts";
 import { type StageWatch } from "./stage-watch.ts";
 import { streamResponses } from "./stream-events.ts";
 import { type Validate } from "./validate.ts";
-import { traceContextOf } from "#runtime/trace-context.ts";
+import { traceContextOf } from "#runtime/telemetry/trace-context.ts";
 import {
   fromCloudEventMessage,
   type Reached,

@@ -2,7 +2,7 @@ import { formatOutboxName } from "#core/outbox/name.ts";
 import { OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { OutboxError } from "#postgres/outbox/database.ts";
 import { type OutboxStatus } from "#postgres/outbox/status.ts";
-import { type OutboxGauges } from "#runtime/instruments/outbox.ts";
+import { type OutboxGauges } from "#runtime/telemetry/instruments/outbox.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createOutboxAdmin } from "./service.ts";

@@ -3,7 +3,7 @@ import { Code, type ConnectError, createContextValues } from "@connectrpc/connec
 import { type UniversalHandler, type UniversalServerRequest } from "@connectrpc/connect/protocol";
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type TraceContext } from "#runtime/trace-context.ts";
+import { type TraceContext } from "#runtime/telemetry/trace-context.ts";
 import { markCallEnded } from "../http/stalled-responses.ts";
 import { type BodyBudget, createByteCount, createFrameCount } from "../http/body-budget.ts";
 import { clampDeadline, type DeadlineLimits } from "../http/deadlines.ts";

@@ -8,7 +8,7 @@ import {
 import { any_api_key } from "#gen/weir/v1/options_pb.ts";
 import { type KeyRow } from "#postgres/keys/keys.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type Tracer } from "#runtime/tracing.ts";
+import { type Tracer } from "#runtime/telemetry/tracing.ts";
 import { type Authorize, callerKey, type CallerTenant } from "../auth/auth.ts";
 import { type BodyBudget, createBodyBudget } from "../http/body-budget.ts";
 import { createCallDeadlines } from "./call-deadlines.ts";

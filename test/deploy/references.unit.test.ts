@@ -4,7 +4,7 @@ import { parse } from "yaml";
 
 import { REASONS } from "#core/reason.ts";
 import { unknownVariables } from "#runtime/config.ts";
-import { COUNTERS, GAUGES, HISTOGRAMS } from "#runtime/instruments.ts";
+import { COUNTERS, GAUGES, HISTOGRAMS } from "#runtime/telemetry/instruments.ts";
 import { KAFKA_IMAGE } from "../../dev/broker/properties.ts";
 import { QUERIES, read, RULES } from "./files.ts";
 import { DEPLOY } from "./programs.ts";

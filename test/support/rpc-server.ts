@@ -4,7 +4,7 @@ import { DEFAULT_SCOPE_CLAIMS } from "#core/scope-claims.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { type LogFields, type Logger } from "#runtime/log.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
-import { type Tracer } from "#runtime/tracing.ts";
+import { type Tracer } from "#runtime/telemetry/tracing.ts";
 import { createAuthorize } from "../../server/auth/auth.ts";
 import { createJwtAuthenticate } from "../../server/auth/jwt.ts";
 import { type BodyBudget, createBodyBudget } from "../../server/http/body-budget.ts";

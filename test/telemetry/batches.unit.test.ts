@@ -2,8 +2,8 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 
 import { type ConsumerHandler, type ReceivedRecord } from "#event-log/log.ts";
 import { traceHandler } from "#event-log/tracing.ts";
-import { resolveExportConfig } from "#runtime/export-config.ts";
-import { createTracer } from "#runtime/create-tracer.ts";
+import { resolveExportConfig } from "#runtime/telemetry/export-config.ts";
+import { createTracer } from "#runtime/telemetry/create-tracer.ts";
 
 import { silentLogger } from "../support/logger.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";

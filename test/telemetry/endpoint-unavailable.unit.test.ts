@@ -2,9 +2,9 @@ import { createServer } from "node:http";
 import { type AddressInfo } from "node:net";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
-import { resolveExportConfig } from "#runtime/export-config.ts";
-import { createTracer } from "#runtime/create-tracer.ts";
-import { type Tracer } from "#runtime/tracing.ts";
+import { resolveExportConfig } from "#runtime/telemetry/export-config.ts";
+import { createTracer } from "#runtime/telemetry/create-tracer.ts";
+import { type Tracer } from "#runtime/telemetry/tracing.ts";
 
 import { silentLogger } from "../support/logger.ts";
 

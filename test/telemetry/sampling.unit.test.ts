@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 
-import { resolveExportConfig } from "#runtime/export-config.ts";
-import { createTracer } from "#runtime/create-tracer.ts";
-import { type Span, type Tracer } from "#runtime/tracing.ts";
+import { resolveExportConfig } from "#runtime/telemetry/export-config.ts";
+import { createTracer } from "#runtime/telemetry/create-tracer.ts";
+import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
 
 import { silentLogger } from "../support/logger.ts";
 import { type OtlpSink, startOtlpSink } from "./otlp-sink.ts";

@@ -4,7 +4,7 @@ import { admitRecordedEvent, HIGHEST_LIMITS } from "#core/outbox/recorded-event.
 import { type OutgoingRecord, type Producer, type PublishResult } from "#event-log/log.ts";
 import { encodeRecord } from "#event-log/record.ts";
 import { type ClaimedEntry, type PublishedEntry, type RejectedEntry } from "#postgres/outbox/claims.ts";
-import { traceContextOf } from "#runtime/trace-context.ts";
+import { traceContextOf } from "#runtime/telemetry/trace-context.ts";
 
 /** Where a relay publishes, and the limits that it applies. */
 export interface PublishTarget {

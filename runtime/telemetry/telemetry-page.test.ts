@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { type Logger } from "./log.ts";
+import { type Logger } from "../log.ts";
 import { COUNTERS, GAUGES, HISTOGRAMS } from "./instruments.ts";
-import { createTelemetry } from "./telemetry.ts";
+import { createTelemetry } from "../telemetry.ts";
 import { telemetryPage } from "./telemetry-page.ts";
 
 const page = telemetryPage();

@@ -27,7 +27,7 @@ import {
   TraceIdRatioBasedSampler,
 } from "@opentelemetry/sdk-trace";
 
-import { withoutVariable } from "../config.ts";
+import { withoutVariable } from "../../config.ts";
 import { type TraceExport } from "../export-config.ts";
 import { createOutageLog, createResource, flushedInTime } from "./otlp.ts";
 import { SPANS } from "../spans.ts";

@@ -8,7 +8,7 @@ import {
   resourceFromAttributes,
 } from "@opentelemetry/resources";
 
-import { type Logger } from "../log.ts";
+import { type Logger } from "../../log.ts";
 
 // Shared by the trace and metric exporters. Loaded only if one of them is on.
 

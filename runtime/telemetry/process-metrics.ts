@@ -1,5 +1,5 @@
 import { monitorEventLoopDelay } from "node:perf_hooks";
-import { type Telemetry } from "./telemetry.ts";
+import { type Telemetry } from "../telemetry.ts";
 
 /** Reports this process's memory, CPU time and event loop delay until the result is disposed of. */
 export function observeProcess(telemetry: Telemetry): Disposable {

@@ -8,9 +8,9 @@ import {
 } from "@opentelemetry/sdk-metrics";
 
 import { type MetricExport } from "../export-config.ts";
-import { type Logger } from "../log.ts";
+import { type Logger } from "../../log.ts";
 import { createOutageLog, createResource, flushedInTime } from "./otlp.ts";
-import { type MetricPush } from "../telemetry.ts";
+import { type MetricPush } from "../../telemetry.ts";
 
 const EXPORTERS = { "http/protobuf": ProtobufExporter, "http/json": JsonExporter, grpc: GrpcExporter };
 

@@ -1,5 +1,5 @@
-import { urlProblem } from "./settings/schemas.ts";
-import { type TracingConfig } from "./settings/tracing.ts";
+import { urlProblem } from "../settings/schemas.ts";
+import { type TracingConfig } from "../settings/tracing.ts";
 
 /** The OTLP transports, named as in OTEL_EXPORTER_OTLP_PROTOCOL. */
 export type OtlpProtocol = (typeof PROTOCOLS)[number];

@@ -1,6 +1,6 @@
-import { type Logger } from "./log.ts";
+import { type Logger } from "../log.ts";
 import { type SpanAttributes } from "./spans.ts";
-import { type Telemetry } from "./telemetry.ts";
+import { type Telemetry } from "../telemetry.ts";
 import { type TraceContext } from "./trace-context.ts";
 
 /** A started span. Changes after `end` are ignored. */

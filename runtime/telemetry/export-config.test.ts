@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 
-import { type Environment } from "./config.ts";
+import { type Environment } from "../config.ts";
 import { resolveExportConfig } from "./export-config.ts";
 
 const UNSET = { otlpEndpoint: undefined, sampling: undefined };
