@@ -18,6 +18,16 @@ export interface InboundRequest {
   readonly body: Uint8Array;
 }
 
+/** Returns the first value that a request has at these locations, and that is not empty. */
+export type Finder = (among: readonly Location[]) => string | undefined;
+
+/** What an event is made of. */
+export interface RequestParts extends Omit<InboundRequest, "query"> {
+  readonly find: Finder;
+  /** What `keptQueryOf` returns for the request. */
+  readonly keptQuery: string;
+}
+
 /** What a source adds to its requests. */
 export interface InboundSource {
   readonly id: string;
@@ -42,10 +52,10 @@ const { idBytes, typeBytes, subjectBytes } = DEFAULT_LIMITS;
  */
 export function readRequest(
   { id: sourceId, tenant, inbound, newId }: InboundSource,
-  request: InboundRequest,
+  request: RequestParts,
   sha256: Sha256,
 ): { readonly event: CloudEvent; readonly missing: Missing } {
-  const find = createFinder(request);
+  const { find } = request;
   const ownType = find(inbound.type);
   const { action, typeSeparator, typePrefix = sourceId, defaultType = "unknown" } = inbound;
   const ownId = toId(find(inbound.id), sha256);
@@ -55,7 +65,7 @@ export function readRequest(
   const type = extend(typePrefix, dotted);
   const contentType = usable(request.header("content-type"), MAX_HEADER_BYTES);
 
-  const extensions = keptExtensionsOf(inbound, request.header, request.query ?? "");
+  const extensions = keptExtensionsOf(inbound, request.header, request.keptQuery);
   for (const [header, name] of Object.entries(inbound.headers)) {
     const value = usable(request.header(header), MAX_HEADER_BYTES);
     if (value !== undefined) extensions.push([name, value]);
@@ -112,12 +122,8 @@ export function headersIn(
   };
 }
 
-/** The finder returns the first value that is not empty. */
-export function createFinder({
-  header,
-  query = "",
-  body,
-}: InboundRequest): (among: readonly Location[]) => string | undefined {
+/** Creates a finder, which parses the body at most once. */
+export function createFinder({ header, query = "", body }: InboundRequest): Finder {
   let valueAt: ValueAt | undefined;
   return (among) => {
     for (const location of among) {

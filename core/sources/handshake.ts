@@ -1,5 +1,5 @@
 import { type Handshake, type InboundFormat } from "../signatures/formats.ts";
-import { createFinder, type InboundRequest } from "./event.ts";
+import { type Finder } from "./event.ts";
 
 /** The body of a response to a provider. Its type is never one that a browser runs as a page. */
 interface Answer {
@@ -32,11 +32,10 @@ export function hasHandshake({ handshakes = [] }: InboundFormat, proof: Handshak
  */
 export function answerHandshake(
   { handshakes = [] }: InboundFormat,
-  request: InboundRequest,
+  find: Finder,
   proof: Handshake["proof"],
   secrets?: HandshakeSecrets,
 ): HandshakeResult | undefined {
-  const find = createFinder(request);
   const handshake = handshakes.find(
     (each) => (each.proof === proof || each.proof === "none") && find([each.at]) === each.value,
   );

@@ -4,8 +4,8 @@ import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 import { type InboundFormat } from "../signatures/formats.ts";
 import { PROVIDERS } from "../signatures/providers.ts";
 import { createEncoder, type WebhookContent } from "../subscriptions/webhook-content.ts";
-import { readRequest } from "./event.ts";
-import { withQuery } from "./kept.ts";
+import { createFinder, readRequest } from "./event.ts";
+import { keptQueryOf, withQuery } from "./kept.ts";
 
 const BODY = '{"specversion": "1.0",  "id": "inner"}';
 
@@ -27,7 +27,8 @@ function forwarded({
 }: Case): WebhookContent {
   const source = { id: "shop", tenant: null, inbound: { ...PROVIDERS.custom.inbound, ...kept } };
   const request = { header: (name: string) => headers[name.toLowerCase()], query, body: encodeUtf8(BODY) };
-  const read = readRequest(source, request, () => "hash");
+  const parts = { ...request, find: createFinder(request), keptQuery: keptQueryOf(source.inbound, query) };
+  const read = readRequest(source, parts, () => "hash");
   const encoder = createEncoder({ format: "binary", ...webhook });
   const content = encoder.ok && encoder.value({ event: read.event, principal });
   if (!content || !content.ok) throw new Error("The request was not encoded.");

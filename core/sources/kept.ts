@@ -46,17 +46,17 @@ export function keptQueryOf({ keptQuery = [] }: InboundFormat, query: string): s
   return percentEncode(kept, UNENCODED);
 }
 
-/** Returns the extensions that hold a request's query and `keptHeaders`. A value that could not be sent again is left out. */
+/** Returns the extensions that hold a request's kept query and headers. A value that could not be sent again is left out. */
 export function keptExtensionsOf(
   inbound: InboundFormat,
   header: HeaderOf,
-  query: string,
+  keptQuery: string,
 ): (readonly [name: string, value: string])[] {
   const names = (inbound.keptHeaders ?? []).filter((name) => canSend(name, header(name)));
   const extensions = [
     ...names.map((name) => [extensionOf(name), header(name)!] as const),
     [NAMES_EXTENSION, names.join(",")] as const,
-    [QUERY_EXTENSION, keptQueryOf(inbound, query)] as const,
+    [QUERY_EXTENSION, keptQuery] as const,
   ];
   return extensions.filter(([, value]) => value !== "");
 }

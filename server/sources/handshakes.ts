@@ -1,5 +1,6 @@
 import { Code } from "@connectrpc/connect";
 import { type HeaderOf } from "#core/signatures/signed-text.ts";
+import { createFinder } from "#core/sources/event.ts";
 import { answerHandshake, type HandshakeResult, hasHandshake } from "#core/sources/handshake.ts";
 import { type HttpResponse } from "../http/exchange.ts";
 import { type HttpCall } from "../http/http-routes.ts";
@@ -26,8 +27,8 @@ export function answerOtherMethod(source: LoadedSource, call: HttpCall, header: 
   const hasGet = hasHandshake(source.inbound, "verify token");
   if (call.method !== "GET" || !hasGet)
     throw methodNotAllowed(call.method, hasGet ? ["GET", "POST"] : ["POST"]);
-  const request = { header, query: call.rawQuery, body: call.body };
-  const result = answerHandshake(source.inbound, request, "verify token", source.secretsFor?.());
+  const find = createFinder({ header, query: call.rawQuery, body: call.body });
+  const result = answerHandshake(source.inbound, find, "verify token", source.secretsFor?.());
   if (result !== undefined) return toResponse(result);
   throw methodNotAllowed("a GET without the parameters of the provider's handshake", ["POST"]);
 }
@@ -46,6 +47,6 @@ export async function answerUnsigned(
     // The missing signature is the better explanation.
     return undefined;
   }
-  const result = answerHandshake(inbound, { header, body: Buffer.concat(chunks) }, "none");
+  const result = answerHandshake(inbound, createFinder({ header, body: Buffer.concat(chunks) }), "none");
   return result && toResponse(result);
 }

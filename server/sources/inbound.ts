@@ -3,7 +3,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { PROVIDERS } from "#core/signatures/providers.ts";
 import { type HeaderOf } from "#core/signatures/signed-text.ts";
 import { type Unverified } from "#core/signatures/verify.ts";
-import { deliveryIdOf, headersIn, readRequest } from "#core/sources/event.ts";
+import { createFinder, deliveryIdOf, headersIn, readRequest } from "#core/sources/event.ts";
 import { answerHandshake } from "#core/sources/handshake.ts";
 import { keptQueryOf, MAX_QUERY_BYTES } from "#core/sources/kept.ts";
 import { INBOUND_PATH, isSourceId, sourceName } from "#core/sources/name.ts";
@@ -58,7 +58,7 @@ export function createInboundRoute({
 }: InboundOptions): DocumentedRoute {
   const openBuffer = createBuffers(limits);
 
-  async function find(id: string, signal: AbortSignal): Promise<LoadedSource> {
+  async function findSource(id: string, signal: AbortSignal): Promise<LoadedSource> {
     // A source that is not in the copy may have been created a moment ago, on another server.
     const source = isSourceId(id)
       ? (sources.last?.get(id) ?? (await abortable(sources.reload(), signal).catch(cannotLoad)).get(id))
@@ -115,11 +115,13 @@ export function createInboundRoute({
     buffer: BodyBuffer,
   ): Promise<HttpResponse> {
     const { inbound } = source;
-    const request = { header, query, body: wholeBody(buffer) };
-    const answer = answerHandshake(inbound, request, "signature", source.secretsFor?.({ header, digest }));
+    const body = wholeBody(buffer);
+    const find = createFinder({ header, query, body });
+    const answer = answerHandshake(inbound, find, "signature", source.secretsFor?.({ header, digest }));
     if (answer !== undefined) return answered(source, toResponse(answer));
-    if (keptQueryOf(inbound, query).length > MAX_QUERY_BYTES) throw toConnectError(LONG_QUERY);
-    const read = readRequest(source, request, sha256);
+    const keptQuery = keptQueryOf(inbound, query);
+    if (keptQuery.length > MAX_QUERY_BYTES) throw toConnectError(LONG_QUERY);
+    const read = readRequest(source, { header, body, find, keptQuery }, sha256);
     const admitted = await admission.admit(
       {
         decoded: { ok: true, value: read.event },
@@ -154,7 +156,7 @@ export function createInboundRoute({
     timeoutMs: (path) =>
       (sources.last?.get(idIn(path))?.inbound.waitSeconds ?? SHORTEST_WAIT_SECONDS) * 1_000 * SHARE_OF_WAIT,
     async handle(call) {
-      const found = await find(idIn(call.path), call.signal);
+      const found = await findSource(idIn(call.path), call.signal);
       const header = headersIn(call.headers, found.inbound);
       const buffer = openBuffer(found.id);
       let verified: Verified | undefined;

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { checkKey } from "#core/signatures/key-pair.ts";
 import { type ProviderName, PROVIDERS } from "#core/signatures/providers.ts";
 import { createVerifier } from "#core/signatures/verify.ts";
-import { readRequest } from "#core/sources/event.ts";
+import { createFinder, readRequest } from "#core/sources/event.ts";
 import { withQuery } from "#core/sources/kept.ts";
 import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
@@ -245,7 +245,8 @@ test.each<[ProviderName, Record<string, string>, string, string, string, string?
 ])("a request of %s becomes one event", (provider, headers, body, id, type, subject) => {
   const source = { id: "in", tenant: null, inbound: PROVIDERS[provider].inbound };
   const request = { header: (name: string) => headers[name.toLowerCase()], body: Buffer.from(body) };
-  expect(readRequest(source, request, (data) => hash("sha256", data))).toMatchObject({
+  const parts = { ...request, find: createFinder(request), keptQuery: "" };
+  expect(readRequest(source, parts, (data) => hash("sha256", data))).toMatchObject({
     event: { id: id === "sha256:" ? id + hash("sha256", body) : id, type, subject },
     missing: { id: false, type: false },
   });
