@@ -6,6 +6,10 @@ export const MAX_VIOLATIONS = 100;
 /** Collects the violations of one input. */
 export interface ViolationCollector {
   add(field: string, reason: Reason, description: string, metadata?: Readonly<Record<string, string>>): void;
+  /** Adds violations that were found elsewhere. `field` replaces the field of each. */
+  addAll(violations: readonly Violation[], field?: string): void;
+  /** Returns a result's value. If it has none, adds its violations as `addAll` does. */
+  take<T>(result: Result<T>, field?: string): T | undefined;
   /** Returns the violations if there are any. Otherwise calls `value` and returns its result. */
   result<T>(value: () => T): Result<T>;
 }
@@ -14,10 +18,20 @@ export interface ViolationCollector {
 export function createViolationCollector(): ViolationCollector {
   const kept: Violation[] = [];
   let omitted = 0;
+  const add: ViolationCollector["add"] = (field, reason, description, metadata) => {
+    if (kept.length >= MAX_VIOLATIONS) omitted += 1;
+    else kept.push({ field: printable(field), reason, description, ...(metadata && { metadata }) });
+  };
+  const addAll: ViolationCollector["addAll"] = (violations, field) => {
+    for (const each of violations) add(field ?? each.field, each.reason, each.description, each.metadata);
+  };
   return {
-    add(field, reason, description, metadata) {
-      if (kept.length >= MAX_VIOLATIONS) omitted += 1;
-      else kept.push({ field: printable(field), reason, description, ...(metadata && { metadata }) });
+    add,
+    addAll,
+    take(result, field) {
+      if (result.ok) return result.value;
+      addAll(result.violations, field);
+      return undefined;
     },
     result(value) {
       const [first, ...rest] = kept;

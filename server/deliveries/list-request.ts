@@ -2,7 +2,6 @@ import { type HandlerContext } from "@connectrpc/connect";
 import { DELIVERY_STATES } from "#core/deliveries/delivery.ts";
 import { parseEventName } from "#core/event-name.ts";
 import { MAX_TYPE_BYTES } from "#core/event-types/name.ts";
-import { type Result } from "#core/reason.ts";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { DeliveryState, type ListDeliveriesRequest } from "#gen/weir/v1/delivery_pb.ts";
@@ -29,27 +28,20 @@ export function readListRequest(
   { encrypt, decrypt }: Viewer,
 ): ListRequest {
   const violations = createViolationCollector();
-  const read = <T>(field: string, result: Result<T>): T | undefined => {
-    if (result.ok) return result.value;
-    for (const { reason, description, metadata } of result.violations)
-      violations.add(field, reason, description, metadata);
-    return undefined;
-  };
   const size = readPageSize(request.pageSize);
-  for (const { field, reason, description, metadata } of size.violations)
-    violations.add(field, reason, description, metadata);
+  violations.addAll(size.violations);
   const eventType = request.eventType || undefined;
   // Without the range, which a client may compute afresh for each page.
   const tokenQuery = {
     filter: JSON.stringify([request.parent, request.state, request.event, ...(eventType ? [eventType] : [])]),
     order: "deliveries",
   };
-  const parents = read("parent", readParents(context, request.parent));
-  const event = request.event === "" ? undefined : read("event", parseEventName(request.event));
+  const parents = violations.take(readParents(context, request.parent), "parent");
+  const event = request.event === "" ? undefined : violations.take(parseEventName(request.event), "event");
   const cursor =
     request.pageToken === ""
       ? undefined
-      : read("page_token", decodePageToken(decrypt(request.pageToken), tokenQuery));
+      : violations.take(decodePageToken(decrypt(request.pageToken), tokenQuery), "page_token");
   const state = DELIVERY_STATES.find((each) => DeliveryState[each] === request.state);
   if (state === undefined && request.state !== DeliveryState.UNSPECIFIED)
     violations.add("state", "INVALID_REQUEST", "Unknown delivery state.");

@@ -142,9 +142,7 @@ export function readContaining({ filter, reason, containing }: StartErasureReque
       "INVALID_REQUEST",
       "With containing, leave filter empty and use containing.filter. An older server would erase all that filter matches.",
     );
-  const parsed = readFilter(narrowing);
-  for (const { reason: code, description, metadata } of parsed.ok ? [] : parsed.violations)
-    violations.add("containing.filter", code, description, metadata);
+  violations.take(readFilter(narrowing), "containing.filter");
   return violations.result(() => ({ text, filter: narrowing }));
 }
 

@@ -114,11 +114,8 @@ export function createWaitForEvent(options: WaitForEventOptions) {
 /** @throws ConnectError listing every violation in the request. */
 function readRequest({ name, time, stage, timeout }: WaitForEventRequest) {
   const violations = createViolationCollector();
-  const identity = parseEventName(name);
-  if (!identity.ok)
-    for (const { field, reason, description } of identity.violations)
-      violations.add(field, reason, description);
-  else if (identity.value.source.includes("\0") || identity.value.id.includes("\0"))
+  const identity = violations.take(parseEventName(name));
+  if (identity?.source.includes("\0") || identity?.id.includes("\0"))
     violations.add("name", "INVALID_NAME", "An event name cannot contain a NUL character.");
   const micros = time && toMicros(time);
   if (time !== undefined && micros === undefined)
@@ -131,7 +128,7 @@ function readRequest({ name, time, stage, timeout }: WaitForEventRequest) {
     violations.add("stage", "INVALID_REQUEST", "Use STAGE_STORED or STAGE_FANNED_OUT.");
   const timeoutMs =
     readDuration(timeout, "timeout", { min: 0, max: MAX_TIMEOUT_MS }, violations) ?? DEFAULT_TIMEOUT_MS;
-  return valueOf(violations.result(() => ({ event: { ...valueOf(identity), time: micros }, timeoutMs })));
+  return valueOf(violations.result(() => ({ event: { ...identity!, time: micros }, timeoutMs })));
 }
 
 function toResponse(arrival: Arrival, requested: Stage): Response {

@@ -1,6 +1,5 @@
 import { type HandlerContext } from "@connectrpc/connect";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
-import { type Result } from "#core/reason.ts";
 import { ownerOf } from "#core/subscriptions/name.ts";
 import { allowedFieldsOf } from "#core/filter/field.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
@@ -89,15 +88,9 @@ function readSelection(
   context: HandlerContext,
   violations: ViolationCollector,
 ): { readonly ref: SubscriptionRef | undefined; readonly filter: string } {
-  function take<T>(result: Result<T>): T | undefined {
-    if (result.ok) return result.value;
-    for (const { field, reason, description, metadata } of result.violations)
-      violations.add(field, reason, description, metadata);
-    return undefined;
-  }
-  const ref = take(readSubscriptionName(context, subscription, "subscription"));
+  const ref = violations.take(readSubscriptionName(context, subscription, "subscription"));
   const tenant = ref && ownerOf(ref.id);
-  const parsed = take(readFilter(filter, allowedFieldsOf(tenant)));
+  const parsed = violations.take(readFilter(filter, allowedFieldsOf(tenant)));
   const problem = tenant !== undefined && parsed?.filter ? checkTenantFilter(parsed.filter, true) : undefined;
   if (problem !== undefined) violations.add("filter", "INVALID_REQUEST", problem);
   return { ref, filter: parsed?.canonical === "" ? "" : filter };

@@ -15,7 +15,7 @@ export function readPage(
   violations: ViolationCollector = createViolationCollector(),
 ): { readonly size: number; readonly after: string } {
   const size = readPageSize(pageSize);
-  for (const { field, reason, description } of size.violations) violations.add(field, reason, description);
+  violations.addAll(size.violations);
   const after = Buffer.from(pageToken, "base64url").toString();
   if (pageToken !== "" && !isId(after)) {
     const description = "Invalid page token. Pass the next_page_token of the previous page unchanged.";

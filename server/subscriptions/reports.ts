@@ -70,8 +70,7 @@ function readList(request: ListSubscriptionsRequest, context: HandlerContext) {
   const set = valueOf(readOwner(context, parent, true));
   const violations = createViolationCollector();
   const size = readPageSize(pageSize);
-  for (const { field, reason, description, metadata } of size.violations)
-    violations.add(field, reason, description, metadata);
+  violations.addAll(size.violations);
   const after = Buffer.from(pageToken, "base64url").toString();
   const isListed =
     parseSubscriptionName(formatSubscriptionName(after)).ok &&

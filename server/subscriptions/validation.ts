@@ -105,11 +105,8 @@ function checkNote(text: string): string | undefined {
 
 function checkFilter(text: string, tenant: string | undefined, violations: ViolationCollector): void {
   const field = "subscription.filter";
-  const parsed = readFilter(text, allowedFieldsOf(tenant));
-  if (!parsed.ok)
-    for (const { reason, description, metadata } of parsed.violations)
-      violations.add(field, reason, description, metadata);
-  else if (parsed.value.filter !== undefined && hasRelativeTime(parsed.value.filter))
+  const filter = violations.take(readFilter(text, allowedFieldsOf(tenant)), field)?.filter;
+  if (filter !== undefined && hasRelativeTime(filter))
     violations.add(
       field,
       "INVALID_FILTER",
