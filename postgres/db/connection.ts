@@ -57,6 +57,28 @@ export async function queryRow<Row extends pg.QueryResultRow>(
   return (results as pg.QueryResult<Row>[])[1]!.rows[0]!;
 }
 
+/** Runs `work` on a connection of its own, whose `application_name` is `name`. `timeoutMs` limits connecting. */
+export async function withOwnConnection<T>(
+  url: string,
+  name: string,
+  timeoutMs: number,
+  work: (client: pg.ClientBase) => Promise<T>,
+): Promise<T> {
+  const client = new pg.Client({
+    connectionString: url,
+    application_name: name,
+    connectionTimeoutMillis: timeoutMs,
+  });
+  client.on("error", () => {}); // the running statement reports the error
+  try {
+    await client.connect();
+    return await work(client);
+  } finally {
+    // Not awaited: a server that has stopped responding would never confirm it.
+    client.end().catch(() => undefined);
+  }
+}
+
 function readFacts(client: pg.ClientBase, timeoutMs: number): Promise<Facts> {
   return queryRow(client, READ_FACTS, timeoutMs);
 }
@@ -66,20 +88,13 @@ function readFacts(client: pg.ClientBase, timeoutMs: number): Promise<Facts> {
  * other modes, the second client gets the backend that the first has just used, or a client's backend changes. Each
  * asks twice in a row, because strict alternation would look like session mode with two backends used round-robin.
  */
-async function sharesBackends(
+function sharesBackends(
   first: pg.ClientBase,
   firstPid: number,
   url: string,
   timeoutMs: number,
 ): Promise<boolean> {
-  const second = new pg.Client({
-    connectionString: url,
-    application_name: "weir pooler check",
-    connectionTimeoutMillis: timeoutMs,
-  });
-  second.on("error", () => {}); // the running statement reports the error
-  try {
-    await second.connect();
+  return withOwnConnection(url, "weir pooler check", timeoutMs, async (second) => {
     const { pid: secondPid } = await readFacts(second, timeoutMs);
     if (secondPid === firstPid) return true;
     for (const client of [second, first, first, second, second, first, first]) {
@@ -87,13 +102,10 @@ async function sharesBackends(
       if (pid !== (client === first ? firstPid : secondPid)) return true;
     }
     return false;
-  } catch (error) {
+  }).catch((error: unknown) => {
     throw new Error(
       `Cannot check the connection pooler's mode, which needs one spare connection in its pool: ${(error as Error).message}`,
       { cause: error },
     );
-  } finally {
-    // Not awaited: a pooler that has stopped responding would never confirm it.
-    second.end().catch(() => undefined);
-  }
+  });
 }

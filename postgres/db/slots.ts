@@ -1,6 +1,6 @@
-import pg from "pg";
+import type pg from "pg";
 
-import { queryRow } from "./connection.ts";
+import { queryRow, withOwnConnection } from "./connection.ts";
 
 /** How many connections PostgreSQL gives a role in a database, by the strictest of the server's, database's and role's limits. */
 export interface Slots {
@@ -44,18 +44,6 @@ export function readSlots(db: Pick<pg.ClientBase, "query">, timeoutMs: number): 
 }
 
 /** Like {@link readSlots}, on a connection of its own. */
-export async function connectAndReadSlots(url: string, timeoutMs: number): Promise<Slots> {
-  const client = new pg.Client({
-    connectionString: url,
-    application_name: "weir connecting",
-    connectionTimeoutMillis: timeoutMs,
-  });
-  client.on("error", () => {}); // the running statement reports the error
-  try {
-    await client.connect();
-    return await readSlots(client, timeoutMs);
-  } finally {
-    // Not awaited: a server that has stopped responding would never confirm it.
-    client.end().catch(() => undefined);
-  }
+export function connectAndReadSlots(url: string, timeoutMs: number): Promise<Slots> {
+  return withOwnConnection(url, "weir connecting", timeoutMs, (client) => readSlots(client, timeoutMs));
 }
