@@ -94,47 +94,15 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
     return 0;
   }
 
-  const offers: Offer[] = [];
-  if (state === SubscriptionState.ACTIVE && !options.pause) {
-    const reason = "The subscription goes on sending while its deliveries are cancelled.";
-    offers.push({ step: "pause", flag: "--pause", reason, action: "pause it first" });
-  }
-  if (running && !options.stopRecovery) {
-    const reason = `${running.name} (${nameOf(RecoveryMode, running.mode)}) is running, and only one can at a time.`;
-    offers.push({ step: "stopRecovery", flag: "--stop-recovery", reason, action: "stop it first" });
-  }
-  const hints = offers.map(({ reason, flag, action }) => `${reason} Add ${flag} to ${action}.\n`).join("");
-
-  const steps: Steps = { ...options };
-  if (options.dryRun || !options.yes) {
-    await printRecovery(context, plan);
-    if (options.dryRun || options.json || !canAsk()) {
-      process.stderr.write(
-        `This is a plan, and nothing was changed.\n${hints}${howTo("cancel them", options)}\n`,
-      );
-      return 0;
-    }
-    for (const { step, reason, action } of offers) {
-      const answer = await ask(`${reason}\nDo you want to ${action}? [y/N] `);
-      if (answer === undefined) return refuse("");
-      steps[step] = /^y(es)?$/i.test(answer);
-    }
-    if (running && !steps.stopRecovery) return refuse("Wait until the recovery has ended.\n");
-    if (!(await confirm("cancel"))) return 1;
-  } else if (running && !steps.stopRecovery) return refuse(hints);
-
+  const steps = await agreeOnSteps(context, plan, state, running);
+  if (typeof steps === "number") return steps;
   const pauses = steps.pause && state === SubscriptionState.ACTIVE;
   if (pauses) {
     await client.subscriptions.pauseSubscription({ name });
     process.stderr.write(`Paused ${name}.\n`);
   }
   if (running) {
-    await client.deliveries.cancelRecovery({ name: running.name }).then(
-      () => process.stderr.write(`Stopped ${running.name}.\n`),
-      (error: unknown) => {
-        if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
-      },
-    );
+    await stopRecovery(context, running);
     if (isEmpty(plan)) plan = await count();
   }
   if (isEmpty(plan)) {
@@ -152,6 +120,57 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
       `The subscription stays ${pauses ? "paused" : nameOf(SubscriptionState, state)}. Once the deliveries are cancelled, run: weir subscriptions resume ${name}\n`,
     );
   return 0;
+}
+
+/** Shows the plan and asks, unless --yes is given. Returns the steps to take first, or the exit code if nothing may change. */
+async function agreeOnSteps(
+  context: Context<CancelOptions>,
+  plan: RecoveryResponse,
+  state: SubscriptionState,
+  running: Recovery | undefined,
+): Promise<Steps | number> {
+  const { options } = context;
+  const offers = listOffers(options, state, running);
+  const hints = offers.map(({ reason, flag, action }) => `${reason} Add ${flag} to ${action}.\n`).join("");
+  if (options.yes && !options.dryRun) return running && !options.stopRecovery ? refuse(hints) : options;
+
+  await printRecovery(context, plan);
+  if (options.dryRun || options.json || !canAsk()) {
+    process.stderr.write(
+      `This is a plan, and nothing was changed.\n${hints}${howTo("cancel them", options)}\n`,
+    );
+    return 0;
+  }
+  const steps: Steps = { ...options };
+  for (const { step, reason, action } of offers) {
+    const answer = await ask(`${reason}\nDo you want to ${action}? [y/N] `);
+    if (answer === undefined) return refuse("");
+    steps[step] = /^y(es)?$/i.test(answer);
+  }
+  if (running && !steps.stopRecovery) return refuse("Wait until the recovery has ended.\n");
+  return (await confirm("cancel")) ? steps : 1;
+}
+
+function listOffers(chosen: Steps, state: SubscriptionState, running: Recovery | undefined): Offer[] {
+  const offers: Offer[] = [];
+  if (state === SubscriptionState.ACTIVE && !chosen.pause) {
+    const reason = "The subscription goes on sending while its deliveries are cancelled.";
+    offers.push({ step: "pause", flag: "--pause", reason, action: "pause it first" });
+  }
+  if (running && !chosen.stopRecovery) {
+    const reason = `${running.name} (${nameOf(RecoveryMode, running.mode)}) is running, and only one can at a time.`;
+    offers.push({ step: "stopRecovery", flag: "--stop-recovery", reason, action: "stop it first" });
+  }
+  return offers;
+}
+
+async function stopRecovery({ client }: Context<CancelOptions>, { name }: Recovery): Promise<void> {
+  try {
+    await client.deliveries.cancelRecovery({ name });
+    process.stderr.write(`Stopped ${name}.\n`);
+  } catch (error) {
+    if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
+  }
 }
 
 function isEmpty({ recovery, truncated }: RecoveryResponse): boolean {
