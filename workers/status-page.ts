@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo } from "node:net";
 
-import { type Dependency, dependencyName } from "#runtime/dependency.ts";
+import { type Dependency, dependencyName, hideConnectionDetails } from "#runtime/dependency.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Probe, type Service } from "#runtime/service.ts";
 import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
@@ -118,7 +118,7 @@ async function readiness(options: StatusPageOptions): Promise<Reply> {
     return [role.name, { ready: reasons.length === 0, failed, dependencies: needs, reasons }] as const;
   });
   const ready = services.every(([, service]) => service.ready);
-  return json(ready ? 200 : 503, {
+  const report = {
     status: stopping.aborted ? "stopping" : ready ? "ready" : "not_ready",
     services: Object.fromEntries(services),
     dependencies: Object.fromEntries(
@@ -128,7 +128,8 @@ async function readiness(options: StatusPageOptions): Promise<Reply> {
       ]),
     ),
     notes: [...notes(), ...roles.flatMap(({ note }) => (note === undefined ? [] : [note]))],
-  });
+  };
+  return json(ready ? 200 : 503, hideConnectionDetails(report));
 }
 
 async function runProbe(probe: Probe): Promise<string | undefined> {

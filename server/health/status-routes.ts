@@ -1,5 +1,6 @@
 import { Code } from "@connectrpc/connect";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
+import { hideConnectionDetails } from "#runtime/dependency.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { jsonResponse, textResponse } from "../http/response.ts";
@@ -29,7 +30,7 @@ export function readyzRoute(readiness: Readiness): DocumentedRoute {
     handle({ query }) {
       const { report } = readiness;
       const name = query.get("service");
-      if (name === null) return jsonResponse(isServing(report) ? 200 : 503, report);
+      if (name === null) return jsonResponse(isServing(report) ? 200 : 503, hideConnectionDetails(report));
       const service = readiness.of(name);
       if (service === undefined) {
         throw toConnectError({
@@ -41,7 +42,8 @@ export function readyzRoute(readiness: Readiness): DocumentedRoute {
       const dependencies = Object.fromEntries(
         service.dependencies.map((each) => [each, report.dependencies[each]]),
       );
-      return jsonResponse(service.ready ? 200 : 503, { service: name, ...service, dependencies });
+      const body = hideConnectionDetails({ service: name, ...service, dependencies });
+      return jsonResponse(service.ready ? 200 : 503, body);
     },
   };
 }

@@ -38,6 +38,15 @@ test("a server starts while the database is down, and what it acknowledges after
     (await fetch(`${weir.baseUrl}/readyz?service=weir.v1.IngestService`)).status;
   expect(await ingestStatus()).toBe(503);
   expect(await rejectionOf(send(clients))).toMatchObject({ code: Code.Unavailable });
+  const address = new URL(database.url).host;
+  for (const path of ["/readyz", "/readyz?service=weir.v1.IngestService"]) {
+    const report = await (await fetch(weir.baseUrl + path)).text();
+    expect(report).toContain("ECONNREFUSED");
+    expect(report).not.toContain(address);
+  }
+  expect(weir.log()).toContainEqual(
+    expect.objectContaining({ dependency: "postgresql", reason: expect.stringContaining(address) as string }),
+  );
 
   await postgres.start();
   await expect.poll(ingestStatus).toBe(200);

@@ -70,6 +70,7 @@ test("reports an unavailable PostgreSQL or Kafka, and continues when it is back"
       services: { persist: { ready: false }, maintain: { ready: false } },
       dependencies: { kafka: { ready: true }, postgresql: { ready: false } },
     });
+  expect(JSON.stringify(await workers.readyz())).not.toContain(new URL(proxy.url).host);
   expect((await fetch(`${workers.url}/readyz`)).status).toBe(503);
   expect((await fetch(`${workers.url}/healthz`)).status).toBe(200);
   await proxy.restore();
