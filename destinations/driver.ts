@@ -6,6 +6,7 @@ import { type Result } from "#core/reason.ts";
 import { type PushDestination, type PushKind, type RetryPolicy } from "#core/subscriptions/subscription.ts";
 import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
 import { type Subscription, type SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
+import { type SpanStart } from "#runtime/telemetry/tracing.ts";
 
 import { type AddressPolicy } from "./address-policy.ts";
 import { type Cache } from "./cache.ts";
@@ -33,6 +34,8 @@ export interface Driver<Kind extends PushKind = PushKind, Secrets extends object
   toMessage(destination: DestinationOf<Kind>): DestinationMessage;
   /** What an audit entry says of where requests go, besides the origin of its URL. */
   auditDetails?(destination: DestinationOf<Kind>): Readonly<Record<string, string | undefined>>;
+  /** The name of an attempt's span, and the attributes that only this kind has. They hold nothing that can be a credential. */
+  describeSpan(destination: DestinationOf<Kind>): Pick<SpanStart<Kind>, "name" | "attributes">;
   /**
    * Asks the receiver before a new or changed destination is stored, and returns what to store.
    *

@@ -8,5 +8,18 @@ export const sqsDriver: Driver<"sqs", SqsSecrets> = {
   toMessage: toSqsMessage,
   // All queues of a region have the same origin.
   auditDetails: ({ url }) => ({ queueUrl: url }),
+  describeSpan({ url }) {
+    const queue = url.slice(url.lastIndexOf("/") + 1);
+    return {
+      name: `send ${queue}`,
+      attributes: {
+        "messaging.system.name": "aws.sqs",
+        "messaging.operation.name": "send",
+        "messaging.operation.type": "send",
+        "messaging.destination.name": queue,
+        "aws.sqs.queue.url": url,
+      },
+    };
+  },
   createEndpoint,
 };

@@ -12,6 +12,10 @@ export const webhookDriver: Driver<"webhook", WebhookSecrets> = {
   read: readWebhook,
   toMessage: toWebhookMessage,
   auditDetails: ({ oauth }) => ({ tokenOrigin: oauth && originOf(oauth.tokenUrl) }),
+  describeSpan: ({ url }) => ({
+    name: "POST",
+    attributes: { "http.request.method": "POST", "url.full": originOf(url) },
+  }),
   confirm: requestConsent,
   signing: { takesSecret: ({ signature }) => signature === "hmac", checkExtraSecret, addKey },
   createEndpoint,

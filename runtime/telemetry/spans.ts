@@ -1,3 +1,4 @@
+import { type AttemptOutcome } from "#core/deliveries/delivery.ts";
 import { type Reason } from "#core/reason.ts";
 
 // As with the instruments, the types are closed, so a misspelt attribute does not compile. Names follow OpenTelemetry's
@@ -18,6 +19,13 @@ export interface SpanAttributes {
     readonly "url.scheme": "http" | "https";
     readonly "http.response.status_code": number;
     readonly "weir.reason": Reason;
+  };
+  readonly relay: {
+    readonly "messaging.system.name": "postgresql";
+    readonly "messaging.operation.name": "process";
+    readonly "messaging.operation.type": "process";
+    readonly "messaging.destination.name": string;
+    readonly "messaging.message.id": string;
   };
   readonly publish: {
     readonly "messaging.system.name": "kafka" | "postgresql";
@@ -44,6 +52,30 @@ export interface SpanAttributes {
     readonly "db.operation.name": "TRANSACTION";
     readonly "db.response.status_code": string;
   };
+  readonly webhook: AttemptAttributes & {
+    readonly "http.request.method": "POST";
+    readonly "url.full": string;
+  };
+  readonly sqs: AttemptAttributes & {
+    readonly "messaging.system.name": "aws.sqs";
+    readonly "messaging.operation.name": "send";
+    readonly "messaging.operation.type": "send";
+    readonly "messaging.destination.name": string;
+    readonly "aws.sqs.queue.url": string;
+  };
+}
+
+/** The attributes of an attempt, whatever its destination is. */
+interface AttemptAttributes {
+  readonly "server.address": string;
+  readonly "server.port": number;
+  readonly "http.request.resend_count": number;
+  readonly "http.response.status_code": number;
+  readonly "cloudevents.event_id": string;
+  readonly "cloudevents.event_type": string;
+  readonly "weir.subscription.name": string;
+  readonly "weir.delivery.name": string;
+  readonly "weir.attempt.outcome": AttemptOutcome;
 }
 
 /** The documentation of a kind of span. */
@@ -58,6 +90,19 @@ export interface SpanKindOf<K extends keyof SpanAttributes> {
 }
 
 const REASON = "The reason code, if the request was rejected.";
+
+const ATTEMPT: Readonly<Record<keyof AttemptAttributes, string>> = {
+  "server.address": "The destination's host.",
+  "server.port": "Its port.",
+  "http.request.resend_count":
+    "The attempts that the delivery has used up before, if any. A throttled attempt or a failed probe uses up none.",
+  "http.response.status_code": "The status, if there was a response.",
+  "cloudevents.event_id": "The event's id.",
+  "cloudevents.event_type": "The event's type.",
+  "weir.subscription.name": "Such as subscriptions/orders.",
+  "weir.delivery.name": "The delivery, whose attempts have the error's text and the start of the response.",
+  "weir.attempt.outcome": "SUCCEEDED, RETRYABLE, THROTTLED, REJECTED or GONE.",
+};
 
 /**
  * Every kind of span, in the order in which an event passes them. A failed span has the status ERROR and an error.type
@@ -88,10 +133,22 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
       "weir.reason": REASON,
     },
   },
+  relay: {
+    kind: "CONSUMER",
+    name: "process and the outbox",
+    help: "One try to relay an outbox entry, from checking it to the event log's acknowledgement. It is a child of the event's traceparent extension, and an entry without one has no span. Its error.type is rejected if the event is at fault, and otherwise not_acknowledged.",
+    attributes: {
+      "messaging.system.name": "postgresql.",
+      "messaging.operation.name": "process.",
+      "messaging.operation.type": "process.",
+      "messaging.destination.name": "The outbox, such as outboxes/shop.",
+      "messaging.message.id": "The entry, such as outboxes/shop/entries/42.",
+    },
+  },
   publish: {
     kind: "PRODUCER",
     name: "send and the topic",
-    help: "One record, from being queued to being acknowledged by the event log. It is a child of the request's span, or of the batch's span for a dead letter. The record's traceparent and the row's trace_parent refer to this span.",
+    help: "One record, from being queued to being acknowledged by the event log. It is a child of the request's or the relay's span, or of the batch's span for a dead letter. The record's traceparent and the row's trace_parent refer to this span.",
     attributes: {
       "messaging.system.name": "The event log: kafka or postgresql.",
       "messaging.operation.name": "send.",
@@ -126,6 +183,29 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
       "db.namespace": "The database.",
       "db.operation.name": "TRANSACTION.",
       "db.response.status_code": "The SQLSTATE, if PostgreSQL returned an error.",
+    },
+  },
+  webhook: {
+    kind: "CLIENT",
+    name: "the method",
+    help: "One attempt of a delivery, including any wait for an OAuth token. It is a child of the event's publish span. Its error.type is the status if that is not 2xx, timeout, no_response, or invalid_event if no request can be made of the event.",
+    attributes: {
+      "http.request.method": "POST.",
+      "url.full": "Only the URL's origin, because its path or query can be a credential.",
+      ...ATTEMPT,
+    },
+  },
+  sqs: {
+    kind: "PRODUCER",
+    name: "send and the queue",
+    help: "One attempt of a delivery to Amazon SQS. Its parent and error.type are as for webhook, with invalid_response for a 2xx response that does not confirm the message.",
+    attributes: {
+      "messaging.system.name": "aws.sqs.",
+      "messaging.operation.name": "send.",
+      "messaging.operation.type": "send.",
+      "messaging.destination.name": "The queue's name.",
+      "aws.sqs.queue.url": "The queue's URL.",
+      ...ATTEMPT,
     },
   },
 };

@@ -13,9 +13,12 @@ it("has a row for every instrument and a section for every span", () => {
   expect([...page.matchAll(/^### (\w+): (\w+), /gm)].map(([, name, kind]) => `${name} ${kind}`)).toEqual([
     "rpc SERVER",
     "http SERVER",
+    "relay CONSUMER",
     "publish PRODUCER",
     "consume CONSUMER",
     "transaction CLIENT",
+    "webhook CLIENT",
+    "sqs PRODUCER",
   ]);
 });
 

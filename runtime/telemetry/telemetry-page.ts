@@ -97,15 +97,21 @@ that Weir controls, never from request data. Durations are in seconds and sizes 
 const TRACES = `
 ## Traces
 
-If an endpoint is set, every process sends spans to it over OTLP. One trace leads from the client's span (the request's
-W3C \`traceparent\` and \`tracestate\` headers) to the transaction that stores the event:
+If an endpoint is set, every process sends spans to it over OTLP. One trace leads from the producer's span to the receiver's
+answer. A request names that span in its W3C \`traceparent\` and \`tracestate\` headers, and an [outbox](outbox.md) entry in the
+extensions of the same names.
 
-    client → rpc or http → publish → consume → transaction
-                             │
-                             └ traceparent on the record, trace_parent of the row
+    request ─────→ rpc or http ─┐            ┌→ consume → transaction
+                                ├→ publish ──┤
+    outbox entry → relay ───────┘            └→ webhook or sqs, for each attempt → receiver
 
 - By default, a request with a traceparent is recorded if its sampled flag is set. \`WEIR_TRACE_SAMPLING\` or
-  \`OTEL_TRACES_SAMPLER\` decides for the others.
+  \`OTEL_TRACES_SAMPLER\` decides for the others. The relay and the attempts only continue a trace, and never start one.
+- An attempt joins its event's trace however late it is made, also in a recovery. Pulled deliveries and test requests have no attempt span.
+- A receiver's \`traceparent\` always has the event's trace id. If the attempt is recorded, it names the attempt's span, so it differs
+  in each retry. Otherwise it is the one that was stored with the event. A tenant's subscription has spans, but is sent no \`traceparent\`.
+  The event's own extensions never change.
+- No span has a payload, a header, a response's body, or the path or query of a webhook's URL.
 - Up to 2,048 spans are queued, and they are sent within a second. A slow or unavailable endpoint loses spans but never
   delays a request. \`weir.trace.spans\` counts the lost spans, and the log reports the start and end of an outage.
   Shutdown waits up to 3 seconds to send the remaining spans, and the same again for metrics.

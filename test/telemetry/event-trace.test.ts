@@ -1,4 +1,3 @@
-import { randomBytes } from "node:crypto";
 import { fromJson, type JsonValue } from "@bufbuild/protobuf";
 import pg from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -12,6 +11,7 @@ import { createClients, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage, toStructured } from "../server/events.ts";
 import { readLog } from "../support/event-log.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
+import { type Caller, createCaller } from "./caller.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";
 
 const PROTOCOLS = ["Connect JSON", "Connect binary", "gRPC", "gRPC-Web", "HTTP"] as const;
@@ -56,22 +56,6 @@ beforeAll(async () => {
   token = await weir.token();
 });
 afterAll(() => stack.disposeAsync());
-
-interface Caller {
-  readonly traceId: string;
-  readonly spanId: string;
-  readonly headers: Readonly<Record<string, string>>;
-}
-
-/** Creates a client's span, which exists only in its headers. */
-function createCaller(flags: "00" | "01" = "01"): Caller {
-  const [traceId, spanId] = [randomBytes(16).toString("hex"), randomBytes(8).toString("hex")];
-  return {
-    traceId,
-    spanId,
-    headers: { traceparent: `00-${traceId}-${spanId}-${flags}`, tracestate: "vendor=opaque" },
-  };
-}
 
 type EventSpans = readonly [
   server: ReceivedSpan,

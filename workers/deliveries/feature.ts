@@ -25,7 +25,7 @@ export function deliverFeature(context: WorkerContext): {
   readonly role: Role;
   readonly scheduler: LocalScheduler;
 } {
-  const { config, resources, telemetry, workerId, profile } = context;
+  const { config, resources, telemetry, tracer, workerId, profile } = context;
   const settings = config.delivery;
   const log = context.log.scope("deliver");
   const own = resources.use(
@@ -69,6 +69,7 @@ export function deliverFeature(context: WorkerContext): {
     tenantLimits: config.tenants.limits,
     notifications: context.db.listener,
     telemetry,
+    tracer,
     log,
   });
   const backOff = { activity: scheduler, maxMs: UPKEEP_BACK_OFF_MS };

@@ -15,7 +15,9 @@ import { type ProbeRequest } from "#postgres/deliveries/probe.ts";
 import { endWithoutAttempt } from "#postgres/deliveries/transitions.ts";
 import { createInFlight } from "#runtime/in-flight.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
+import { type Tracer } from "#runtime/telemetry/tracing.ts";
 
+import { traceAttempts } from "./attempt-span.ts";
 import { type ClockCheck } from "./clock-check.ts";
 import { createEndpointHealth, type HealthSettings } from "./endpoint-health.ts";
 import { type Answer, type OriginClient, type OriginLimiter } from "./origins.ts";
@@ -35,6 +37,7 @@ export interface SenderOptions {
   readonly origins: OriginLimiter;
   readonly settings: SenderSettings;
   readonly telemetry: Telemetry;
+  readonly tracer?: Tracer | undefined;
 }
 
 /** Sends one subscription's requests within its limits: slots, rate, lane, circuit and origin. It does not use the database. */
@@ -75,7 +78,7 @@ export interface SenderEvents {
 
 /** @throws SecretKeyError if the subscription's secrets cannot be decrypted. */
 export function createSender(options: SenderOptions, initial: DispatchState, events: SenderEvents): Sender {
-  const { destinations, lanes, origins, settings, telemetry } = options;
+  const { destinations, lanes, origins, settings, telemetry, tracer } = options;
   const inFlight = createInFlight<Exchange<Sent>>();
   const holder = initial.subscription.tenant ?? initial.subscription.key;
   const pacer = createPacer();
@@ -88,6 +91,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       maxInFlight,
       perSecond: Math.min(maxPerSecond, allowedPerMinute / 60),
       post: destinations.endpointOf(subscription),
+      startSpan: tracer && traceAttempts(tracer, subscription),
       origin: origins.clientOf(originOf(subscription.destination.url), holder, events.onChange),
       health: createEndpointHealth(circuit, settings),
       tracker: createLaneTracker(lane, settings.slowRequestMs),
@@ -95,7 +99,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
   }
 
   async function send(delivery: DueDelivery): Promise<void> {
-    const { subscription, post, origin, health, tracker, perSecond } = current;
+    const { subscription, post, startSpan, origin, health, tracker, perSecond } = current;
     // Without the event, so that its payload is not kept until the update is recorded.
     const { stored, ...queued } = delivery;
     const isUserEvent = !isOwnEvent(stored);
@@ -109,18 +113,20 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     lanes[lane].acquire(holder, slots);
     const isClockWrong = options.clock.offsetMs !== 0;
     const releasePermit = origin.start();
+    const span = startSpan?.(delivery);
     const sending = post(
       webhookId(subscription.uid, delivery.source, delivery.eventId, occurredAt(stored)),
-      stored,
+      span?.event ?? stored,
     );
     const remove = inFlight.add(sending);
 
     const sent = await sending.result;
+    const attempt = { ...sent.attempt, probe };
+    // The receiver may have rejected only the signature's time.
+    if (isClockWrong && attempt.outcome === "REJECTED" && attempt.httpStatus !== undefined)
+      attempt.outcome = "RETRYABLE";
+    span?.end(attempt);
     if (remove()) {
-      const attempt = { ...sent.attempt, probe };
-      // The receiver may have rejected only the signature's time.
-      if (isClockWrong && attempt.outcome === "REJECTED" && attempt.httpStatus !== undefined)
-        attempt.outcome = "RETRYABLE";
       health.observe(delivery, attempt, sent.retryAfterMs);
       tracker.finished(attempt.durationMs);
       telemetry.record("weir.webhook.duration", { outcome: attempt.outcome }, attempt.durationMs / 1_000);

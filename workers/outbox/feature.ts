@@ -1,5 +1,6 @@
 import { once } from "node:events";
 
+import { traceProducer } from "#event-log/tracing.ts";
 import { createListener } from "#postgres/db/listener.ts";
 import { OUTBOX_POOLS } from "#postgres/db/pools.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
@@ -16,7 +17,7 @@ const CLAIM_MARGIN_MS = 10_000;
  * /readyz, because the other outboxes and roles still work.
  */
 export function relayFeature(context: WorkerContext): Role {
-  const { config, telemetry, resources, workerId } = context;
+  const { config, telemetry, tracer, resources, workerId } = context;
   const { outboxes, listen, ...settings } = config.outbox;
   const [events] = context.eventLog.topics;
   const relays = outboxes.map(({ id, url }) => {
@@ -34,10 +35,11 @@ export function relayFeature(context: WorkerContext): Role {
     });
     const listener = url === config.database.url ? context.db.listener : createListener(url, log);
     const { name: topic, partitions } = events;
+    const producer = traceProducer(context.producer(), tracer);
     return createRelay({
       ...settings,
       db: resources.use(db),
-      target: { producer: context.producer(), topic, partitions, limits: config.limits },
+      target: { producer, topic, partitions, limits: config.limits, tracer },
       listener: listen ? listener : undefined,
       workerId,
       telemetry,

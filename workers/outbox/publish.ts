@@ -2,9 +2,12 @@ import { type Limits } from "#core/cloudevents/admission.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { admitRecordedEvent, HIGHEST_LIMITS } from "#core/outbox/recorded-event.ts";
 import { type OutgoingRecord, type Producer, type PublishResult } from "#event-log/log.ts";
-import { encodeRecord } from "#event-log/record.ts";
+import { encodeRecord, withTraceContext } from "#event-log/record.ts";
 import { type ClaimedEntry, type PublishedEntry, type RejectedEntry } from "#postgres/outbox/claims.ts";
 import { traceContextOf } from "#runtime/telemetry/trace-context.ts";
+import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
+
+import { startEntrySpan } from "./entry-span.ts";
 
 /** Where a relay publishes, and the limits that it applies. */
 export interface PublishTarget {
@@ -12,6 +15,7 @@ export interface PublishTarget {
   readonly topic: string;
   readonly partitions: number;
   readonly limits: Limits;
+  readonly tracer?: Tracer | undefined;
 }
 
 /** What became of a claim. An entry in neither list stays pending and is not blamed. */
@@ -42,17 +46,28 @@ export async function publishEntries(
   const cancelled = AbortSignal.any([signal, failed.signal]);
   let outage: string | undefined;
 
-  function reject(entry: ClaimedEntry, error: string): void {
+  function reject(entry: ClaimedEntry, error: string, span: Span | undefined): void {
+    span?.end("rejected");
     const isPermanent = entry.event === undefined || !admitRecordedEvent(entry.event, HIGHEST_LIMITS).ok;
     rejected.push({ entry, error, isPermanent });
     // A permanently rejected entry is poisoned by this pass, so it holds nothing back.
     if (!isPermanent) blockedKeys.add(entry.keyHash);
   }
 
-  function conclude(entry: ClaimedEntry, result: PublishResult): PublishedEntry | undefined {
-    if (result.outcome === "acknowledged") return { entry, position: result.position };
-    if (result.outcome === "refused" && result.isRecordSpecific) reject(entry, `${result.detail}.`);
-    else if (!cancelled.aborted) outage ??= result.detail;
+  function conclude(
+    entry: ClaimedEntry,
+    result: PublishResult,
+    span: Span | undefined,
+  ): PublishedEntry | undefined {
+    if (result.outcome === "acknowledged") {
+      span?.end();
+      return { entry, position: result.position };
+    }
+    if (result.outcome === "refused" && result.isRecordSpecific) reject(entry, `${result.detail}.`, span);
+    else {
+      span?.end("not_acknowledged");
+      if (!cancelled.aborted) outage ??= result.detail;
+    }
     // This runs before the producer builds its next request, so the entries queued behind this one are never sent.
     failed.abort();
     return undefined;
@@ -60,15 +75,17 @@ export async function publishEntries(
 
   for (const entry of entries) {
     if (blockedKeys.has(entry.keyHash)) continue;
+    const span = target.tracer && startEntrySpan(target.tracer, outbox, entry);
     const record = toRecord(outbox, entry, target);
     if (typeof record === "string") {
-      reject(entry, record);
+      reject(entry, record, span);
       continue;
     }
-    const offered = target.producer.offer(record, cancelled);
-    if (offered instanceof Promise) sending.push(offered.then((result) => conclude(entry, result)));
-    else if (offered.isRecordSpecific) reject(entry, `${offered.detail}.`);
+    const offered = target.producer.offer(span ? withTraceContext(record, span.context) : record, cancelled);
+    if (offered instanceof Promise) sending.push(offered.then((result) => conclude(entry, result, span)));
+    else if (offered.isRecordSpecific) reject(entry, `${offered.detail}.`, span);
     else {
+      span?.end("not_acknowledged");
       outage = offered.detail;
       break;
     }
