@@ -12,7 +12,7 @@ registerHooks({
   resolve(specifier, context, next) {
     const match = /^@weir\/sdk(?:\/([\w-]+))?$/.exec(specifier);
     if (match === null) return next(specifier, context);
-    return next(new URL(`../sdk/${match[1] ?? "index"}.ts`, import.meta.url).href, context);
+    return next(new URL(`../sdk/${match[1] ?? "node"}.ts`, import.meta.url).href, context);
   },
 });
 

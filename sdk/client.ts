@@ -108,7 +108,12 @@ export interface WeirClient<Events = unknown>
   ): PlainTail<Data, TypedEvent<Events, PlainEvent<Data>, HasData>>;
   /** Loads the services for operators: `(await weir.admin()).consumers.listConsumers({})`. */
   admin(): Promise<WeirAdminClient>;
-  /** Accepts events: createEvent, batchCreateEvents, validateEvent. To send many events, use a publisher. */
+  /**
+   * Accepts events: createEvent, batchCreateEvents, validateEvent. To send many events, use a publisher.
+   *
+   * streamEvents needs Node.js and HTTP/2, and fails with UNIMPLEMENTED otherwise. It waits for the server's credit by
+   * itself, and has no timeout unless the call sets one.
+   */
   readonly ingest: Client<typeof IngestService>;
   /** Finds events: searchEvents, getEvent, exportEvents. getEventJourney locates an event even if it is not stored. */
   readonly search: Client<typeof SearchService>;

@@ -51,21 +51,25 @@ export function createTransport({ baseUrl, token, timeoutMs }: WeirClientOptions
 }
 
 /** Returns whole milliseconds that are valid for both a timer and the timeout header, or 0 for no timeout. */
-function normalizeTimeout(timeoutMs: number): number {
+export function normalizeTimeout(timeoutMs: number): number {
   if (Number.isNaN(timeoutMs)) throw new TypeError("timeoutMs must be a number of milliseconds, not NaN");
   return timeoutMs === Infinity ? 0 : Math.min(Math.ceil(timeoutMs), MAX_TIMER_MS);
 }
 
+/** Throws a ConnectError if encoding would alter a string in the message. */
+export function checkWellFormed(message: unknown): void {
+  if (isWellFormed(message)) return;
+  throw new ConnectError(
+    "The request contains a lone surrogate, which cannot be encoded as UTF-8.",
+    Code.InvalidArgument,
+  );
+}
+
 /** Validates the request and adds the token. If either fails, the error is marked as unsent. */
-function prepareRequest(token: WeirClientOptions["token"]): Interceptor {
+export function prepareRequest(token: WeirClientOptions["token"]): Interceptor {
   return (next) => async (request) => {
     try {
-      if (!request.stream && !isWellFormed(request.message)) {
-        throw new ConnectError(
-          "The request contains a lone surrogate, which cannot be encoded as UTF-8.",
-          Code.InvalidArgument,
-        );
-      }
+      if (!request.stream) checkWellFormed(request.message);
       const value = typeof token === "string" ? token : await getToken(token, request.signal);
       request.header.set("authorization", `Bearer ${value}`);
     } catch (error) {
@@ -95,7 +99,7 @@ async function getToken(token: () => string | Promise<string>, signal: AbortSign
 const handleStreams: Interceptor = (next) => async (request) => {
   const { name, methodKind } = request.method;
   if (request.stream && methodKind !== "server_streaming") {
-    throw new ConnectError(`${name} takes a request stream, which fetch cannot send`, Code.Unimplemented);
+    throw new ConnectError(`${name} needs Node.js. Use weir.publisher() instead.`, Code.Unimplemented);
   }
   const response = await next(request);
   return response.stream ? { ...response, message: detectTruncation(response.message) } : response;

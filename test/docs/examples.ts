@@ -323,6 +323,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "Refund",
       "createEvent(",
       "publisher(",
+      "streamEvents(",
       "searchEvents(",
       "tail.cursor",
       "weir.consume",

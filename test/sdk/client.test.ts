@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { type AddressInfo } from "node:net";
 
 import { Code } from "@connectrpc/connect";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import {
   attributeOf,
@@ -17,7 +17,8 @@ import {
   Stage,
   type WeirClient,
   weirErrorOf,
-} from "../../sdk/index.ts";
+} from "../../sdk/node.ts";
+import { STREAM_WINDOW } from "../../server/ingest/stream-events.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
@@ -144,4 +145,63 @@ test("rejects an invalid base URL", () => {
   for (const baseUrl of ["", "127.0.0.1:8080", "/api", "ftp://weir.example"]) {
     expect(() => createWeirClient({ baseUrl, token: "" })).toThrow(TypeError);
   }
+});
+
+describe("streamEvents", () => {
+  type Requests = Parameters<WeirClient["ingest"]["streamEvents"]>[0];
+
+  async function* requests(count: number): Requests {
+    for (let sequence = 1n; sequence <= count; sequence++) yield { sequence, event: cloudEvent(eventInit()) };
+  }
+
+  /** Returns how many receipts a stream yields, and the error that ends it. */
+  async function stream(from: Requests, { ingest } = client): Promise<{ receipts: number; error?: unknown }> {
+    let receipts = 0;
+    try {
+      for await (const { outcome } of ingest.streamEvents(from)) if (outcome.case === "receipt") receipts++;
+      return { receipts };
+    } catch (error) {
+      return { receipts, error: weirErrorOf(error) ?? error };
+    }
+  }
+
+  test("keeps within the server's credit, and ignores the client's timeout", async () => {
+    const hasty = createWeirClient({ baseUrl: weir.baseUrl, token: () => weir.token(), timeoutMs: 1 });
+    expect(await stream(requests(2 * STREAM_WINDOW), hasty)).toEqual({ receipts: 2 * STREAM_WINDOW });
+  });
+
+  test("reports a rejected token with its reason", async () => {
+    const reader = createWeirClient({
+      baseUrl: weir.baseUrl,
+      token: await weir.token({ scope: "events.read" }),
+    });
+    expect(await stream(requests(1), reader)).toMatchObject({
+      receipts: 0,
+      error: { code: Code.PermissionDenied, reason: expect.any(String) as string },
+    });
+  });
+
+  test("yields the results of the events before one that cannot be encoded", async () => {
+    async function* withSurrogate(): Requests {
+      yield* requests(3);
+      yield { sequence: 4n, event: { ...cloudEvent(eventInit()), id: "\ud800" } };
+    }
+    expect(await stream(withSurrogate())).toMatchObject({
+      receipts: 3,
+      error: { code: Code.InvalidArgument, message: expect.stringContaining("lone surrogate") as string },
+    });
+  });
+
+  test("leaving the loop closes the source of the events", async () => {
+    const closed = Promise.withResolvers<string>();
+    async function* endless(): Requests {
+      try {
+        yield* requests(Infinity);
+      } finally {
+        closed.resolve("closed");
+      }
+    }
+    for await (const { sequence } of client.ingest.streamEvents(endless())) if (sequence > 0n) break;
+    expect(await closed.promise).toBe("closed");
+  });
 });

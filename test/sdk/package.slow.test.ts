@@ -136,6 +136,7 @@ test("a browser loads at most 53 KB for publishing and searching", async () => {
   });
   if (!("output" in built)) throw new Error("one build was expected");
   const chunks = built.output.filter((each) => each.type === "chunk");
+  expect(chunks.flatMap(({ moduleIds }) => moduleIds).filter((id) => /connect-node/.test(id))).toEqual([]);
   const loaded = new Set(chunks.filter(({ isEntry }) => isEntry));
   for (const { imports } of loaded)
     for (const chunk of chunks) if (imports.includes(chunk.fileName)) loaded.add(chunk);
@@ -147,7 +148,8 @@ test("a browser loads at most 53 KB for publishing and searching", async () => {
 });
 
 describe("the README's snippets, run unchanged against a real Weir", () => {
-  const [quickStart, first, second, third, fourth, consuming, verifying, ...more] = readmeSnippets();
+  const [quickStart, first, second, streaming, third, fourth, consuming, verifying, ...more] =
+    readmeSnippets();
 
   let weir: Weir;
   beforeAll(async () => {
@@ -162,7 +164,7 @@ describe("the README's snippets, run unchanged against a real Weir", () => {
     return (await project.run("node", ["snippet.ts"], env)).trimEnd().split("\n");
   }
 
-  test("are seven", () => expect(more).toEqual([]));
+  test("are eight", () => expect(more).toEqual([]));
 
   test("an event is published and read back", async () => {
     expect(await run(first)).toEqual([
@@ -178,6 +180,10 @@ describe("the README's snippets, run unchanged against a real Weir", () => {
       ),
       "acknowledged: 999",
     ]);
+  });
+
+  test("more events than the first credit allows are streamed, and the process ends", async () => {
+    expect(await run(streaming)).toEqual(["accepted: 1000"]);
   });
 
   test("events are found by a filter, counted and exported", async () => {

@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:http2";
 import { type AddressInfo } from "node:net";
 import { gzipSync } from "node:zlib";
 
@@ -11,7 +12,7 @@ import { ErrorInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { ExportEventsResponseSchema, GetEventResponseSchema, SearchService } from "#gen/weir/v1/search_pb.ts";
 
-import { weirErrorOf } from "../../sdk/index.ts";
+import { createWeirClient, weirErrorOf } from "../../sdk/node.ts";
 import { createTransport } from "../../sdk/rpc/transport.ts";
 
 // How the SDK's transport maps raw HTTP responses, including those of proxies, to results and errors.
@@ -227,10 +228,34 @@ test("leaving the loop closes the stream", async () => {
   await closed;
 });
 
-test("rejects a client-streaming method by name", async () => {
+test("without Node.js, a client-streaming method says what to use instead", async () => {
   const responses = createClient(IngestService, connect()).streamEvents((async function* () {})());
   await expect(responses[Symbol.asyncIterator]().next()).rejects.toMatchObject({
     code: Code.Unimplemented,
-    rawMessage: "StreamEvents takes a request stream, which fetch cannot send",
+    rawMessage: "StreamEvents needs Node.js. Use weir.publisher() instead.",
   });
+});
+
+test("a stream of events to a proxy without HTTP/2 says so", async () => {
+  const responses = createWeirClient({ baseUrl, token: "token" }).ingest.streamEvents(
+    (async function* () {})(),
+  );
+  await expect(responses[Symbol.asyncIterator]().next()).rejects.toMatchObject({
+    code: Code.Unimplemented,
+    rawMessage: expect.stringMatching(/^StreamEvents needs HTTP\/2\. /) as string,
+  });
+});
+
+test("a stream of events that loses its connection is UNAVAILABLE, not cancelled", async () => {
+  await using proxy = createHttp2Server().listen(0, "127.0.0.1");
+  proxy.on("stream", (stream: ServerHttp2Stream) => {
+    stream.respond({ "content-type": "application/connect+proto" });
+    stream.write(Buffer.alloc(2), () => stream.session?.destroy());
+  });
+  await once(proxy, "listening");
+  const url = `http://127.0.0.1:${String((proxy.address() as AddressInfo).port)}`;
+  const responses = createWeirClient({ baseUrl: url, token: "token" }).ingest.streamEvents(
+    (async function* () {})(),
+  );
+  await expect(responses[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: Code.Unavailable });
 });

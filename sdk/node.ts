@@ -1,0 +1,21 @@
+import { createWeirClient as createFetchClient, type WeirClient, type WeirClientOptions } from "./client.ts";
+import { loadOnce } from "./lazy.ts";
+
+// What `@weir/sdk` is under the export condition "node". Its types are those of index.ts, which every other runtime gets.
+
+export * from "./index.ts";
+
+/** Creates the same client as in a browser, except that `ingest.streamEvents` works. Its code is loaded on first use. */
+export const createWeirClient: typeof createFetchClient = (options: WeirClientOptions): WeirClient => {
+  const weir = createFetchClient(options);
+  const load = loadOnce(async () => (await import("./ingest/event-stream.ts")).createStreamEvents(options));
+  return {
+    ...weir,
+    ingest: {
+      ...weir.ingest,
+      async *streamEvents(...args) {
+        yield* (await load())(...args);
+      },
+    },
+  };
+};
