@@ -159,9 +159,11 @@ it("passes on an unsampled context unchanged, and lends no trace to an event of 
   const [unsampled, sampled, receiver] = [createCaller("00"), createCaller(), await receive()];
   const hook = await fixture.webhook({ url: receiver.url, maxInFlight: 1 });
   const { source, name } = hook;
-  // A dispatcher that already runs is handed its deliveries within the batch's span.
-  await hook.publish("first");
-  await hook.until("first", "DELIVERED");
+  // The dispatcher stays after its second delivery, and is then handed the next ones within the batch's span.
+  for (const id of ["first", "second"]) {
+    await hook.publish(id);
+    await hook.until(id, "DELIVERED");
+  }
   const before = sink.spans.length;
   await shop.app.query(
     `select weir.record_event('order.placed', $1, '{}', null, id, extensions)
@@ -173,6 +175,7 @@ it("passes on an unsampled context unchanged, and lends no trace to an event of 
   const [attempt] = await spansOf(sampled, "POST");
   expect(receiver.requests.map(({ eventId, headers }) => [eventId, headers["traceparent"]])).toEqual([
     ["first", undefined],
+    ["second", undefined],
     ["untraced", undefined],
     ["unsampled", unsampled.headers["traceparent"]],
     ["sampled", traceParentOf(attempt!)],
