@@ -1,8 +1,14 @@
 import { Option } from "commander";
 
-import { type Recovery, RecoveryMode, RecoveryState, SubscriptionState } from "../../sdk/deliveries.ts";
-import { UNDO_SKIPS, undoFilterOf } from "../../sdk/deliveries/backlog.ts";
-import { weirErrorOf } from "../../sdk/index.ts";
+import { type Recovery, RecoveryMode, SubscriptionState } from "../../sdk/deliveries.ts";
+import {
+  countOf,
+  findRunningRecovery,
+  isEmpty,
+  prepareCancellation,
+  UNDO_SKIPS,
+  undoFilterOf,
+} from "../../sdk/deliveries/backlog.ts";
 import { shellQuote } from "../../sdk/shell.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -83,8 +89,7 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
   // Also with --yes, so that a request that is rejected or selects nothing pauses nothing.
   let plan = await count().catch(explainOlderServer);
   const { state } = (await client.subscriptions.getSubscription({ name })).subscription!;
-  const { recoveries } = await client.deliveries.listRecoveries({ parent: name, pageSize: 1 });
-  const running = recoveries.find((each) => each.state === RecoveryState.RUNNING);
+  const running = await findRunningRecovery(client, name);
 
   // A running recovery may yet queue deliveries that match.
   if (isEmpty(plan) && !running) {
@@ -96,21 +101,17 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
 
   const steps = await agreeOnSteps(context, plan, state, running);
   if (typeof steps === "number") return steps;
-  const pauses = steps.pause && state === SubscriptionState.ACTIVE;
-  if (pauses) {
-    await client.subscriptions.pauseSubscription({ name });
-    process.stderr.write(`Paused ${name}.\n`);
-  }
-  if (running) {
-    await stopRecovery(context, running);
-    if (isEmpty(plan)) plan = await count();
-  }
+  const pauses = steps.pause === true && state === SubscriptionState.ACTIVE;
+  await prepareCancellation(client, name, { pauses, running }, (change) =>
+    process.stderr.write(`${change}\n`),
+  );
+  if (running && isEmpty(plan)) plan = await count();
   if (isEmpty(plan)) {
     await printRecovery(context, plan);
     process.stderr.write(`${NO_MATCH}\n`);
     return 0;
   }
-  const planned = formatCount(Number(plan.recovery!.counts?.cancelled ?? 0));
+  const planned = formatCount(Number(countOf(plan.recovery)));
   process.stderr.write(`Deliveries to cancel: ${plan.truncated ? "at least " : ""}${planned}.\n`);
   const started = await client.deliveries.cancelDeliveries({ ...request, dryRun: false }, PLAN_CALL);
   await printRecovery(context, started);
@@ -162,19 +163,6 @@ function listOffers(chosen: Steps, state: SubscriptionState, running: Recovery |
     offers.push({ step: "stopRecovery", flag: "--stop-recovery", reason, action: "stop it first" });
   }
   return offers;
-}
-
-async function stopRecovery({ client }: Context<CancelOptions>, { name }: Recovery): Promise<void> {
-  try {
-    await client.deliveries.cancelRecovery({ name });
-    process.stderr.write(`Stopped ${name}.\n`);
-  } catch (error) {
-    if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
-  }
-}
-
-function isEmpty({ recovery, truncated }: RecoveryResponse): boolean {
-  return !recovery!.counts?.cancelled && !truncated;
 }
 
 function describeUndo(cancellation: Recovery): string {

@@ -6,9 +6,8 @@ import { Option } from "commander";
 
 import { createWeirDeliveryClient } from "../../sdk/deliveries.ts";
 import {
+  checkCanSign,
   checkCustomHeader,
-  checkKey,
-  checkSecret,
   classifyResponse,
   createSigner,
   createWebhookEncoder,
@@ -208,7 +207,7 @@ function signingsOf(
     return [standard];
   }
   const [format, key] = [formatOf(scheme), extraSecret ?? secret];
-  check("--extra-secret-env", checkKey(format, key, "private", crypto) ?? checkSecret(format, key));
+  check("--extra-secret-env", checkCanSign(format, key, crypto));
   return [standard, ...withSecond(format).map((each) => signing(each, key))];
 }
 

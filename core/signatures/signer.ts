@@ -1,8 +1,8 @@
 import { withQuery } from "../sources/kept.ts";
 import { type Crypto } from "./crypto.ts";
-import { readKey } from "./key-pair.ts";
+import { checkKey, readKey } from "./key-pair.ts";
 import { type SignatureFormat } from "./formats.ts";
-import { keyOf } from "./scheme.ts";
+import { checkSecret, keyOf } from "./scheme.ts";
 import { compileSignedText, type Covered, type HeaderOf, timestampUnitOf } from "./signed-text.ts";
 import { hashOf, twilioBodyOf, withBodyHash } from "./twilio.ts";
 
@@ -14,7 +14,12 @@ export interface Signed extends Covered {
 /** Returns one secret's signature, as it is written in the header. */
 export type Signer = (signed: Signed) => string;
 
-/** @param secret one that `checkSecret` accepts, and `checkKey` as a private half. */
+/** Returns why a format cannot sign with a secret, or undefined if it can. The text never contains the secret. */
+export function checkCanSign(format: SignatureFormat, secret: string, crypto: Crypto): string | undefined {
+  return checkKey(format, secret, "private", crypto) ?? checkSecret(format, secret);
+}
+
+/** @param secret one that {@link checkCanSign} accepts. */
 export function createSigner(format: SignatureFormat, secret: string, crypto: Crypto): Signer {
   if (format.secret === "token") return () => secret;
   const { before, after } = compileSignedText(format);

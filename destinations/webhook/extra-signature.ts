@@ -2,7 +2,8 @@ import crypto from "node:crypto";
 import { create, equals } from "@bufbuild/protobuf";
 
 import { checkKey } from "#core/signatures/key-pair.ts";
-import { checkSecret, formatOf, type Scheme } from "#core/signatures/scheme.ts";
+import { formatOf, type Scheme } from "#core/signatures/scheme.ts";
+import { checkCanSign } from "#core/signatures/signer.ts";
 import { readAddedHeaders } from "#core/subscriptions/added-headers.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
@@ -59,6 +60,5 @@ export function checkExtraSecret({ extraSignature }: WebhookDestination, secret:
 }
 
 function checkFor(scheme: Scheme, secret: string): string | undefined {
-  const format = formatOf(scheme);
-  return checkKey(format, secret, "private", crypto) ?? checkSecret(format, secret);
+  return checkCanSign(formatOf(scheme), secret, crypto);
 }

@@ -1,7 +1,18 @@
+import { type WeirDeliveryClient } from "../deliveries.ts";
+import { type Recovery, RecoveryState } from "../gen/weir/v1/delivery_pb.ts";
 import { type Subscription } from "../gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "../rpc/error.ts";
 import { shellQuote } from "../shell.ts";
 
-// What the CLI and the console both say about a backlog.
+// What the CLI and the console both say about a backlog, and do before they cancel one.
+
+type Clients = Pick<WeirDeliveryClient, "subscriptions" | "deliveries">;
+
+/** The response to a dry run of a recovery or a cancellation. */
+export interface RecoveryPlan {
+  readonly recovery?: Recovery | undefined;
+  readonly truncated: boolean;
+}
 
 /** What the failure reason EXPIRED means. */
 export const WHY_EXPIRED =
@@ -28,6 +39,50 @@ export function cancelUnmatchedCommand(name: string, filter: string): string {
 /** The filter with which to undo a cancellation: its own, or "" if that may have a relative time, which has moved since. */
 export function undoFilterOf({ filter }: { readonly filter: string }): string {
   return /\bnow\b/i.test(filter) ? "" : filter;
+}
+
+/** How many deliveries a recovery has queued or cancelled or, for a dry run, would. */
+export function countOf(recovery: Recovery | undefined): bigint {
+  const { retried = 0n, created = 0n, mayRepeat = 0n, cancelled = 0n } = recovery?.counts ?? {};
+  return retried + created + mayRepeat + cancelled;
+}
+
+/** Whether a plan is certain to change nothing. */
+export function isEmpty({ recovery, truncated }: RecoveryPlan): boolean {
+  return !truncated && countOf(recovery) === 0n;
+}
+
+/** A subscription's running recovery, if it has one. No cancellation can start beside it. */
+export async function findRunningRecovery(
+  { deliveries }: Clients,
+  subscription: string,
+): Promise<Recovery | undefined> {
+  const { recoveries } = await deliveries.listRecoveries({ parent: subscription, pageSize: 1 });
+  return recoveries.find(({ state }) => state === RecoveryState.RUNNING);
+}
+
+/**
+ * Pauses the subscription if asked to, and then stops its running recovery, unless that has ended meanwhile.
+ *
+ * @param report is told of each change as it is made, in a sentence.
+ */
+export async function prepareCancellation(
+  { subscriptions, deliveries }: Clients,
+  name: string,
+  { pauses, running }: { readonly pauses: boolean; readonly running: Recovery | undefined },
+  report?: (change: string) => void,
+): Promise<void> {
+  if (pauses) {
+    await subscriptions.pauseSubscription({ name });
+    report?.(`Paused ${name}.`);
+  }
+  if (running === undefined) return;
+  try {
+    await deliveries.cancelRecovery({ name: running.name });
+    report?.(`Stopped ${running.name}.`);
+  } catch (error) {
+    if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
+  }
 }
 
 function shellWord(text: string): string {

@@ -9,10 +9,9 @@ import { type WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
 
 // `weir listen` follows a webhook's rules with these. They are not exports of the package.
 export { classifyResponse } from "../../core/deliveries/http-outcome.ts";
-export { checkKey } from "../../core/signatures/key-pair.ts";
 export { EXTRA_PROVIDERS, PROVIDERS } from "../../core/signatures/providers.ts";
-export { checkSecret, formatOf, withSecond } from "../../core/signatures/scheme.ts";
-export { createSigner, type Signing, withSignatures } from "../../core/signatures/signer.ts";
+export { formatOf, withSecond } from "../../core/signatures/scheme.ts";
+export { checkCanSign, createSigner, type Signing, withSignatures } from "../../core/signatures/signer.ts";
 export { withQuery } from "../../core/sources/kept.ts";
 export { readAddedHeaders } from "../../core/subscriptions/added-headers.ts";
 export { checkCustomHeader } from "../../core/subscriptions/custom-headers.ts";

@@ -1,8 +1,8 @@
 import { useState } from "react";
 
-import { type Recovery, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { type Recovery } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { weirErrorOf } from "#sdk/index.ts";
+import { findRunningRecovery, isEmpty, prepareCancellation } from "#sdk/deliveries/backlog.ts";
 import { api } from "../admin/clients.ts";
 import { setListParams } from "../admin/navigation.tsx";
 import { OptionsDialog } from "../admin/plan.tsx";
@@ -10,7 +10,7 @@ import { idOf } from "../admin/values.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Checkbox } from "../ui/fields.tsx";
-import { actionOf, cancelDeliveries, isEmpty, PlanSummary } from "./recovery.tsx";
+import { actionOf, cancelDeliveries, PlanSummary } from "./recovery.tsx";
 import { useFilterField, useRangeFields } from "./recovery-fields.tsx";
 
 interface CancelDialogProps {
@@ -44,15 +44,10 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
   const isActive = state === SubscriptionState.ACTIVE;
   async function plan() {
     const counted = await cancelDeliveries(request, true);
-    const { recoveries } = await api.deliveries.listRecoveries({ parent: name, pageSize: 1 });
-    return { counted, running: recoveries.find((each) => each.state === RecoveryState.RUNNING) };
+    return { counted, running: await findRunningRecovery(api, name) };
   }
   async function run({ running }: { readonly running: Recovery | undefined }): Promise<void> {
-    if (pauses && isActive) await api.subscriptions.pauseSubscription({ name });
-    if (running)
-      await api.deliveries.cancelRecovery({ name: running.name }).catch((error: unknown) => {
-        if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
-      });
+    await prepareCancellation(api, name, { pauses: pauses && isActive, running });
     await cancelDeliveries(request, false);
     setListParams({ tab: "recoveries" });
   }

@@ -2,14 +2,14 @@ import { useState } from "react";
 import { useLocation } from "wouter";
 
 import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
-import { UNDO_SKIPS } from "#sdk/deliveries/backlog.ts";
+import { isEmpty, UNDO_SKIPS } from "#sdk/deliveries/backlog.ts";
 import { Choices, OptionsDialog } from "../admin/plan.tsx";
 import { idOf } from "../admin/values.tsx";
 import { plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { isEmpty, PlanSummary, recover, type RecoveryRequest, startingAt } from "./recovery.tsx";
+import { PlanSummary, recover, type RecoveryRequest, startingAt } from "./recovery.tsx";
 import { useFilterField, useRangeFields } from "./recovery-fields.tsx";
 
 /** What a recovery can send. */

@@ -4,7 +4,7 @@ import { useState } from "react";
 
 import { DeliveryService, type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { undoFilterOf } from "#sdk/deliveries/backlog.ts";
+import { countOf, undoFilterOf } from "#sdk/deliveries/backlog.ts";
 import { api, LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, labelOf, Text } from "../admin/values.tsx";
@@ -16,7 +16,7 @@ import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
 import { RecoveryPlan } from "./recover-dialog.tsx";
-import { actionOf, countOf, Range, RecoverySummary } from "./recovery.tsx";
+import { actionOf, Range, RecoverySummary } from "./recovery.tsx";
 
 const TONES: Partial<Record<RecoveryState, Tone>> = {
   [RecoveryState.RUNNING]: "info",

@@ -1,6 +1,7 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 
 import { type Recovery, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { countOf, isEmpty, type RecoveryPlan } from "#sdk/deliveries/backlog.ts";
 import { api } from "../admin/clients.ts";
 import { formatCount } from "../lib/format.ts";
 import { Details } from "../ui/details.tsx";
@@ -14,12 +15,6 @@ export type RecoveryRequest = Pick<Recovery, "subscription" | "mode" | "since" |
   readonly filter?: string;
 };
 
-/** The response to a dry run. */
-interface Plan {
-  readonly recovery?: Recovery | undefined;
-  readonly truncated: boolean;
-}
-
 const ACTIONS: Partial<Record<RecoveryMode, string>> = {
   [RecoveryMode.FAILED]: "Retry failed",
   [RecoveryMode.MISSING]: "Send missing",
@@ -29,7 +24,10 @@ const ACTIONS: Partial<Record<RecoveryMode, string>> = {
 };
 
 /** Plans or starts a recovery. Without a filter it also works on a server of 0.4, as during an upgrade. */
-export function recover({ filter = "", ...request }: RecoveryRequest, dryRun: boolean): Promise<Plan> {
+export function recover(
+  { filter = "", ...request }: RecoveryRequest,
+  dryRun: boolean,
+): Promise<RecoveryPlan> {
   return filter === ""
     ? api.deliveries.startRecovery({ ...request, dryRun })
     : api.deliveries.recoverDeliveries({ ...request, filter, dryRun });
@@ -39,7 +37,7 @@ export function recover({ filter = "", ...request }: RecoveryRequest, dryRun: bo
 export function cancelDeliveries(
   request: Omit<RecoveryRequest, "mode" | "failedSince">,
   dryRun: boolean,
-): Promise<Plan> {
+): Promise<RecoveryPlan> {
   const all = !request.filter && !request.since && !request.until;
   return api.deliveries.cancelDeliveries({ ...request, all, dryRun });
 }
@@ -48,17 +46,6 @@ export function cancelDeliveries(
 export function startingAt(mode: keyof typeof RecoveryMode, since: Timestamp | undefined) {
   const isByEnd = mode === "FAILED" || mode === "UNDO_CANCEL";
   return { mode: RecoveryMode[mode], ...(isByEnd ? { failedSince: since } : { since }) };
-}
-
-/** How many deliveries a recovery has queued or cancelled or, for a dry run, would. */
-export function countOf(recovery: Recovery | undefined): bigint {
-  const { retried = 0n, created = 0n, mayRepeat = 0n, cancelled = 0n } = recovery?.counts ?? {};
-  return retried + created + mayRepeat + cancelled;
-}
-
-/** Whether a plan is certain to change nothing. */
-export function isEmpty({ recovery, truncated }: Plan): boolean {
-  return !truncated && countOf(recovery) === 0n;
 }
 
 /** What a recovery does, in two words. */
@@ -85,7 +72,7 @@ export function RecoverySummary({ recovery }: { readonly recovery: Recovery }) {
 }
 
 /** What a plan covers, and whether its count is complete. */
-export function PlanSummary({ plan }: { readonly plan: Plan }) {
+export function PlanSummary({ plan }: { readonly plan: RecoveryPlan }) {
   return (
     <>
       {plan.recovery && <RecoverySummary recovery={plan.recovery} />}

@@ -2,9 +2,10 @@ import { Ban } from "lucide-react";
 import { useState } from "react";
 
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { countOf, isEmpty } from "#sdk/deliveries/backlog.ts";
 import { OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
-import { cancelDeliveries, countOf, isEmpty } from "../../subscriptions/recovery.tsx";
+import { cancelDeliveries } from "../../subscriptions/recovery.tsx";
 import { Button } from "../../ui/button.tsx";
 import { ConfirmDialog } from "../../ui/confirm-dialog.tsx";
 import { Notice } from "../../ui/feedback.tsx";

@@ -3,10 +3,11 @@ import { History } from "lucide-react";
 import { useId, useState } from "react";
 
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { countOf } from "#sdk/deliveries/backlog.ts";
 import { api } from "../../admin/clients.ts";
 import { Choices, OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
-import { countOf, recover, startingAt } from "../../subscriptions/recovery.tsx";
+import { recover, startingAt } from "../../subscriptions/recovery.tsx";
 import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { FormDialog } from "../../ui/form-dialog.tsx";
