@@ -1,6 +1,7 @@
 import pg from "pg";
 
 import { type Finding } from "#runtime/finding.ts";
+import { weirCommand } from "#runtime/installation.ts";
 import { silentLogger } from "#runtime/log.ts";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
@@ -179,7 +180,7 @@ function connectionRemedy(error: unknown, variable: string): string {
   if (code?.startsWith("28")) return `Check the user, password and sslmode in ${variable}, and pg_hba.conf.`;
   if (code === "3D000") return `Create the database, or correct its name in ${variable}.`;
   if (code === "55000")
-    return "The database is closed to connections. Unless it is under maintenance, connect to another one and run: alter database NAME allow_connections true";
+    return "The database is closed to connections. Unless it is under maintenance, connect to another one and run `alter database NAME allow_connections true`.";
   if (isOutOfSlots(error)) return SLOTS_REMEDY;
   if (messageOf(error).includes("unsupported startup parameter"))
     return `The pooler rejects this parameter. Remove it from ${variable}, and unset PGOPTIONS.`;
@@ -250,12 +251,12 @@ async function checkRights(client: pg.Client): Promise<Result> {
   if (owner !== null)
     return problem(
       `Weir's tables belong to ${owner}, so ${role} can neither migrate nor maintain them.`,
-      `Connect as ${owner}, or run: grant ${owner} to ${role}`,
+      `Connect as ${owner}, or run \`grant ${owner} to ${role}\`.`,
     );
   if (!canCreate)
     return problem(
       `${role} lacks the rights that migrations need.`,
-      `Run: grant create, temporary on database ${database} to ${role}`,
+      `Run \`grant create, temporary on database ${database} to ${role}\`.`,
     );
   return ok(`${role} can migrate and maintain the database.`);
 }
@@ -283,7 +284,8 @@ async function checkSchema(client: pg.Client): Promise<Result> {
   );
   if (!isMigrated && taken !== null)
     return problem(`The database already has a schema named ${taken}.`, "Give Weir a database of its own.");
-  if (!isMigrated) return note("The database has not been migrated yet.", "Run `weir migrate`.");
+  if (!isMigrated)
+    return note("The database has not been migrated yet.", `Run \`${weirCommand("migrate")}\`.`);
   const { pending, unknown, changed } = await compareHistory(client);
   if (changed.length > 0)
     return problem(
@@ -296,7 +298,7 @@ async function checkSchema(client: pg.Client): Promise<Result> {
       "Upgrade this installation.",
     );
   if (pending.length > 0)
-    return note(`Pending migrations: ${listMigrations(pending)}.`, "Run `weir migrate`.");
+    return note(`Pending migrations: ${listMigrations(pending)}.`, `Run \`${weirCommand("migrate")}\`.`);
   return ok("The schema is up to date.");
 }
 

@@ -1,4 +1,5 @@
 import { StoreUnavailableError } from "#core/store/store.ts";
+import { weirCommand } from "#runtime/installation.ts";
 
 /** How OpenSearch describes the failure of a request, a shard or a document. */
 export interface Failure {
@@ -28,8 +29,7 @@ export class ClusterUnavailableError extends StoreUnavailableError {
 
 /** An index that Weir created is not in the cluster. */
 export class MissingIndexError extends ClusterUnavailableError {
-  override readonly clientMessage =
-    "OpenSearch lacks an index that this request needs. Events are still being accepted. If this persists, `weir doctor` names the index and says how to repair it.";
+  override readonly clientMessage = `OpenSearch lacks an index that this request needs. Events are still being accepted. If this persists, \`${weirCommand("doctor")}\` names the index and says how to repair it.`;
 
   constructor(index: string) {
     super(`OpenSearch has no index ${index}. Check WEIR_OPENSEARCH_URL, or see docs/opensearch.md#repair.`);

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import pg from "pg";
 
+import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
@@ -98,7 +99,8 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
 }
 
 function describe(error: unknown): string {
-  if (isUndefinedObject(error)) return "the outbox schema is not installed: run `weir outbox install`";
+  if (isUndefinedObject(error))
+    return `the outbox schema is not installed: run \`${weirCommand("outbox install")}\``;
   // Connecting to a name with several addresses fails with one error for each, and no message of its own.
   const first: unknown = error instanceof AggregateError ? error.errors[0] : error;
   const message = first instanceof Error ? first.message : String(first);

@@ -3,6 +3,7 @@ import pg from "pg";
 import { IS_CURRENT_SQL } from "#core/outbox/install-sql.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
+import { weirCommand } from "#runtime/installation.ts";
 import { type OutboxLocation } from "#runtime/settings/outbox.ts";
 
 import { inspectConnection } from "../db/connection.ts";
@@ -22,7 +23,7 @@ const PRIVILEGES: Readonly<Record<string, readonly string[]>> = {
 
 const OUTDATED = {
   message: "Its schema is from an older Weir. It is relayed, but lacks a security fix.",
-  remedy: "Upgrade it: run `weir outbox install URL` as the role that installed it.",
+  remedy: `Upgrade it: run \`${weirCommand("outbox install URL")}\` as the role that installed it.`,
 };
 
 // Reads only the catalog, so that it works without any grant.
@@ -83,7 +84,8 @@ async function diagnoseOutbox({ id, url }: OutboxLocation, listen: boolean): Pro
     if (!found!.isCurrent) return { check, status: "note", ...OUTDATED };
     const unsound = (await listWatchedTables(client)).filter((watch) => watch.problem !== "");
     if (unsound.length > 0) {
-      const others = unsound.length > 1 ? ` \`weir outbox list\` shows ${unsound.length - 1} more.` : "";
+      const others =
+        unsound.length > 1 ? ` \`${weirCommand("outbox list")}\` shows ${unsound.length - 1} more.` : "";
       const message = `The watched table ${unsound[0]!.table} needs attention.${others}`;
       return { check, status: "note", message, remedy: unsound[0]!.problem };
     }
@@ -107,7 +109,7 @@ function findProblem(found: Inspection | undefined): { message: string; remedy: 
   if (found === undefined || found.tables < Object.keys(PRIVILEGES).length)
     return {
       message: "It is not installed.",
-      remedy: "Run `weir outbox install URL` as the database's owner.",
+      remedy: `Run \`${weirCommand("outbox install URL")}\` as the database's owner.`,
     };
   const { role, isReadOnly, missing } = found;
   if (isReadOnly) {

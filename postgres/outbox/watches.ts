@@ -1,4 +1,5 @@
 import { SETTINGS_IN_VERSION_1, WATCHES_QUERY } from "#core/outbox/watches-sql.ts";
+import { weirCommand } from "#runtime/installation.ts";
 
 import { type Tx } from "../db/tx.ts";
 
@@ -60,6 +61,6 @@ function problemOf({ missing, isDisabled, isOutdated }: WatchRow): string {
   if (missing.length > 0)
     return `It no longer has a column that its watch names: ${missing.join(", ")}. Call weir.watch_table again.`;
   if (isOutdated)
-    return "Its trigger is from an older Weir. Run `weir outbox install`, and if this remains, call weir.watch_table again.";
+    return `Its trigger is from an older Weir. Run \`${weirCommand("outbox install")}\`, and if this remains, call weir.watch_table again.`;
   return "";
 }

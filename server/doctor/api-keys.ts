@@ -56,7 +56,7 @@ async function checkSampleKey(keys: readonly LoadedKey[], token: string): Promis
   // As for publishing, because another check reports the hold after a restore.
   const result = await verifier.authenticateOr(undefined)(`Bearer ${token}`, "events.write");
   if ("reason" in result) {
-    const remedy = 'Set WEIR_TOKEN to a key from `weir keys create`, without "Bearer".';
+    const remedy = `Set WEIR_TOKEN to a key from \`${weirCommand("keys create")}\`, without "Bearer".`;
     return { check, status: "problem", message: result.message, remedy };
   }
   const message = `It is valid for ${result.principal}, with the scopes ${[...result.scopes].join(" ")}.`;

@@ -1,4 +1,5 @@
 import { clientToken } from "#runtime/config.ts";
+import { weirCommand } from "#runtime/installation.ts";
 
 import { diagnose } from "./diagnose.ts";
 import { formatJson, formatText, isHealthy } from "./report.ts";
@@ -8,7 +9,7 @@ import { formatJson, formatText, isHealthy } from "./report.ts";
 const args = process.argv.slice(2);
 if (args.some((argument) => argument !== "--json")) {
   // The argument is not repeated, because it may be a token.
-  process.stderr.write("Usage: weir doctor [--json]\nTo check a token, put it in WEIR_TOKEN.\n");
+  process.stderr.write(`Usage: ${weirCommand("doctor [--json]")}\nTo check a token, put it in WEIR_TOKEN.\n`);
   process.exit(2);
 }
 

@@ -46,7 +46,7 @@ function suggestLocalSettings({ problems }: ConfigError): Finding[] {
   if (!problems.some(({ name }) => name === "WEIR_DATABASE_URL") || !existsSync(".weir/env")) return [];
   const message = "This folder has the settings of a local Weir in .weir/env.";
   return [
-    { check, status: "note", message, remedy: "To check them, first run: set -a; . .weir/env; set +a" },
+    { check, status: "note", message, remedy: "To check them, first run `set -a; . .weir/env; set +a`." },
   ];
 }
 

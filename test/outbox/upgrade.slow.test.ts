@@ -88,7 +88,7 @@ it("relays the old schema, also with a sequence that is behind, and doctor asks 
   }
   expect(await diagnose(shop)).toMatchObject({
     status: "note",
-    remedy: expect.stringContaining("weir outbox install"),
+    remedy: expect.stringContaining("weir -- outbox install"),
   });
   await shop.owner.query(outboxUninstallSql());
   expect((await shop.owner.query("select from pg_namespace where nspname = 'weir'")).rowCount).toBe(0);

@@ -62,6 +62,8 @@ test("passes a new installation, and changes nothing in the database or an outbo
       "Sample token",
     ]),
   );
+  // The database's check and the event log's both advise a migration.
+  expect(new Set(stdout.match(/`[^`]*migrate`/g))).toEqual(new Set(["`npm run weir -- migrate`"]));
   for (const secret of [...token.split("."), new URL(shop.relayUrl).href])
     expect(stdout).not.toContain(secret);
   expect(await snapshot()).toEqual(before);

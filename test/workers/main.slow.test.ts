@@ -54,7 +54,7 @@ test("exits if migrations are missing, and says what to run", async () => {
   await using workers = await startWorkerProcess(bench, { WEIR_DATABASE_URL: database.url });
   expect(await workers.child.exited).toEqual({ code: 1, signal: null });
   expect(workers.output()).toMatch(
-    /The database is missing the migrations 0001_events\.sql, .*: run `npm run migrate`, then start again/,
+    /The database is missing the migrations 0001_events\.sql, .*: run `npm run weir -- migrate`, then start again/,
   );
 });
 

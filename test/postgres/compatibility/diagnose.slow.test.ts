@@ -35,7 +35,7 @@ describe("before the first migration", () => {
     const findings = Object.values(await diagnose(database.url));
     expect(findings).toHaveLength(11);
     expect(findings.filter(({ status }) => status !== "ok")).toEqual([
-      finding("note", "not been migrated", "weir migrate"),
+      finding("note", "not been migrated", "weir -- migrate"),
     ]);
     expect(await listSchemas(database.url)).toEqual([]);
   });
@@ -94,7 +94,7 @@ describe("a migrated database", () => {
   it("is compared with the migration files", async () => {
     expect(await check("schema")).toEqual(finding("ok", "up to date"));
     await asSuperuser("delete from migration.applied where name like '0039%'");
-    expect(await check("schema")).toEqual(finding("note", "0039_recoveries.sql", "weir migrate"));
+    expect(await check("schema")).toEqual(finding("note", "0039_recoveries.sql", "weir -- migrate"));
     await asSuperuser("insert into migration.applied values ('9999_later.sql', '')");
     expect(await check("schema")).toEqual(finding("note", "9999_later.sql", "Upgrade"));
     await asSuperuser("update migration.applied set sha256 = '' where name like '0001%'");

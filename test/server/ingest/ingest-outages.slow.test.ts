@@ -150,7 +150,7 @@ test.concurrent("an unmigrated database is reported with the command to run, whi
     status: 503,
     reasons: [
       expect.stringMatching(
-        /^postgresql: the schema is behind: the database lacks 0001\S+, .*: run `npm run migrate`$/,
+        /^postgresql: the schema is behind: the database lacks 0001\S+, .*: run `npm run weir -- migrate`$/,
       ),
     ],
   });
@@ -163,7 +163,7 @@ test.concurrent("an unmigrated database is reported with the command to run, whi
     const rejection = await rejectionOf(read());
     expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
     expect(rejection.message).toContain("the schema is behind");
-    expect(rejection.message).toContain("npm run migrate");
+    expect(rejection.message).toContain("npm run weir -- migrate");
     expect(rejection.retryAfterMs).toBeGreaterThan(0);
   }
   expect((await ingest.createEvent({ event: toMessage(sketch()) })).receipt?.position?.offset).toBe(0n);
