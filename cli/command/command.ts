@@ -26,6 +26,11 @@ export class WeirCommand extends Command {
     return this.addHelpText("after", `\nExit codes:\n${lines.join("\n")}`);
   }
 
+  /** Accepts --yes on a command that removes something without asking, so that a script can pass it to all such commands. */
+  acceptYes(): this {
+    return this.option("--yes", "has no effect, because this command does not ask for confirmation");
+  }
+
   /** Runs this subcommand if none is named. Unlike commander's `isDefault`, it keeps "did you mean" for misspelled names. */
   defaultSubcommand(name: string): this {
     this.#defaultSubcommand = name;

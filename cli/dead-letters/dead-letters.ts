@@ -93,8 +93,9 @@ export function define(command: WeirCommand): void {
     redrives,
   );
   for (const [name, method, description] of REDRIVE_ACTIONS) {
+    const subcommand = add(name, description).argument("<redrive>", "its name (redrives/{id})");
     handle(
-      add(name, description).argument("<redrive>", "its name (redrives/{id})"),
+      name === "cancel-redrive" ? subcommand.acceptYes() : subcommand,
       WRITE_SCOPE,
       async ({ client, print }, redriveName: string) => {
         const response = await client.deadLetters[method]({ name: redriveName });

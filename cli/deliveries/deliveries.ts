@@ -91,10 +91,9 @@ export function define(command: WeirCommand): void {
     recoveries,
   );
   handle(
-    add(
-      "cancel-recovery",
-      "Stop a recovery or a cancellation. What it has queued or cancelled stays so",
-    ).argument("<recovery>", "its name (subscriptions/{id}/recoveries/{id})"),
+    add("cancel-recovery", "Stop a recovery or a cancellation. What it has queued or cancelled stays so")
+      .argument("<recovery>", "its name (subscriptions/{id}/recoveries/{id})")
+      .acceptYes(),
     WRITE_SCOPE,
     async ({ client, print }, name: string) => {
       const { recovery } = await client.deliveries.cancelRecovery({ name });

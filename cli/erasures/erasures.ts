@@ -39,10 +39,9 @@ export function define(command: WeirCommand): void {
     },
   );
   handle(
-    add("cancel", "Stop an erasure. What it has already found is still erased").argument(
-      "<erasure>",
-      NAME_HELP,
-    ),
+    add("cancel", "Stop an erasure. What it has already found is still erased")
+      .argument("<erasure>", NAME_HELP)
+      .acceptYes(),
     ERASE_SCOPE,
     async ({ client, print }, id: string) => {
       const { erasure } = await client.erasures.cancelErasure({ name: nameOf(id) });

@@ -64,7 +64,8 @@ export function define(command: WeirCommand): void {
   handle(
     add("pull", "Write the described types to a folder")
       .argument("[folder]", FOLDER_HELP, FOLDER)
-      .option("--prune", "delete the files of types that are not described"),
+      .option("--prune", "delete the files of types that are not described")
+      .acceptYes(),
     READ_SCOPE,
     pull,
   );

@@ -60,7 +60,11 @@ export function define(keys: WeirCommand): void {
   );
   handle(keys.command("list").description("List the keys (the default)"), "the scope keys.read", listKeys);
   handle(
-    keys.command("delete").description("Delete a key").argument("<id>", "its id, or its name (apiKeys/{id})"),
+    keys
+      .command("delete")
+      .description("Delete a key")
+      .argument("<id>", "its id, or its name (apiKeys/{id})")
+      .acceptYes(),
     "the scope keys.write",
     deleteKey,
   );

@@ -118,6 +118,7 @@ export function define(command: WeirCommand): void {
   add("uninstall", "Remove the outbox schema and its triggers from a database")
     .argument("[url]", URL_HELP)
     .option("--force", "remove it even if entries are pending or poisoned, which loses their events")
+    .acceptYes()
     .exitCodes({ ...SCHEMA_EXIT_CODES, 1: "entries are pending or poisoned" })
     .handler(({ force }: { readonly force?: true }, url?: string) => uninstall(url, force === true));
   add("sql", "Print the SQL that install runs, for your own migration tool").handler(printSql);

@@ -111,7 +111,9 @@ export function define(command: WeirCommand): void {
   }
   handle(addForTenant("tokens", "List a tenant's tokens").addOption(limitOption()), READ_SCOPE, listTokens);
   handle(
-    add("revoke", "Delete a token").argument("<name>", "its name (tenants/{tenant}/tokens/{number})"),
+    add("revoke", "Delete a token")
+      .argument("<name>", "its name (tenants/{tenant}/tokens/{number})")
+      .acceptYes(),
     WRITE_SCOPE,
     async ({ client, print }, name: string) => {
       rejectSecret(name, "the token's name");
@@ -120,7 +122,7 @@ export function define(command: WeirCommand): void {
     },
   );
   handle(
-    addForTenant("revoke-all", "Delete all of a tenant's tokens, and keep its subscriptions"),
+    addForTenant("revoke-all", "Delete all of a tenant's tokens, and keep its subscriptions").acceptYes(),
     WRITE_SCOPE,
     async ({ client, print }, id: string) => {
       rejectSecret(id, "the tenant's id");

@@ -7,6 +7,7 @@ import { expect, test, vi } from "vitest";
 
 import { type CommandEntry } from "../../cli/command/program.ts";
 import { COMMANDS } from "../../cli/main.ts";
+import { loadCommands } from "../docs/commands.ts";
 import { type Run, runInProcess, startCommand } from "./command.ts";
 
 // Help, version and usage errors. None of these commands gets as far as a connection.
@@ -36,6 +37,22 @@ test.each([
 
 test.each(COMMANDS.map(([name]) => name))("the help of %s lists its exit codes", async (name) => {
   expect((await run(["help", name])).stdout).toMatch(/^Exit codes:\n {2}0 /m);
+});
+
+test("every command that deletes, revokes or cancels accepts --yes", async () => {
+  const removing = (await loadCommands()).commands
+    .flatMap((group) => [group, ...group.commands])
+    .map((command) => ({
+      name: `${command.parent!.name()} ${command.name()}`,
+      flags: command.options.map(({ long }) => long),
+    }))
+    .filter(
+      ({ name, flags }) =>
+        / (delete|revoke|cancel|discard|uninstall|clear|clean|erase|resolve)\b/.test(name) ||
+        flags.includes("--prune"),
+    );
+  expect(removing.map(({ name }) => name)).toContain("keys delete");
+  expect(removing.filter(({ flags }) => !flags.includes("--yes"))).toEqual([]);
 });
 
 test("--version prints the version", async () => {
