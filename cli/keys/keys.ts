@@ -1,6 +1,7 @@
 import { Option } from "commander";
 
 import { type ApiKey, createWeirAdminClient, toApiJson } from "../../sdk/admin.ts";
+import { explainScope, SCOPE_PRESETS, SCOPES } from "../../sdk/scopes.ts";
 import { duration, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
@@ -16,6 +17,7 @@ type Context<Options = object> = SubcommandContext<KeysClient, Options>;
 
 interface CreateOptions {
   readonly scope?: readonly string[];
+  readonly preset?: string;
   readonly ttl?: number;
   readonly description?: string;
   readonly local?: true;
@@ -53,8 +55,14 @@ export function define(keys: WeirCommand): void {
         "what it allows, such as events.write; comma-separated or repeated (default with --local: every scope)",
         repeated,
       )
+      .addOption(
+        new Option("--preset <name>", "the scopes of a common kind of key, to which --scope adds").choices([
+          ...SCOPE_PRESETS.keys(),
+        ]),
+      )
       .option("--ttl <duration>", "how long it works, such as 90d (default: until it is deleted)", duration)
-      .option("--description <text>", "your own note"),
+      .option("--description <text>", "your own note")
+      .addHelpText("after", describeScopes()),
     "the scope keys.write and those of the new key",
     createKey,
   );
@@ -68,6 +76,16 @@ export function define(keys: WeirCommand): void {
     "the scope keys.write",
     deleteKey,
   );
+}
+
+function describeScopes(): string {
+  const line = (name: string, text: string): string => `  ${name.padEnd(21)}${text}\n`;
+  const scopes = [...SCOPES, "deliveries.pull:ID" as const].map((scope) => {
+    const { allows, isIrreversible } = explainScope(scope);
+    return line(scope, isIrreversible ? `${allows} (irreversible)` : allows);
+  });
+  const presets = [...SCOPE_PRESETS].map(([name, each]) => line(name, each.join(", ")));
+  return `\nScopes:\n${scopes.join("")}\nPresets:\n${presets.join("")}`.trimEnd();
 }
 
 function handle<Options, Args extends unknown[]>(
@@ -89,17 +107,19 @@ function handle<Options, Args extends unknown[]>(
 }
 
 async function createKey({ client, options, print }: Context<CreateOptions>, id: string): Promise<void> {
-  const { scope = [], ttl, description = "", local } = options;
-  if (scope.length === 0 && !local)
-    throw new UsageError("Say what the key may do, such as --scope events.write.");
+  const { scope = [], preset = "", ttl, description = "", local } = options;
+  const listed = scope.flatMap((list) => list.trim().split(/[\s,]+/));
+  const chosen = [...new Set([...(SCOPE_PRESETS.get(preset) ?? []), ...listed])];
+  if (chosen.length === 0 && !local)
+    throw new UsageError("Say what the key may do, such as --scope events.write or --preset read-only.");
   const expireTime = ttl === undefined ? undefined : fromMillis(Date.now() + ttl);
   const response = await client.createApiKey({
     apiKeyId: id,
-    apiKey: { scopes: scope.flatMap((list) => list.trim().split(/[\s,]+/)), description, expireTime },
+    apiKey: { scopes: chosen, description, expireTime },
   });
   await print([response], `${response.secret}\n`);
   const key = response.apiKey!;
-  const scopes = scope.length === 0 ? "every scope" : key.scopes.join(", ");
+  const scopes = chosen.length === 0 ? "every scope" : key.scopes.join(", ");
   const until = key.expireTime === undefined ? "it is deleted" : time(key.expireTime);
   process.stderr.write(
     `${key.name} has ${scopes}, and works until ${until}. Its secret is not shown again.\n`,

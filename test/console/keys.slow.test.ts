@@ -16,7 +16,20 @@ test("a key signs in, creates a key with some of its own scopes, and deletes it"
   await expect.poll(() => scopes.allInnerTexts()).toEqual(["events.write", "keys.read", "keys.write"]);
   await page.getByLabel("ID", { exact: true }).fill("billing");
   await page.getByLabel("Description").fill(HOSTILE_HTML);
-  await page.getByLabel("events.write").check();
+  const irreversible = page.getByRole("listitem").filter({ hasText: "Irreversible" });
+  expect(await irreversible.allInnerTexts()).toEqual([
+    expect.stringMatching(/^keys\.write\s+Create API keys/),
+  ]);
+  const checked = () => scopes.filter({ has: page.locator(":checked") }).allInnerTexts();
+  expect(await page.getByRole("group", { name: "Presets" }).getByRole("button").allInnerTexts()).toEqual([
+    "Publisher",
+    "Read-only",
+  ]);
+  await button(page, "Read-only").click();
+  await page.getByLabel("keys.write").check();
+  expect(await checked()).toEqual(["keys.read", "keys.write"]);
+  await button(page, "Publisher").click();
+  expect(await checked()).toEqual(["events.write"]);
   await page.getByLabel("Valid for").selectOption("30 days");
   await expectAccessible(page);
   await screenshot(page, "key-new");
@@ -48,6 +61,7 @@ test("a sign-in reaches other tabs only if it is to be remembered, and until sig
     await tab.getByLabel("Access token").fill(text);
     await button(tab, "Sign in").click();
   };
+  await expectText(page, "weir keys create admin --local");
   await signIn(page, "weir_ak_wrong");
   await expectText(page, "The API key is unknown");
   await signIn(page, token);

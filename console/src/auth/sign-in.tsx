@@ -79,8 +79,9 @@ function SignInForm({ method }: { readonly method: "signInByRedirect" | "signInB
         }}
         hint={
           <>
-            An API key or a JWT. For a local installation, <code>weir token</code> prints one (in a clone,{" "}
-            <code>npm run token</code>).
+            An API key or a JWT. Ask your administrator for a key, or create the first one on the server with{" "}
+            <code>weir keys create admin --local</code>. For a local installation, <code>weir token</code>{" "}
+            prints a token (in a clone, <code>npm run token</code>).
           </>
         }
       />

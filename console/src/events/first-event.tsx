@@ -3,6 +3,7 @@ import "./first-event.css";
 import { useQuery } from "@connectrpc/connect-query";
 import { LoaderCircle } from "lucide-react";
 import { useEffect } from "react";
+import { Link } from "wouter";
 
 import { SearchService, Summary } from "#sdk/index.ts";
 import { queryClient } from "../api/client.ts";
@@ -38,8 +39,9 @@ export function FirstEventGuide() {
           </p>
         </div>
         <p>
-          Set <code>TOKEN</code> to a token with the <code>events.write</code> scope, and run this command.
-          For a local installation, <code>weir token</code> prints one (in a clone, <code>npm run token</code>
+          Set <code>TOKEN</code> to an <Link href="/keys">API key</Link> with the <code>events.write</code>{" "}
+          scope, and run this command. For a local installation, <code>weir token</code> prints a token (in a
+          clone, <code>npm run token</code>
           ).
         </p>
         <CodeBlock label="Command" text={COMMAND} />

@@ -1,7 +1,5 @@
-import "./keys.css";
-
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import { useId, useState } from "react";
+import { useState } from "react";
 
 import { includesScope, isPullScope, SCOPES } from "#core/scope-claims.ts";
 import { api } from "../admin/clients.ts";
@@ -9,8 +7,9 @@ import { session } from "../auth/session.ts";
 import { useStore } from "../lib/store.ts";
 import { CodeBlock } from "../ui/details.tsx";
 import { ShownOnceDialog } from "../ui/dialog.tsx";
-import { Checkbox, Select, TextField } from "../ui/fields.tsx";
+import { Select, TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
+import { ScopePicker } from "./scope-picker.tsx";
 
 const LIFETIMES = [
   { value: "", label: "Until it is deleted" },
@@ -24,10 +23,9 @@ const LIFETIMES = [
 export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
   const own = useStore(session)?.scopes ?? [];
   const offered = [...SCOPES, ...own.filter(isPullScope)].filter((each) => includesScope(new Set(own), each));
-  const scopesLabel = useId();
   const [id, setId] = useState("");
   const [description, setDescription] = useState("");
-  const [chosen, setChosen] = useState<readonly string[]>([]);
+  const [scopes, setScopes] = useState<readonly string[]>([]);
   const [days, setDays] = useState("");
   const [secret, setSecret] = useState<string>();
   if (secret !== undefined) {
@@ -41,7 +39,6 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
       </ShownOnceDialog>
     );
   }
-  const scopes = offered.filter((scope) => chosen.includes(scope));
   const create = () => {
     const expireTime = days === "" ? undefined : timestampFromMs(Date.now() + Number(days) * 86_400_000);
     return api.apiKeys.createApiKey({ apiKeyId: id, apiKey: { scopes, description, expireTime } });
@@ -51,6 +48,7 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
       title="New key"
       description="A key can have only scopes that you have yourself."
       action="Create key"
+      wide
       values={[id, description, scopes, days]}
       disabled={id === "" || scopes.length === 0}
       run={create}
@@ -66,21 +64,7 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
         onChange={setId}
       />
       <TextField label="Description" placeholder="Optional" value={description} onChange={setDescription} />
-      <div className="field" role="group" aria-labelledby={scopesLabel}>
-        <label id={scopesLabel}>Scopes</label>
-        <div className="key-scopes">
-          {offered.map((scope) => (
-            <Checkbox
-              key={scope}
-              label={scope}
-              checked={chosen.includes(scope)}
-              onChange={(isOn) =>
-                setChosen(isOn ? [...chosen, scope] : chosen.filter((each) => each !== scope))
-              }
-            />
-          ))}
-        </div>
-      </div>
+      <ScopePicker offered={offered} chosen={scopes} onChange={setScopes} />
       <Select label="Valid for" options={LIFETIMES} value={days} onChange={setDays} />
     </FormDialog>
   );

@@ -88,14 +88,24 @@ interface CheckboxProps {
   readonly hideLabel?: boolean;
   /** Shows that some of what it stands for is checked. */
   readonly mixed?: boolean;
+  /** The id of an element that explains it. */
+  readonly describedBy?: string;
 }
 
 /** A labelled checkbox. */
-export function Checkbox({ label, checked, onChange, hideLabel = false, mixed = false }: CheckboxProps) {
+export function Checkbox({
+  label,
+  checked,
+  onChange,
+  hideLabel = false,
+  mixed = false,
+  describedBy,
+}: CheckboxProps) {
   return (
     <label className="checkbox">
       <input
         type="checkbox"
+        aria-describedby={describedBy}
         ref={(input) => void (input && (input.indeterminate = mixed))}
         checked={checked}
         onChange={(event) => onChange(event.target.checked)}

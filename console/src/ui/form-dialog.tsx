@@ -13,6 +13,7 @@ interface FormDialogProps<Result> {
   /** What the fields hold. A failure is shown until this changes. */
   readonly values: unknown;
   readonly disabled?: boolean;
+  readonly wide?: boolean;
   readonly run: () => Promise<Result>;
   readonly onSuccess: (result: Result) => void;
   /** For a later step: replaces Cancel with a button that returns to the step before. */
