@@ -5,17 +5,26 @@ import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
 
+/** In place of a subscription's key, selects the sums over all subscriptions. No subscription has this key. */
+export const ALL_SUBSCRIPTIONS = 0;
+
 const RETENTION = "31 days";
 const DELETE_BATCH = 10_000;
 
-// A change names its subscription by id, which a later subscription may have taken.
+// A change names its subscription by id, which a later subscription may have taken. The sums are stored too, so that
+// reading them does not cost more with more subscriptions. One worker counts at a time, so nothing waits for their rows.
 const ADD = `
+with new as (
+  select * from unnest($1::text[], $2::float8[], $3::int2[], $4::int4[], $5::int4[], $6::float8[], $7::float8[])
+    as new (id, time_ms, bin, succeeded, failed, total_ms, last_ms)
+)
 insert into delivery.attempt_count as stored (subscription, time, duration_bin, succeeded, failed, total_ms)
 select key, to_timestamp(time_ms / 1000), bin, succeeded, failed, total_ms
-from unnest($1::text[], $2::float8[], $3::int2[], $4::int4[], $5::int4[], $6::float8[], $7::float8[])
-  as new (id, time_ms, bin, succeeded, failed, total_ms, last_ms)
-join delivery.subscription
+from new join delivery.subscription
   on subscription.id = new.id collate "C" and deleted_at is null and created_at <= to_timestamp((last_ms + 1) / 1000)
+union all
+select ${ALL_SUBSCRIPTIONS}, to_timestamp(time_ms / 1000), bin, sum(succeeded), sum(failed), sum(total_ms)
+from new group by time_ms, bin
 on conflict (subscription, time, duration_bin) do update
 set succeeded = stored.succeeded + excluded.succeeded, failed = stored.failed + excluded.failed,
   total_ms = stored.total_ms + excluded.total_ms`;

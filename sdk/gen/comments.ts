@@ -1432,7 +1432,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.v1.ListSubscriptionsResponse.next_page_token": "Empty on the last page.",
   "weir.v1.ListSubscriptionsResponse.total_size": "The number of subscriptions on all pages. It is set only on the first page.",
   "weir.v1.GetSubscriptionStatsRequest": "The request of GetSubscriptionStats.",
-  "weir.v1.GetSubscriptionStatsRequest.name": "\"subscriptions/{id}\".",
+  "weir.v1.GetSubscriptionStatsRequest.name": "\"subscriptions/{id}\", or \"tenants/-/subscriptions/-\" for the sums over all subscriptions, including those of tenants\nand deleted ones. A tenant token cannot ask for the sums.",
   "weir.v1.GetSubscriptionStatsRequest.since": "The start of the range, which may be 120 days long. Default: 24 hours before until.",
   "weir.v1.GetSubscriptionStatsRequest.until": "The end of the range, exclusive. Default: now.",
   "weir.v1.GetSubscriptionStatsResponse": "The response of GetSubscriptionStats.",

@@ -9,9 +9,10 @@ import {
   SubscriptionState,
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { readAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";
+import { ALL_SUBSCRIPTIONS, readAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";
 import { countSubscriptions, findSubscription, listSubscriptions } from "#postgres/subscriptions/read.ts";
 import { EVERY_TENANT } from "#postgres/subscriptions/restriction.ts";
+import { tenantIdOf } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { valueOf } from "../rpc/errors.ts";
 import { fromMillis, toDuration } from "../rpc/mappers.ts";
@@ -23,6 +24,7 @@ import { readOwner, readSubscriptionName } from "./names.ts";
 
 const DAY_MS = 86_400_000;
 const MAX_QUERY_BYTES = 256;
+const EVERY_SUBSCRIPTION = "tenants/-/subscriptions/-";
 
 /** The methods of SubscriptionService that list subscriptions and chart their attempts. */
 export function createReportMethods(
@@ -46,10 +48,11 @@ export function createReportMethods(
     },
 
     async getSubscriptionStats(request, context) {
-      const ref = valueOf(readSubscriptionName(context, request.name));
+      const isTotal = request.name === EVERY_SUBSCRIPTION && tenantIdOf(context) === undefined;
+      const ref = isTotal ? undefined : valueOf(readSubscriptionName(context, request.name));
       const range = readStatsRange(request);
       const counts = await withPermit(context, async (signal) => {
-        const { key } = found(await findSubscription(database, ref, signal), ref);
+        const key = ref ? found(await findSubscription(database, ref, signal), ref).key : ALL_SUBSCRIPTIONS;
         return readAttemptCounts(database, key, range, signal);
       });
       const buckets = toBuckets(range, counts).map(({ timeMs, succeeded, failed, typicalMs, slowMs }) => ({

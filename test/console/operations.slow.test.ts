@@ -252,10 +252,10 @@ describe("the overview", () => {
 
     const page = await suite.open("");
     await valueOf(page, "Events").toBe(String(count));
-    await valueOf(page, "Errors").toBe(String(errorCount));
+    await valueOf(page, "Error events").toBe(String(errorCount));
     await valueOf(page, "Outbox backlog").toBe("1");
     await expectText(page.getByRole("region", { name: "Needs attention" }), "Outbox shop: 1 poisoned entry");
-    await expectText(page.getByRole("region", { name: "Latest errors" }), HOSTILE_HTML);
+    await expectText(page.getByRole("region", { name: "Latest error events" }), HOSTILE_HTML);
     await expectText(page.getByRole("region", { name: "Top sources" }), "javascript:alert(3)");
     await expectText(page.getByRole("region", { name: "Storage" }), "Growth a day");
     expect(await page.locator("a[href^=javascript]").count()).toBe(0);
@@ -352,6 +352,7 @@ describe("every page", () => {
   it("disables actions that the token does not allow, with the reason", async () => {
     const page = await suite.open("", { scope: "events.read admin.read" });
     await expectText(figure(page, "Failing subscriptions"), "subscriptions.read");
+    await expectText(figure(page, "Delivered"), "subscriptions.read");
     await goTo(page, "Dead letters");
     await expectNeedsScope(page, "Start redrive…", "admin.write");
     await expectNeedsScope(page, "Resolve all matching…", "admin.write");

@@ -119,6 +119,7 @@ describe("subscriptions", () => {
     await expectText(page, "No subscription matches");
     await goTo(page, "Overview");
     await expectText(page, "2 failed. The endpoint returned 503.");
+    await expectText(page.getByRole("link", { name: /^Delivered 3 / }), /with \d+ failed attempts/);
     await screenshot(page, "overview-failed-deliveries");
     await page.getByRole("link", { name: "billing-sync" }).click();
     await expectText(rows(page, "Deliveries"), HOSTILE_HTML);

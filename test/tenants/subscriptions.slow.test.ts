@@ -110,6 +110,10 @@ describe("a tenant's webhook", () => {
 
     const stats = async () => (await a.subscriptions.getSubscriptionStats({ name: a.main })).buckets;
     await expect.poll(stats, SLOWLY).toContainEqual(expect.objectContaining({ failed: 1n }));
+    const everyone = { name: "tenants/-/subscriptions/-" };
+    const { buckets: sums } = await operator.subscriptions.getSubscriptionStats(everyone);
+    expect(sums.some(({ failed }) => failed > 0n)).toBe(true);
+    await expect(a.subscriptions.getSubscriptionStats(everyone)).rejects.toThrow("invalid_argument");
     const failing = async (parent: string) =>
       (await operator.subscriptions.listSubscriptions({ parent, failing: true })).subscriptions.map(
         ({ name }) => name,

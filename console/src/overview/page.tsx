@@ -11,6 +11,7 @@ import { Badge, ErrorNotice, Notice } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
+import { DeliveredStat } from "./delivered.tsx";
 import { useHealth, useStoppedWork } from "./health.ts";
 import { Attention, LatestErrors, TopValues, TrafficChart } from "./panels.tsx";
 import { SourceNotes } from "./source-notes.tsx";
@@ -51,6 +52,7 @@ export default function OverviewPage() {
       ))}
       <div className="overview-stats">
         <TrafficStats traffic={query.data} isFailed={query.isError} period={range.label} />
+        <DeliveredStat hours={range.hours} />
         {figures.map(({ problems: own, ...figure }) => (
           <Stat
             key={figure.label}
@@ -99,7 +101,7 @@ function TrafficStats(props: {
     const pending = isFailed
       ? { value: "Unknown", note: "Could not be checked" }
       : { value: "—", note: "Loading…" };
-    return ["Events", "Errors"].map((label) => (
+    return ["Events", "Error events"].map((label) => (
       <Stat key={label} label={label} href="/events" {...pending} />
     ));
   }
@@ -113,9 +115,9 @@ function TrafficStats(props: {
         href={href("/events", range)}
       />
       <Stat
-        label="Errors"
+        label="Error events"
         value={formatCount(errorCount)}
-        note={`${percent.format(count === 0 ? 0 : errorCount / count)} of events`}
+        note={`${percent.format(count === 0 ? 0 : errorCount / count)} of events have the severity error or fatal`}
         href={href("/events", { filter: ERRORS, ...range })}
       />
     </>

@@ -16,7 +16,7 @@ import { ERRORS, type Traffic } from "./traffic.ts";
 
 const MAX_ROWS = 8;
 const NO_EVENTS = <EmptyState title="No events in this range" />;
-const NO_ERRORS = <EmptyState icon={CircleCheck} title="No errors in this range" />;
+const NO_ERRORS = <EmptyState icon={CircleCheck} title="No error events in this range" />;
 
 interface TrafficProps {
   readonly query: Loadable<Traffic>;
@@ -59,7 +59,7 @@ export function TrafficChart({
   const all = query.data?.chart;
   const series =
     all?.series.filter(({ label }) => !errorsOnly || label === "Error" || label === "Fatal") ?? [];
-  const title = errorsOnly ? "Errors over time" : "Volume";
+  const title = errorsOnly ? "Error events" : "Volume";
   const open = (from: number, to: number): void =>
     navigate(href("/events", { filter: errorsOnly ? ERRORS : "", from: toIso(from), to: toIso(to) }));
   return (
@@ -114,7 +114,7 @@ export function TopValues({ query, field }: TrafficProps & { readonly field: "ty
 /** The newest events with the severity error or fatal. */
 export function LatestErrors({ query }: TrafficProps) {
   return (
-    <Panel flush title="Latest errors" query={query}>
+    <Panel flush title="Latest error events" query={query}>
       {({ latestErrors }) =>
         latestErrors.length === 0 ? (
           NO_ERRORS

@@ -934,7 +934,8 @@ export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsRespon
  */
 export type GetSubscriptionStatsRequest = Message<"weir.v1.GetSubscriptionStatsRequest"> & {
   /**
-   * "subscriptions/{id}".
+   * "subscriptions/{id}", or "tenants/-/subscriptions/-" for the sums over all subscriptions, including those of tenants
+   * and deleted ones. A tenant token cannot ask for the sums.
    *
    * @generated from field: string name = 1;
    */
