@@ -74,7 +74,7 @@ test("a handler gets a source's events with a signature from its own secret, and
   await expectText(page, /^Without principal = "sources\/payments", any publisher/);
   await review(page, "source-dropped");
 
-  await goTo(page, "Sources");
+  await goTo(page, "Inbound webhooks");
   await page.getByRole("link", { name: "payments" }).click();
   await expectText(rows(page, "Latest events"), "evt_1");
   expect(await rows(page, "Latest events").count()).toBe(1);
@@ -84,7 +84,7 @@ test("a handler gets a source's events with a signature from its own secret, and
 
 test("a token source gets a generated secret, is edited, and is deleted", async () => {
   const page = await suite.open("sources");
-  await button(page, "New source").click();
+  await button(page, "New inbound webhook").click();
   await page.getByLabel("ID", { exact: true }).fill("crm");
   await page.getByLabel("Provider").selectOption({ label: "Token in a header" });
   await button(page, "Generate a secret").click();
@@ -93,12 +93,12 @@ test("a token source gets a generated secret, is edited, and is deleted", async 
   await page.getByLabel("Token header").fill("X-Token");
   await page.getByLabel("Event ID").fill("body:uid");
   await review(page, "source-new-token");
-  await button(page, "Create source").click();
+  await button(page, "Create inbound webhook").click();
 
   await button(page, "Edit").click();
   await page.getByLabel("Event type").fill("body:kind");
   await button(page, "Save changes").click();
-  await expectText(page, "Source saved.");
+  await expectText(page, "Inbound webhook saved.");
   const send = () =>
     post(`${suite.weir.baseUrl}/v1/inbound/crm`, '{"uid": "lead-7", "kind": "won"}', { "x-token": token });
   expect(await send()).toBe(200);
@@ -119,20 +119,20 @@ test("a token source gets a generated secret, is edited, and is deleted", async 
   await expectText(page, "Old secret expires");
 
   await chooseAction(page, "Delete…");
-  await confirm(page, "crm", "Delete source");
-  await expectText(page, "Source deleted.");
+  await confirm(page, "crm", "Delete inbound webhook");
+  await expectText(page, "Inbound webhook deleted.");
   await expect.poll(send, soon).toBe(404);
 });
 
 test("a source is created without a secret and with lists of what to keep, and warns of a short secret", async () => {
   const page = await suite.open("sources");
-  await button(page, "New source").click();
+  await button(page, "New inbound webhook").click();
   await page.getByLabel("ID", { exact: true }).fill("early");
   await page.getByLabel("Provider").selectOption({ label: "Standard Webhooks" });
   await page.getByLabel("Further headers").fill("X-Shop,X-Region");
   await page.getByLabel("Query parameters").fill("shop");
-  await button(page, "Create source").click();
-  await expectText(page, "This source has no secret yet.");
+  await button(page, "Create inbound webhook").click();
+  await expectText(page, "This inbound webhook has no secret yet.");
   await expectText(page, "X-Shop, X-Region");
   await review(page, "source-without-secret");
 
@@ -151,13 +151,13 @@ test("a token can do only what its scopes allow", async () => {
   await expectNeedsScope(reader, "Forward to a handler…", "subscriptions.write");
 
   const writer = await suite.open("sources", { scope: "sources.write" });
-  await expectNeedsScope(writer, "New source", "events.write");
+  await expectNeedsScope(writer, "New inbound webhook", "events.write");
   await writer.getByRole("link", { name: "shop" }).click();
   await button(writer, "Edit").click();
   await writer.getByLabel("Description").fill("The shop in Berlin");
   expect(await writer.getByLabel("Tenant", { exact: true }).count()).toBe(0);
   await button(writer, "Save changes").click();
-  await expectText(writer, "Source saved.");
+  await expectText(writer, "Inbound webhook saved.");
   await button(writer, "More actions").click();
   await expectText(writer.getByRole("menuitem", { name: "Rotate secret…", disabled: true }), "events.write");
 });

@@ -20,18 +20,18 @@ async function postFromGitHub(url: string, secret: string, deliveryId: string): 
 
 test("a new user sees why a request was rejected, corrects the secret, and watches the first event arrive", async () => {
   const page = await suite.open("sources", { pollsOften: true });
-  await expectText(page, "No sources yet");
+  await expectText(page, "No inbound webhooks yet");
   await review(page, "sources-empty");
-  await button(page, "New source").click();
+  await button(page, "New inbound webhook").click();
   await page.getByLabel("ID", { exact: true }).fill("Repo");
   await page.getByLabel("Provider").selectOption({ label: "GitHub" });
   await page.getByLabel("Secret", { exact: true }).fill("mistyped");
   await page.getByLabel("Description").fill(HOSTILE_HTML);
   await review(page, "source-new");
-  await button(page, "Create source").click();
+  await button(page, "Create inbound webhook").click();
   await expectText(page.getByRole("alert"), /lower-case letters/);
   await page.getByLabel("ID", { exact: true }).fill("repo");
-  await button(page, "Create source").click();
+  await button(page, "Create inbound webhook").click();
   await expectText(page, "Waiting for the first request");
   await expectText(page, "A provider cannot reach this host");
   await review(page, "source-waiting");
@@ -40,14 +40,14 @@ test("a new user sees why a request was rejected, corrects the secret, and watch
   expect(url).toBe(`${suite.weir.baseUrl}/v1/inbound/repo`);
 
   expect(await postFromGitHub(url, "right", HOSTILE_HTML)).toBe(401);
-  await expectText(page, "This source only rejects requests.");
+  await expectText(page, "This inbound webhook only rejects requests.");
   const rejection = rows(page, "Latest rejections").filter({ hasText: HOSTILE_HTML });
   await expectText(rejection, /secret/);
   expect(await rows(page, "Rejections by reason").allInnerTexts()).toEqual(["Signature mismatch\t1"]);
   await review(page, "source-rejecting");
 
   await goTo(page, "Overview");
-  await expectText(page, "A source only rejects requests.");
+  await expectText(page, "An inbound webhook only rejects requests.");
   await expectText(page, "No problems found");
   await review(page, "overview-source-note");
   await page.getByRole("link", { name: "repo", exact: true }).click();
@@ -68,7 +68,10 @@ test("a new user sees why a request was rejected, corrects the secret, and watch
   await event.getByRole("link", { name: "github.issues.opened" }).click();
   await page.getByRole("heading", { name: "Journey" }).waitFor();
   await review(page, "source-event");
-  await goTo(page, "Sources");
-  await expectText(rows(page, "Sources").filter({ hasText: "Receiving" }), HOSTILE_HTML);
+  await goTo(page, "Inbound webhooks");
+  await expectText(rows(page, "Inbound webhooks").filter({ hasText: "Receiving" }), HOSTILE_HTML);
   await review(page, "sources");
+  await button(page, "Copy URL").click();
+  await expect.poll(() => page.evaluate("navigator.clipboard.readText()")).toBe(url);
+  expect(new URL(page.url()).search).toBe("");
 });

@@ -28,7 +28,10 @@ export function SourceNotes() {
   if (names.length === 0) return null;
   return (
     <Notice>
-      <strong>{names.length === 1 ? "A source only rejects" : "Some sources only reject"} requests.</strong>{" "}
+      <strong>
+        {names.length === 1 ? "An inbound webhook only rejects" : "Some inbound webhooks only reject"}{" "}
+        requests.
+      </strong>{" "}
       See why:{" "}
       {names.slice(0, MAX_NAMED).map((name, index) => (
         <Fragment key={name}>

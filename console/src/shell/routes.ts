@@ -58,6 +58,24 @@ export const ROUTES: readonly PageRoute[] = [
     link: { label: "API reference", icon: BookOpen, group: "Explore" },
   },
   {
+    path: "/subscriptions",
+    page: lazy(() => import("../subscriptions/page.tsx")),
+    scope: "subscriptions.read",
+    link: { label: "Subscriptions", icon: Webhook, group: "Operate" },
+  },
+  {
+    path: "/sources",
+    page: lazy(() => import("../sources/page.tsx")),
+    scope: "sources.read",
+    link: { label: "Inbound webhooks", icon: Import, group: "Operate" },
+  },
+  {
+    path: "/tenants",
+    page: lazy(() => import("../tenants/page.tsx")),
+    scope: "tenants.read",
+    link: { label: "Tenants", icon: Building2, group: "Operate" },
+  },
+  {
     path: "/dead-letters",
     page: lazy(() => import("../dead-letters/page.tsx")),
     scope: "admin.read",
@@ -68,24 +86,6 @@ export const ROUTES: readonly PageRoute[] = [
     page: lazy(() => import("../consumers/page.tsx")),
     scope: "admin.read",
     link: { label: "Consumers", icon: Layers, group: "Operate" },
-  },
-  {
-    path: "/sources",
-    page: lazy(() => import("../sources/page.tsx")),
-    scope: "sources.read",
-    link: { label: "Sources", icon: Import, group: "Operate" },
-  },
-  {
-    path: "/subscriptions",
-    page: lazy(() => import("../subscriptions/page.tsx")),
-    scope: "subscriptions.read",
-    link: { label: "Subscriptions", icon: Webhook, group: "Operate" },
-  },
-  {
-    path: "/tenants",
-    page: lazy(() => import("../tenants/page.tsx")),
-    scope: "tenants.read",
-    link: { label: "Tenants", icon: Building2, group: "Operate" },
   },
   {
     path: "/outboxes",

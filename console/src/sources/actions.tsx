@@ -65,10 +65,10 @@ function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClo
       description="Its URL stops working, and its secret and rejections are lost. Its events and the subscriptions that forward them stay. This cannot be undone."
       plan={() => api.sources.getSource({ name })}
       phrase={idOf(name)}
-      action="Delete source"
+      action="Delete inbound webhook"
       run={({ source }) => api.sources.deleteSource({ name, etag: source?.etag ?? "" })}
       onSuccess={() => {
-        toast("Source deleted.");
+        toast("Inbound webhook deleted.");
         navigate("/sources", { replace: true });
       }}
       onClose={onClose}

@@ -27,7 +27,7 @@ export function SourceDetail({ name }: { readonly name: string }) {
   return (
     <DetailPage
       title={idOf(name)}
-      parent={{ label: "Sources", href: "/sources" }}
+      parent={{ label: "Inbound webhooks", href: "/sources" }}
       status={current && <StatusBadge source={current} />}
       description={current?.description}
       actions={current && <SourceActions source={current} />}
@@ -69,7 +69,9 @@ function OnlyRejects({ source }: { readonly source: Source }) {
     <>
       <Notice tone="warning" action={action}>
         <strong>
-          {lacksSecret ? "This source has no secret yet." : "This source only rejects requests."}
+          {lacksSecret
+            ? "This inbound webhook has no secret yet."
+            : "This inbound webhook only rejects requests."}
         </strong>{" "}
         {lacksSecret
           ? "It rejects every event until it has the provider's."
@@ -94,7 +96,7 @@ function Endpoint({ source }: { readonly source: Source }) {
   return (
     <Panel title="URL" description="Give it to the provider.">
       <div className="stack">
-        <CodeBlock label="URL of the source" text={url} />
+        <CodeBlock label="URL of the inbound webhook" text={url} />
         {describeReach(source) && <p className="muted">{describeReach(source)}</p>}
         <Details
           items={[

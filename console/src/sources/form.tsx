@@ -85,9 +85,9 @@ export function CreateDialog({ onClose }: { readonly onClose: () => void }) {
   const { scheme } = draft;
   return (
     <FormDialog
-      title="New source"
+      title="New inbound webhook"
       description="You get a URL to give to the provider."
-      action="Create source"
+      action="Create inbound webhook"
       values={[id, secret, draft]}
       disabled={id === "" || scheme.provider === Provider.UNSPECIFIED}
       run={() =>
@@ -149,7 +149,7 @@ export function EditDialog({ source, onClose }: { readonly source: Source; reado
         })
       }
       onSuccess={() => {
-        toast("Source saved.");
+        toast("Inbound webhook saved.");
         onClose();
       }}
       onClose={onClose}
@@ -226,7 +226,7 @@ function EventFields({ draft, onChange }: FieldsProps) {
         mono
         label="Tenant"
         placeholder="Optional"
-        hint="The tenant of every event from this source"
+        hint="The tenant of every event that it receives"
         value={tenant}
         onChange={(text) => onChange({ ...draft, tenant: text })}
       />

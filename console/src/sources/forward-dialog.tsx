@@ -15,7 +15,7 @@ import { toast } from "../ui/toast.tsx";
 
 const SECRET = {
   label: "Handler's secret",
-  hint: "What your handler checks. It may be the same as the source's secret.",
+  hint: "What your handler checks. It may be the same as the provider's secret.",
 };
 const PRIVATE_KEY = {
   label: "Private key",

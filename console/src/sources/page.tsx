@@ -1,13 +1,15 @@
+import "./sources.css";
+
 import { useQuery } from "@connectrpc/connect-query";
 import { Import, Plus } from "lucide-react";
 import { useState } from "react";
 
 import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
-import { Count, idOf, Text } from "../admin/values.tsx";
+import { Count, idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { href, useParams } from "../lib/url-state.ts";
-import { Button } from "../ui/button.tsx";
+import { Button, CopyButton } from "../ui/button.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
@@ -19,7 +21,7 @@ import { providerLabel, StatusBadge } from "./status.tsx";
 
 const COLUMNS: readonly Column<Source>[] = [
   {
-    header: "Source",
+    header: "Inbound webhook",
     cell: ({ name, description }) => (
       <span title={description}>
         {idOf(name)} <small className="muted">{description}</small>
@@ -27,23 +29,34 @@ const COLUMNS: readonly Column<Source>[] = [
     ),
   },
   { header: "Status", width: 124, cell: (source) => <StatusBadge source={source} /> },
-  { header: "Provider", width: 160, cell: providerLabel },
-  { header: "URL", cell: ({ url }) => <Text className="mono muted">{url}</Text> },
+  { header: "Provider", width: 140, cell: providerLabel },
+  {
+    header: "URL",
+    width: 280,
+    cell: ({ url }) => (
+      <span className="row">
+        <span className="source-url mono muted truncate" title={url}>
+          <bdi>{url}</bdi>
+        </span>
+        <CopyButton text={url} label="Copy URL" />
+      </span>
+    ),
+  },
   {
     header: "Accepted",
-    width: 96,
+    width: 84,
     align: "right",
     cell: ({ health }) => <Count value={health?.acceptedCount} />,
   },
   {
     header: "Rejected",
-    width: 96,
+    width: 84,
     align: "right",
     cell: ({ health }) => <Count value={health?.rejectedCount} />,
   },
   {
     header: "Last accepted",
-    width: 124,
+    width: 116,
     align: "right",
     cell: ({ health }) => <Time value={health?.lastAcceptTime} relative />,
   },
@@ -64,8 +77,8 @@ function SourceList() {
   const [isCreating, setCreating] = useState(false);
   return (
     <Page
-      title="Sources"
-      description="Receive webhooks from Stripe, GitHub and others as events."
+      title="Inbound webhooks"
+      description="Receive webhooks from Stripe, GitHub and others as events. The API and the CLI call these sources."
       actions={
         <Button
           variant="primary"
@@ -74,7 +87,7 @@ function SourceList() {
           disabledReason={useMissingScope("events.write")}
           onClick={() => setCreating(true)}
         >
-          New source
+          New inbound webhook
         </Button>
       }
     >
@@ -82,15 +95,15 @@ function SourceList() {
         {({ sources, nextPageToken }) => (
           <>
             <Table
-              label="Sources"
+              label="Inbound webhooks"
               columns={COLUMNS}
               rows={sources}
               rowKey={({ name }) => name}
               rowHref={({ name }) => href("/sources", { name })}
               empty={
-                <EmptyState icon={Import} title="No sources yet">
-                  A source is a URL that you give to a provider. Weir verifies each request and stores it
-                  once, even while your handler is down.
+                <EmptyState icon={Import} title="No inbound webhooks yet">
+                  An inbound webhook is a URL that you give to a provider. Weir verifies each request and
+                  stores it once, even while your handler is down.
                 </EmptyState>
               }
             />

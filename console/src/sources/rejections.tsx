@@ -28,7 +28,7 @@ const COLUMNS: readonly Column<Rejection>[] = [
 export function RejectionCounts({ counts }: { readonly counts: Readonly<Record<string, bigint>> }) {
   const sorted = Object.entries(counts).toSorted(([, a], [, b]) => Number(b - a));
   return (
-    <Panel flush={sorted.length > 0} title="Rejections by reason" description="Since the source was created">
+    <Panel flush={sorted.length > 0} title="Rejections by reason" description="Since it was created">
       <Table
         label="Rejections by reason"
         columns={[

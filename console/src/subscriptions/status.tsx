@@ -12,10 +12,15 @@ export function statusOf(subscription: Subscription): { label: string; tone: Ton
   if (state === SubscriptionState.PAUSED) return { label: "Paused", tone: "warning" };
   if (health?.circuit === CircuitState.OPEN) return { label: "Circuit open", tone: "danger" };
   if (health?.circuit === CircuitState.HALF_OPEN) return { label: "Recovering", tone: "warning" };
-  if (health?.failingSince !== undefined) return { label: "Failing", tone: "danger" };
+  if (health?.failingSince !== undefined) return { label: failingLabel(subscription), tone: "danger" };
   if (hasRecentFailures(health)) return { label: "Some failed", tone: "danger" };
   if (health?.lane === Lane.SLOW) return { label: "Slow", tone: "warning" };
   return { label: "Active", tone: "success" };
+}
+
+/** What to call a subscription whose attempts fail. It is only retrying for as long as no delivery has failed for good. */
+export function failingLabel({ health }: Subscription): string {
+  return health?.failed ? "Failing" : "Retrying";
 }
 
 /** Whether a delivery failed in the last day and was not retried, as for `failing` in ListSubscriptionsRequest. */

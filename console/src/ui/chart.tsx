@@ -164,7 +164,8 @@ function plotOptions(
   return {
     ms: 1,
     ...(isUtc && { tzDate: (ms: number) => uPlot.tzDate(new Date(ms), "Etc/UTC") }),
-    padding: [8, 8, 0, 0],
+    // A label is centred on its tick, which can be at the right edge.
+    padding: [8, 26, 0, 0],
     legend: { show: false },
     cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 4 } },
     scales: {
