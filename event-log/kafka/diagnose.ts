@@ -263,7 +263,7 @@ function judgeRights(
     check,
     status: "problem",
     message: `This login lacks ${lacking.join(" and ")}.`,
-    remedy: `Run ${script("kafka-acls.sh", kafka)} --add --allow-principal User:NAME ${operations} ${resource}. If the server has a login of its own, it needs less: see docs/kafka.md.`,
+    remedy: `Run \`${script("kafka-acls.sh", kafka)} --add --allow-principal User:NAME ${operations} ${resource}\`. If the server has a login of its own, it needs less: see docs/kafka.md.`,
   };
 }
 
@@ -314,7 +314,7 @@ function judgeDeviation(
     return { check, status: "note", message: `${message} Weir will change it when it starts${consequence}.` };
   }
   const value = wanted.includes(",") ? `[${wanted}]` : wanted;
-  const command = `${script("kafka-configs.sh", kafka)} --alter --topic ${topic.name} --add-config '${config}=${value}'`;
+  const command = `\`${script("kafka-configs.sh", kafka)} --alter --topic ${topic.name} --add-config '${config}=${value}'\``;
   const prefix = settingPrefix(topic);
   const alternatives: Readonly<Record<string, string>> = {
     "retention.ms": actual === "-1" ? `unset ${prefix}_RETENTION` : `set ${prefix}_RETENTION=${actual}ms`,

@@ -120,6 +120,6 @@ function findProblem(found: Inspection | undefined): { message: string; remedy: 
   const grants = missing.map((privilege) => `grant ${privilege} to ${role};`).join(" ");
   return {
     message: `The role ${role} lacks privileges that the relay needs.`,
-    remedy: `Run as the owner: ${grants}`,
+    remedy: `Run \`${grants}\` as the owner.`,
   };
 }

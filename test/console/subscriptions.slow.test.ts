@@ -248,3 +248,14 @@ describe("a subscription that misses events", () => {
     await review(page, "subscription-backlog-stays");
   });
 });
+
+it("calls a subscription retrying, not failing, while none of its deliveries has failed", async () => {
+  await using down = await startReceiver(failWith(503));
+  await clients.subscriptions.createSubscription({
+    subscriptionId: "crm",
+    subscription: { filter: 'source = "/crm"', destination: { case: "webhook", value: { url: down.url } } },
+  });
+  await send("/crm", "contact-1");
+  const page = await suite.open("subscriptions?query=crm", { pollsOften: true });
+  await expectText(rows(page, "Subscriptions"), /^Retrying$/);
+});

@@ -142,7 +142,7 @@ export function describeKafkaTopics(broker: Broker): void {
         { remedy: "Set WEIR_TOPIC_EVENTS_PARTITIONS=3." },
         { remedy: expect.stringContaining("cleanup.policy=delete") },
         {
-          remedy: `Run kafka-configs.sh --bootstrap-server ${broker.connection.brokers[0]} --alter --topic ${topics.events} --add-config 'retention.bytes=-1'.`,
+          remedy: `Run \`kafka-configs.sh --bootstrap-server ${broker.connection.brokers[0]} --alter --topic ${topics.events} --add-config 'retention.bytes=-1'\`.`,
         },
       ]);
       expect(await problems({ replication: 3 })).toContainEqual(

@@ -26,7 +26,8 @@ export function defineFileCommands(command: WeirCommand): void {
         "[file]",
         "the file to write, or to update for the owners that it names (default: standard output)",
       )
-      .option("--prune", "remove from the file the subscriptions that Weir does not have"),
+      .option("--prune", "remove from the file the subscriptions that Weir does not have")
+      .acceptYes(),
     READ_SCOPE,
     exportSubscriptions,
   );

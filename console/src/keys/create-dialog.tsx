@@ -1,3 +1,5 @@
+import "./keys.css";
+
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { useState } from "react";
 
@@ -41,7 +43,10 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
   }
   const create = () => {
     const expireTime = days === "" ? undefined : timestampFromMs(Date.now() + Number(days) * 86_400_000);
-    return api.apiKeys.createApiKey({ apiKeyId: id, apiKey: { scopes, description, expireTime } });
+    return api.apiKeys.createApiKey({
+      apiKeyId: id,
+      apiKey: { scopes: [...scopes], description, expireTime },
+    });
   };
   return (
     <FormDialog
@@ -63,9 +68,11 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
         value={id}
         onChange={setId}
       />
-      <TextField label="Description" placeholder="Optional" value={description} onChange={setDescription} />
+      <div className="key-details">
+        <TextField label="Description" placeholder="Optional" value={description} onChange={setDescription} />
+        <Select label="Valid for" options={LIFETIMES} value={days} onChange={setDays} />
+      </div>
       <ScopePicker offered={offered} chosen={scopes} onChange={setScopes} />
-      <Select label="Valid for" options={LIFETIMES} value={days} onChange={setDays} />
     </FormDialog>
   );
 }

@@ -1,5 +1,3 @@
-import "./keys.css";
-
 import { useId } from "react";
 
 import { type PullScope, type Scope } from "#core/scope-claims.ts";

@@ -28,7 +28,7 @@ export function DeliveredStat({ hours }: { readonly hours: number }) {
     <Stat
       {...stat}
       value={formatCount(sum("succeeded"))}
-      note={`Webhooks and other deliveries, with ${plural(sum("failed"), "failed attempt")}`}
+      note={`To all subscriptions, with ${plural(sum("failed"), "failed attempt")}`}
     />
   );
 }

@@ -167,7 +167,7 @@ function readSubscriptions(
   });
   return {
     value: formatCount(totalSize),
-    note: "Failing or disabled",
+    note: "Retrying, failing or disabled",
     problems,
   };
 }

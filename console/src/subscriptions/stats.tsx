@@ -42,7 +42,7 @@ export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
               Latest <Time value={health.lastFailureTime} relative />
             </>
           ) : (
-            "No delivery has been given up"
+            "None has been given up"
           )
         }
       />

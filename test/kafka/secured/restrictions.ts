@@ -98,7 +98,7 @@ export function describeRestrictions(suite: Suite): void {
         expect(problemsOf(findings)).toMatchObject([
           {
             remedy: expect.stringContaining(
-              `kafka-acls.sh --bootstrap-server ${settings.kafka.brokers[0]} --command-config FILE --add --allow-principal User:NAME --operation Write --topic ${events}.`,
+              `kafka-acls.sh --bootstrap-server ${settings.kafka.brokers[0]} --command-config FILE --add --allow-principal User:NAME --operation Write --topic ${events}\`.`,
             ),
           },
           { remedy: expect.stringContaining(`--operation Read --group ${events}.group`) },
