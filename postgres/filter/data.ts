@@ -8,7 +8,7 @@ import {
 import { ANY_ELEMENT } from "#core/search/terms.ts";
 import { type Parameters } from "../db/parameters.ts";
 
-import { HAS_ESCAPE, IS_JSON, PAYLOAD } from "./payload.ts";
+import { HAS_ESCAPE, HAS_UNICODE_ESCAPE, IS_JSON, PAYLOAD, payloadLike } from "./payload.ts";
 import { compareText, isStorable, likePattern, NO_ROWS } from "./values.ts";
 
 type DataComparison = Extract<Comparison, { readonly field: DataField }>;
@@ -52,11 +52,12 @@ export function matchData({ path }: DataField, glob: Glob, parameters: Parameter
   const pattern = likePattern(glob);
   if (steps === undefined || pattern === undefined) return NO_ROWS;
   const like = anyText(steps, (text) => `${text} like ${parameters.bind(pattern, "text")}`, parameters);
-  return guarded(mayHaveName(path, parameters), like);
+  const guards = [mayMatch(glob, parameters), mayHaveName(path, parameters)];
+  return guarded(guards.filter((each) => each !== undefined).join(" and "), like);
 }
 
 // Parsing a 400-byte payload as jsonb costs 4 µs. The guards below search its text first, for 0.6 µs. They pass any
-// payload that contains an escape, because its strings may be spelled differently.
+// payload with an escape that could spell the text differently.
 
 /** Uses CASE to force the evaluation order. AND would continue after a null and fail on a payload that is not JSON. */
 function guarded(guard: string | undefined, condition: string): string {
@@ -68,6 +69,16 @@ function mayHaveString(text: string, { bind }: Parameters): string {
   const token = JSON.stringify(text);
   if (token.length > text.length + 2) return HAS_ESCAPE;
   return `(strpos(${PAYLOAD}, ${bind(token, "text")}) > 0 or ${HAS_ESCAPE})`;
+}
+
+/** The characters that JSON can spell with a short escape, such as `\/`. Any other escape starts with `\u`. */
+const SHORT_ESCAPED = /["\\/\p{Cc}]+/u;
+
+/** Searches for the glob's text. */
+function mayMatch({ runs }: Glob, { bind }: Parameters): string {
+  const pieces = runs.flatMap((run) => run.split(SHORT_ESCAPED));
+  const pattern = likePattern({ runs: ["", ...pieces, ""] })!;
+  return `(${payloadLike(bind(Buffer.from(pattern), "bytea"))} or ${HAS_UNICODE_ESCAPE})`;
 }
 
 /** Searches for the last name in the path. */

@@ -22,7 +22,7 @@ export function compareText(expression: string, op: Operator, text: string, { bi
 }
 
 /** The glob as a LIKE pattern; undefined if no stored text can match. */
-export function likePattern({ runs }: Glob): string | undefined {
+export function likePattern({ runs }: Pick<Glob, "runs">): string | undefined {
   return runs.every(isStorable) ? runs.map((run) => run.replaceAll(/[\\%_]/g, "\\$&")).join("%") : undefined;
 }
 

@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
@@ -12,11 +12,12 @@ import {
   type RequiredTerms,
   requiredTerms,
 } from "#event-store/postgres/search/planner/required-terms.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { filters, storedEvents } from "../../event-store/filter-cases.ts";
 import { NOW } from "../../event-store/filter-values.ts";
-import { useDatabase } from "../fixture.ts";
+import { sketchEvent, useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 const EVENTS = 300;
@@ -75,3 +76,76 @@ test("every match has the filter's required terms, and the SQL lookup finds all 
   expect(narrowing).toBeGreaterThan(RUNS / 4);
   expect(selective).toBeGreaterThan(narrowing / 2);
 }, 120_000);
+
+const CHARACTERS = ["a", "A", "u", "é", "😀", "/", "\\", '"', "\n", "\u007f", "%", "_", " ", "+"];
+
+/** Every way to write a character in a JSON string. */
+function spellingsOf(character: string): readonly string[] {
+  const units = character.split("").map((unit) => unit.charCodeAt(0).toString(16).padStart(4, "0"));
+  const escaped = (digits: readonly string[]) => digits.map((each) => `\\u${each}`).join("");
+  const plain = JSON.stringify(character).slice(1, -1);
+  const short = character === "/" ? "\\/" : plain;
+  return [
+    plain,
+    plain,
+    plain,
+    plain,
+    short,
+    short,
+    short,
+    escaped(units),
+    escaped(units.map((each) => each.toUpperCase())),
+  ];
+}
+
+test("part of a payload value is found however the payload spells it", async () => {
+  const character = fc.constantFrom(...CHARACTERS);
+  const spelled = fc
+    .array(
+      character.chain((each) => fc.constantFrom(...spellingsOf(each))),
+      { minLength: 2, maxLength: 5 },
+    )
+    .map((parts) => `{"v":"${parts.join("")}"}`);
+  const encodings = [
+    (json: string) => ["application/json", Buffer.from(json)],
+    (json: string) => ["application/json; charset=utf-16le", Buffer.from(json, "utf16le")],
+    (json: string) => [
+      "application/json; charset=iso-8859-1",
+      Buffer.from(json.replaceAll("😀", "é"), "latin1"),
+    ],
+    (json: string) => [
+      "application/x-www-form-urlencoded",
+      Buffer.from(String(new URLSearchParams(JSON.parse(json)))),
+    ],
+  ];
+  const events = fc.sample(spelled, 400).map((json, index) => {
+    const [datacontenttype, data] = encodings[index % encodings.length](json);
+    return sketchEvent({ offset: BigInt(EVENTS + index), datacontenttype, data });
+  });
+  await transaction(suite.db, (tx) => insertEvents(tx, events));
+  onTestFinished(
+    async () => void (await suite.db.pool.query(`delete from events.event where "offset" >= ${EVENTS}`)),
+  );
+  const examined = events.map((each) => examine(each));
+  const run = fc.string({ unit: character, maxLength: 2 });
+  let found = 0;
+  await fc.assert(
+    fc.asyncProperty(
+      fc.oneof(
+        fc.tuple(run, run),
+        run.map((each) => ["", each, ""]),
+      ),
+      async (runs) => {
+        const filter = { kind: "glob", field: { kind: "data", path: ["v"] }, runs };
+        const matches = createEvaluator(filter);
+        const expected = examined.flatMap((each, index) => (matches(each, NOW) ? [EVENTS + index] : []));
+        expect(await selected((parameters) => compileFilter(filter, { parameters, now: NOW }))).toEqual(
+          expected,
+        );
+        if (expected.length > 0) found += 1;
+      },
+    ),
+    { numRuns: 400 },
+  );
+  expect(found).toBeGreaterThan(200);
+});
