@@ -29,10 +29,19 @@ export interface GroupMatches {
 
 /** With more ungrouped offsets than this, reading them costs more than the groups save. */
 const MAX_UNGROUPED_OFFSETS = 16_384;
-/** The groups, events and bytes that one query may load. Larger queries run in SQL instead. */
+/** The events, groups and bytes that one query may load. Larger queries run in SQL instead. */
+export const MAX_GROUPED = 1_200_000;
 const MAX_GROUPS = 2_000;
-const MAX_GROUPED = 1_200_000;
 const MAX_BYTES = 64 * 1024 * 1024;
+
+/** SQL, after {@link pendingSegments}: whether workers build groups, and few rows are waiting for them. */
+export const ARE_GROUPS_CURRENT: string = `exists (select from events.rollup_era)
+  and (select coalesce(sum(bound - from_offset), 0) from segment) <= ${MAX_UNGROUPED_OFFSETS}`;
+
+/** SQL, to follow `from`: the groups that may have events in a half-open range of time. */
+export function groupsWithin(first: string, end: string): string {
+  return `events.row_group where day > ${first} - interval '24 hours' and day < ${end} and last_time >= ${first} and first_time < ${end}`;
+}
 
 /**
  * Reads the groups of a time range and each set's matching ungrouped rows, from one snapshot. Returns undefined if
@@ -120,13 +129,12 @@ function compileGroups(
   const sizes = new Set(names.map((name) => `coalesce(pg_column_size(${storedIn(name)}), 0)`));
   return `
 with ${pendingSegments("grouped_offset")}, about as materialized (
-  select exists (select from events.rollup_era) and (select coalesce(sum(bound - from_offset), 0) from segment) <= ${MAX_UNGROUPED_OFFSETS}
+  select ${ARE_GROUPS_CURRENT}
       and count(*) <= ${MAX_GROUPS} and coalesce(sum(events), 0) <= ${MAX_GROUPED} and coalesce(sum(bytes), 0) <= ${MAX_BYTES}
       and coalesce(bool_and(is_usable), true) as is_known, json_agg(id) as ids
   from (
-    select id, events, ${[`${2 * terms} * events`, ...sizes].join(" + ")} as bytes, ${isUsable} as is_usable from events.row_group
-    where day > ${first} - interval '24 hours' and day < ${end} and last_time >= ${first} and first_time < ${end}
-    limit ${MAX_GROUPS + 1}
+    select id, events, ${[`${2 * terms} * events`, ...sizes].join(" + ")} as bytes, ${isUsable} as is_usable
+    from ${groupsWithin(first, end)} limit ${MAX_GROUPS + 1}
   ) as chosen
 )
 select ids, recent.* from about, (

@@ -7,7 +7,7 @@ import { estimateRows } from "../planner/estimates.ts";
 import { RARE_TERM_RATIO } from "./terms.ts";
 import { allRows } from "./row-indexes.ts";
 import { type ColumnName, createGroupFilter } from "./filter.ts";
-import { type GroupMatches, type GroupQuery, readGroups } from "./read.ts";
+import { type GroupMatches, type GroupQuery, MAX_GROUPED, readGroups } from "./read.ts";
 import { estimateEvents } from "../planner/plan.ts";
 import { storeStatistics } from "../planner/statistics.ts";
 import { timeRangeOf } from "../planner/time-range.ts";
@@ -22,8 +22,9 @@ const SQL_MATCH_COST = 4;
 const STARTUP_COST = 3_000;
 const MAX_BUSY_MS = 10;
 /**
- * The maximum number of events to scan, as loading takes 0.5 µs each. Recent days get a higher limit, because they are
- * loaded once and queried repeatedly.
+ * The maximum number of events to scan for facets or a total, as loading takes 0.5 µs each, and SQL stops counting at a
+ * limit. Recent days get a higher one, because they are loaded once and queried repeatedly. A histogram in SQL reads
+ * every match, so it takes as many events as one query may load.
  */
 const MAX_SEARCHED = 300_000;
 const MAX_SEARCHED_RECENT = 1_000_000;
@@ -49,7 +50,8 @@ export async function findInGroupsIfFaster(
   const range = timeRangeOf(sets[0]?.filter, now);
   const events = estimateRows(range, statistics);
   const matching = Math.max(...sets.map(({ filter }) => estimateEvents({ filter, now }, statistics)));
-  const limit = range.from >= now - RECENT_MS ? MAX_SEARCHED_RECENT : MAX_SEARCHED;
+  const maxCounted = range.from >= now - RECENT_MS ? MAX_SEARCHED_RECENT : MAX_SEARCHED;
+  const limit = query.isTimed ? MAX_GROUPED : maxCounted;
   if (events > limit || events * GROUP_ROW_COST + STARTUP_COST >= matching * SQL_MATCH_COST) return undefined;
   // A word barely above the threshold for kept terms will by chance be missing from some group.
   const hasRareWord = createGroupFilter(sets[0]?.filter, now)?.parts.some(
