@@ -12,12 +12,16 @@ const RANGE = {
   firstHour: "$1::timestamptz",
   endHour: "$2::timestamptz",
 } as const;
-/** Types and sources are not broken down by time, so they can use daily rollups. */
-const DAILY_ROLLUPS = `${hourlyRollups({ ...RANGE, kinds: ["all"] })} union all
-${dailyRollups({ ...RANGE, kinds: ["type", "source"] }, { first: "$5::timestamptz", end: "$6::timestamptz" })}`;
+// Types and sources are not broken down by time, so they can use daily rollups. They are most of the rows, and adding them
+// up first, by fewer keys, is the cheaper way.
+const BY_VALUE = { ...RANGE, kinds: ["type", "source"] } as const;
+const HOURLY = hourlyRollups(BY_VALUE);
+const DAILY = dailyRollups(BY_VALUE, { first: "$5::timestamptz", end: "$6::timestamptz" });
+const withTotalsOf = (byValue: string): string => `${hourlyRollups({ ...RANGE, kinds: ["all"] })} union all
+  select kind, null, value, null, sum(n)::int8 from (${byValue}) as one (kind, hour, value, severity, n) group by kind, value`;
 
 // Untracked values get one row in addition to the most frequent values.
-const compileOverview = (rollups?: string): string => `${countedRows(RANGE, rollups)},
+const compileOverview = (byValue: string): string => `${countedRows(RANGE, withTotalsOf(byValue))},
 line as (
   select kind, value, sum(n) as n,
     case kind when ${KINDS.all} then floor(extract(epoch from hour)::int8 / 3600 / $3::float8)::int8 end as bucket,
@@ -58,10 +62,10 @@ export async function readOverview(
     firstDay < endDay
       ? {
           name: "overview.days",
-          text: compileOverview(DAILY_ROLLUPS),
+          text: compileOverview(DAILY),
           values: [...common, atHour(firstDay), atHour(endDay)],
         }
-      : { name: "overview.hours", text: compileOverview(), values: common },
+      : { name: "overview.hours", text: compileOverview(HOURLY), values: common },
     signal,
   );
   const counts = rows
