@@ -22,6 +22,7 @@ import { adviceFor } from "./search/advice.ts";
 import { facetEvents } from "./search/facets.ts";
 import { summarizeSlices } from "./search/partial-summary.ts";
 import { payloadStarts } from "./search/payload-starts.ts";
+import { narrowBySubjectIfFaster } from "./search/row-groups/subjects.ts";
 import { exportEvents, searchPage } from "./search/search.ts";
 import { countEvents, histogramEvents } from "./search/summaries.ts";
 import { eraseEvents } from "./write/erase.ts";
@@ -55,8 +56,10 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
   ) =>
     reading(async (_, request: Query, signal?: AbortSignal): Promise<Covered<T>> => {
       const query = restricted(request);
-      const ofPart = (part: SearchQuery, limited?: AbortSignal) =>
-        summarize(db, { ...query, ...part }, limited);
+      const ofPart = async ({ filter, now }: SearchQuery, limited?: AbortSignal) => {
+        const all = { filter, now, order: "time desc", after: undefined, limit: Infinity } as const;
+        return summarize(db, { ...query, filter: await narrowBySubjectIfFaster(db, all, limited) }, limited);
+      };
       const budget = budgetOf(query);
       if (budget === undefined) return { value: await ofPart(query, signal), bounds: undefined };
       return summarizeSlices(db, query, budget, ofPart, signal);

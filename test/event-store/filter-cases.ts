@@ -231,7 +231,7 @@ const severityValue = fc.oneof(
 );
 
 /** The literal parts of a glob, cut from a value that events may have. */
-const runs = fc
+export const globRuns: fc.Arbitrary<string[]> = fc
   .tuple(text, fc.array(fc.nat(12), { minLength: 1, maxLength: 3 }), fc.nat(3))
   .map(([whole, cuts, how]) => {
     const points = Array.from(whole);
@@ -292,7 +292,7 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant("glob" as const),
       field: fc.oneof(stringField, extensionField, dataField, tagsField),
-      runs,
+      runs: globRuns,
     }),
   },
   fc.record({

@@ -14,6 +14,7 @@ import {
   toSummary,
 } from "../event-row.ts";
 import { type PageQuery, planSearch } from "./planner/plan.ts";
+import { narrowBySubjectIfFaster } from "./row-groups/subjects.ts";
 import { readSlices, type SlicedQuery, type Slice, type SliceResult } from "./slices.ts";
 import { orderBy, selectEvents, selectStatement } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
@@ -34,7 +35,7 @@ export const SEARCH_SETTINGS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Returns one page of matching events without payloads, in one statement. Reading starts at the cursor, so later pages
+ * Returns one page of matching events without payloads. Reading starts at the cursor, so later pages
  * cost no more than the first.
  *
  * @param signal Cancels the statement in PostgreSQL when aborted.
@@ -42,9 +43,10 @@ export const SEARCH_SETTINGS: Readonly<Record<string, string>> = {
  */
 export async function searchEvents(
   db: Database,
-  query: PageQuery,
+  request: PageQuery,
   signal?: AbortSignal,
 ): Promise<readonly EventSummary[]> {
+  const query = { ...request, filter: await narrowBySubjectIfFaster(db, request, signal) };
   const plan = planSearch(query, await storeStatistics(db));
   const rows = await read<SummaryRow>(db, selectStatement(SUMMARY_COLUMNS, query, plan), signal);
   return rows.map(toSummary);
@@ -115,7 +117,8 @@ export async function* exportEvents(
 }
 
 async function readBatch(db: Database, slice: Slice, signal: AbortSignal | undefined) {
-  const query = { ...slice, limit: EXPORT_BATCH.events + 1 };
+  const request = { ...slice, limit: EXPORT_BATCH.events + 1 };
+  const query = { ...request, filter: await narrowBySubjectIfFaster(db, request, signal) };
   const parameters = createParameters();
   const plan = planSearch(query, await storeStatistics(db));
   const selected = selectEvents("*", query, plan, parameters);

@@ -102,10 +102,17 @@ export function selectEvents(
     const ordered = `select * from events.event${where(...indexed, isShort && check)} order by ${by} offset 0`;
     return `select ${innerColumns} from (${ordered}) as event${where(!isShort && check)}`;
   };
+  // The cursors stay outside the index scan, which might otherwise start at them for every window.
+  const timesScan = (run: Run): string => {
+    const ordered = `select * from events.event${where(IN_WINDOW, PAGE_INDEX_PREDICATE)} order by ${by} offset 0`;
+    const check = !needsPayload(filter) && matches;
+    return each(run, `select ${innerColumns} from (${ordered}) as event${where(betweenCursors, check)}`);
+  };
   const all = runsOf(windows)
-    .map((run) =>
-      run[0].scan === "ordered" || run[0].scan === "skewed" ? orderedScan(run) : bitmapScan(run),
-    )
+    .map((run) => {
+      if (run[0].scan === "times") return timesScan(run);
+      return run[0].scan === "ordered" || run[0].scan === "skewed" ? orderedScan(run) : bitmapScan(run);
+    })
     .join(" union all ");
   const found = needsPayload(filter)
     ? `select ${columns} from (${all} offset 0) as event${where(matches)}`
@@ -202,6 +209,7 @@ export function selectAll(
   const parts = runsOf(plan.windows).map((run) => {
     if (run[0].scan === "skewed")
       return select(compileRunRange(run, parameters), IS_SKEWED, compileReceived(all, parameters));
+    if (run[0].scan === "times") return each(run, select(IN_WINDOW, PAGE_INDEX_PREDICATE));
     if (run[0].scan !== "ordered") return each(run, among(candidatesOf(run, plan.lookup!, parameters)));
     const indexed = [PAGE_INDEX_PREDICATE, compileRunRange(run, parameters)];
     return isPrefiltered(run) ? each(run, select(IN_WINDOW, ...indexed)) : select(...indexed);

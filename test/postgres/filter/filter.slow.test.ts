@@ -106,7 +106,7 @@ test("part of a payload value is found however the payload spells it", async () 
       { minLength: 2, maxLength: 5 },
     )
     .map((parts) => `{"v":"${parts.join("")}"}`);
-  const encodings = [
+  const encodings: ((json: string) => [string, Buffer])[] = [
     (json: string) => ["application/json", Buffer.from(json)],
     (json: string) => ["application/json; charset=utf-16le", Buffer.from(json, "utf16le")],
     (json: string) => [
@@ -119,7 +119,7 @@ test("part of a payload value is found however the payload spells it", async () 
     ],
   ];
   const events = fc.sample(spelled, 400).map((json, index) => {
-    const [datacontenttype, data] = encodings[index % encodings.length](json);
+    const [datacontenttype, data] = encodings[index % encodings.length]!(json);
     return sketchEvent({ offset: BigInt(EVENTS + index), datacontenttype, data });
   });
   await transaction(suite.db, (tx) => insertEvents(tx, events));
@@ -136,7 +136,7 @@ test("part of a payload value is found however the payload spells it", async () 
         run.map((each) => ["", each, ""]),
       ),
       async (runs) => {
-        const filter = { kind: "glob", field: { kind: "data", path: ["v"] }, runs };
+        const filter = { kind: "glob", field: { kind: "data", path: ["v"] }, runs } as const;
         const matches = createEvaluator(filter);
         const expected = examined.flatMap((each, index) => (matches(each, NOW) ? [EVENTS + index] : []));
         expect(await selected((parameters) => compileFilter(filter, { parameters, now: NOW }))).toEqual(

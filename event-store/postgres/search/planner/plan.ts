@@ -2,6 +2,7 @@ import { costOf } from "#core/filter/cost.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Cursor, type EventOrder, type SearchQuery } from "#core/store/search.ts";
 
+import { candidateTimesOf } from "./candidate-times.ts";
 import { estimateRows, selectiveTerms } from "./estimates.ts";
 import { logRange, type LogRange } from "./log-range.ts";
 import { pageIndexTermsOf } from "./page-index.ts";
@@ -10,7 +11,7 @@ import { type Prefilter, prefiltersOf } from "./prefilter.ts";
 import { addPrefilters } from "./prefiltered-windows.ts";
 import { isSkewedScanCheaper, unskewedRange, skewedWindows } from "./skew.ts";
 import { type StoreStatistics } from "./statistics.ts";
-import { millisOf, type TimeRange, timeRangeOf } from "./time-range.ts";
+import { intersect, millisOf, type TimeRange, timeRangeOf } from "./time-range.ts";
 import { checksOf, type RequiredTerms, requiredTerms } from "./required-terms.ts";
 import { blockKinds, requiredValue } from "./time-blocks.ts";
 
@@ -25,9 +26,9 @@ import { blockKinds, requiredValue } from "./time-blocks.ts";
 // - Rare matches: a bitmap scan of the term index for the terms that every match has (required-terms.ts), then a sort.
 // - In between: the same bitmap scan, restricted to short blocks of time (time-blocks.ts).
 //
-// The estimates come from statistics.ts, through timeline.ts and estimates.ts. Three kinds of condition get special
-// handling: partition and offset (log-range.ts), receive_time (skew.ts), and conditions without terms that an event's
-// source or structure decides (prefilter.ts, shape.ts).
+// The estimates come from statistics.ts, through timeline.ts and estimates.ts. Four kinds of condition get special
+// handling: partition and offset (log-range.ts), receive_time (skew.ts), part of a subject (candidate-times.ts), and
+// conditions without terms that an event's source or structure decides (prefilter.ts, shape.ts).
 
 /** Selects one page of events. */
 export interface PageQuery extends SearchQuery {
@@ -53,7 +54,7 @@ export type IndexLookup = RequiredTerms | LogRange;
 
 /** How to find the matching events. Every plan gives the same result. */
 export interface SearchPlan {
-  /** In the requested order. Together they cover the query's whole time range. */
+  /** In the requested order. Together they cover every time at which a match can be. */
   readonly windows: readonly Window[];
   /** What bitmap scans look up, in the term index or the log index. */
   readonly lookup: IndexLookup | undefined;
@@ -73,9 +74,19 @@ export function rangeOf({ filter, now, order, after, through }: Omit<PageQuery, 
 
 /** Plans a query, whose limit may be Infinity. See {@link chooseWindows}. */
 export function planSearch(query: PageQuery, statistics: StoreStatistics): SearchPlan {
+  const times = candidateTimesOf(query.filter);
+  if (times === undefined) return planWithin(rangeOf(query), query, statistics);
+  const windows = times.ranges.map((range): Window => ({ ...range, scan: "times", candidates: 1 }));
+  // A statement needs at least one window.
+  const rest = times.rest ?? (windows.length === 0 ? { from: 0, before: 0 } : undefined);
+  if (rest === undefined) return { windows, lookup: undefined, prefilters: [] };
+  const plan = planWithin(rest, query, statistics);
+  return { ...plan, windows: [...windows, ...plan.windows] };
+}
+
+function planWithin(all: TimeRange, query: PageQuery, statistics: StoreStatistics): SearchPlan {
   const { filter, now, order } = query;
   const isNewestFirst = order === "time desc";
-  const all = rangeOf(query);
   const { from, before } = all;
   if (query.isOrderedScan)
     return {
@@ -156,9 +167,9 @@ export function needsPayload(filter: Filter | undefined): boolean {
 export function estimateEvents({ filter, now }: SearchQuery, statistics: StoreStatistics): number {
   const range = logRange(filter, statistics);
   if (range !== undefined) return range.events;
-  return estimateRows(
-    unskewedRange(timeRangeOf(filter, now), filter, now),
-    statistics,
-    filter && requiredTerms(filter),
+  const all = unskewedRange(timeRangeOf(filter, now), filter, now);
+  const { events, rest } = candidateTimesOf(filter) ?? { events: 0, rest: all };
+  return (
+    events + (rest ? estimateRows(intersect(all, rest), statistics, filter && requiredTerms(filter)) : 0)
   );
 }

@@ -52,6 +52,18 @@ export function spanOf(ranges: readonly TimeRange[]): TimeRange {
   };
 }
 
+/** The same times as disjoint ranges, oldest first, none of which is empty. */
+export function merge(ranges: readonly TimeRange[]): readonly TimeRange[] {
+  const merged: TimeRange[] = [];
+  for (const range of ranges
+    .filter(({ from, before }) => from < before)
+    .toSorted((a, b) => a.from - b.from)) {
+    const last = merged.at(-1);
+    merged.push(last !== undefined && range.from <= last.before ? spanOf([merged.pop()!, range]) : range);
+  }
+  return merged;
+}
+
 /** SQL: a range's two bounds as parameters. */
 export function bindRange({ from, before }: TimeRange, { bind }: Parameters): readonly [string, string] {
   const timestamp = (millis: number): string => bind(encodeTimestamptz(toMicros(millis)), "timestamptz");

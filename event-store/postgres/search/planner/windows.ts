@@ -20,7 +20,7 @@ export type Window = TimeRange & {
    */
   readonly prefilterLimit?: number;
 } & (
-    | { readonly scan: "ordered" | "skewed" | "bitmap" }
+    | { readonly scan: "ordered" | "skewed" | "bitmap" | "times" }
     | { readonly scan: "blocks"; readonly blocks: BlockKind }
   );
 

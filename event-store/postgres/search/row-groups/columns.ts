@@ -49,6 +49,32 @@ export function decodeColumn(bytes: Buffer, events: number): StoredColumn {
   return { codes: toUint16s(bytes.subarray(0, 2 * events)), values: text.split("\0") };
 }
 
+/** The rows of a serialized column whose value contains `text` and matches. It decodes only values with that text. */
+export function findRows(
+  bytes: Buffer,
+  events: number,
+  text: string,
+  matches: (value: string) => boolean,
+): readonly number[] {
+  const isWanted = new Uint8Array(events + 1);
+  let [start, code] = [2 * events, 1];
+  for (
+    let hit = bytes.indexOf(text, start);
+    hit >= 0 && start <= bytes.length;
+    hit = bytes.indexOf(text, start)
+  ) {
+    let end = start;
+    for (; end < hit || (end < bytes.length && bytes[end] !== 0); end += 1)
+      if (bytes[end] === 0) [start, code] = [end + 1, code + 1];
+    if (matches(bytes.toString("utf8", start, end))) isWanted[code] = 1;
+    [start, code] = [end + 1, code + 1];
+  }
+  const codes = toUint16s(bytes.subarray(0, 2 * events));
+  const rows: number[] = [];
+  for (let row = 0; row < events; row += 1) if (isWanted[codes[row]!] === 1) rows.push(row);
+  return rows;
+}
+
 /** The numbers' bytes, without copying. */
 export function bytesOf(numbers: Uint16Array | Float64Array): Buffer {
   return Buffer.from(numbers.buffer, numbers.byteOffset, numbers.byteLength);
