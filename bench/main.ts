@@ -18,6 +18,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   store: () => import("./pipeline/store.ts"),
   tail: () => import("./tail/run.ts"),
   tenants: () => import("./deliveries/tenants.ts"),
+  week: () => import("./search/week.ts"),
 };
 
 const [name = "", ...args] = process.argv.slice(2);

@@ -5,7 +5,7 @@ import { createRandom } from "../support/random.ts";
 
 /** The events fall in the {@link DAYS} days before this time (epoch milliseconds), which is the start of a month. */
 export const END: number = Date.UTC(2026, 11, 1);
-/** How many days the events span. */
+/** How many days the events span, unless a benchmark says otherwise. */
 export const DAYS = 90;
 /** How many events are generated at once, from one seed. */
 export const CHUNK = 10_000;
@@ -53,6 +53,9 @@ export const SOURCES: readonly string[] = Array.from(
 
 /** How many tenants there are: `t0` is the most frequent. */
 export const TENANTS = 400;
+
+/** A tag that 60 % of the events have. */
+export const FREQUENT_TAG = "live";
 
 /** One in this many events has the path `data.audit.waiver`. */
 export const WAIVER_EVERY = 100_000;
@@ -159,29 +162,29 @@ const SHAPES: Readonly<Record<string, (source: Source, customer: string) => Payl
 };
 
 /**
- * Creates the events of a chunk, roughly in time order. The first `total` events fall before {@link END}. Later chunks
- * come after it, at the rate of full ingest load.
+ * Creates the events of a chunk, roughly in time order. The first `total` events fall in the `days` before {@link END}.
+ * Later chunks come after it, at the rate of full ingest load.
  */
-export function createChunk(chunk: number, total: number): readonly StoredEvent[] {
+export function createChunk(chunk: number, total: number, days: number = DAYS): readonly StoredEvent[] {
   const source = createSource(chunk + 1);
   const first = chunk * CHUNK;
   const length = first < total ? Math.min(CHUNK, total - first) : CHUNK;
-  return Array.from({ length }, (_, index) => createEvent(source, first + index, total));
+  return Array.from({ length }, (_, index) => createEvent(source, first + index, total, days));
 }
 
 /** Events per millisecond after {@link END}, roughly the rate of full ingest load. */
 const PER_MS = 4;
 
-function createEvent(source: Source, eventIndex: number, total: number): StoredEvent {
+function createEvent(source: Source, eventIndex: number, total: number, days: number): StoredEvent {
   const { random, pick, zipf: rank, words } = source;
   const acceptTime =
     eventIndex < total
-      ? END - DAYS * DAY_MS + Math.floor((eventIndex * DAYS * DAY_MS) / total) + 50
+      ? END - days * DAY_MS + Math.floor((eventIndex * days * DAY_MS) / total) + 50
       : END + Math.floor((eventIndex - total) / PER_MS);
   // One event in a hundred arrives hours late. Events beyond `total` stay in their own monthly partitions, which are
   // truncated afterwards.
   const late = random(100) === 0 ? random(6 * 3_600_000) : random(2_000);
-  const time = Math.max(acceptTime - 20 - late, eventIndex < total ? END - DAYS * DAY_MS : END);
+  const time = Math.max(acceptTime - 20 - late, eventIndex < total ? END - days * DAY_MS : END);
   const type = TYPES[rank(TYPES.length)]!;
   const customer = `c-${rank(200_000)}`;
   const payload = (SHAPES[type.split(".")[2]!] ?? SHAPES["customer"]!)(source, customer);
@@ -204,8 +207,10 @@ function createEvent(source: Source, eventIndex: number, total: number): StoredE
     extensions.push(["severitytext", name]);
   }
   const tag = TAGS[rank(TAGS.length)]!;
+  const live = eventIndex % 10 === 0 ? "" : `,${FREQUENT_TAG}`;
   if (random(10_000) === 0) extensions.push(["tags", `${tag},quarantine`]);
-  else if (random(3) > 0) extensions.push(["tags", random(2) === 0 ? tag : `${tag},${pick(TAGS)}`]);
+  else if (random(3) > 0)
+    extensions.push(["tags", `${tag}${random(2) === 0 ? "" : `,${pick(TAGS)}`}${live}`]);
   extensions.push(["tenant", `t${rank(TENANTS)}`]);
   const body = JSON.stringify(payload);
   const event = (bytes: Uint8Array): CloudEvent => ({

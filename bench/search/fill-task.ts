@@ -15,6 +15,7 @@ export interface FillOptions {
   readonly applicationName: string;
   /** The total number of events. */
   readonly rows: number;
+  readonly days: number;
   /** This process's index and the number of processes. Chunks are assigned round-robin. */
   readonly index: number;
   readonly of: number;
@@ -25,7 +26,7 @@ export interface FillResult {
   readonly chunks: number;
 }
 
-const { url, applicationName, rows, index, of } = await taskOptions<FillOptions>();
+const { url, applicationName, rows, days, index, of } = await taskOptions<FillOptions>();
 reply({});
 await using db = createDatabase({
   url,
@@ -41,7 +42,7 @@ let copied: Promise<void> = Promise.resolve();
 let done = 0;
 for (let chunk = index; chunk < chunks; chunk += of) {
   if (stored.has(chunk)) continue;
-  const encoded = encodeRows(createChunk(chunk, rows));
+  const encoded = encodeRows(createChunk(chunk, rows, days));
   // The next chunk is encoded while PostgreSQL stores this one.
   await copied;
   copied = transaction(db, async (tx) => void (await tx.pipeline([{ text: COPY_EVENTS, input: encoded }])));

@@ -1,6 +1,7 @@
 import { type Client, createClient } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 
+import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService, Summary } from "#gen/weir/v1/search_pb.ts";
 
 import { freePort } from "../../dev/process/ports.ts";
@@ -11,34 +12,40 @@ import { type SearchStore } from "./store.ts";
 import { percentile } from "../support/statistics.ts";
 import { startServer } from "../support/weir.ts";
 
-/** A server process that reads the store, and a client for it. */
+/** A server process that reads the store, and clients for it. */
 export interface SearchServer extends AsyncDisposable {
   readonly client: Client<typeof SearchService>;
+  readonly overview: Client<typeof OverviewService>;
 }
 
-/** Starts a server with default limits. */
-export async function startSearchServer(store: SearchStore): Promise<SearchServer> {
+/** Starts a server with default limits unless `env` changes them, from this checkout or the one in `root`. */
+export async function startSearchServer(
+  store: SearchStore,
+  { env, root }: { readonly env?: Readonly<Record<string, string>>; readonly root?: string } = {},
+): Promise<SearchServer> {
   // Searches need no Kafka.
   const broker = { address: `127.0.0.1:${await freePort()}`, [Symbol.asyncDispose]: async () => {} };
   const server = await startServer(
     broker,
-    { WEIR_DATABASE_URL: store.url, WEIR_SEARCH_FACET_EXTENSIONS: "tenant,region" },
+    { WEIR_DATABASE_URL: store.url, WEIR_SEARCH_FACET_EXTENSIONS: "tenant,region", ...env },
     "weir.v1.SearchService",
+    root,
   );
-  const client = createClient(
-    SearchService,
-    createConnectTransport({
-      baseUrl: `http://127.0.0.1:${server.port}`,
-      httpVersion: "1.1",
-      interceptors: [
-        (next) => (request) => {
-          request.header.set("authorization", `Bearer ${server.token}`);
-          return next(request);
-        },
-      ],
-    }),
-  );
-  return { client, [Symbol.asyncDispose]: async () => await server[Symbol.asyncDispose]() };
+  const transport = createConnectTransport({
+    baseUrl: `http://127.0.0.1:${server.port}`,
+    httpVersion: "1.1",
+    interceptors: [
+      (next) => (request) => {
+        request.header.set("authorization", `Bearer ${server.token}`);
+        return next(request);
+      },
+    ],
+  });
+  return {
+    client: createClient(SearchService, transport),
+    overview: createClient(OverviewService, transport),
+    [Symbol.asyncDispose]: async () => await server[Symbol.asyncDispose](),
+  };
 }
 
 /** Repeats the queries over RPC against a server process, to show the server's overhead. */

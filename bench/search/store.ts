@@ -60,14 +60,14 @@ const FILL_SETTINGS = {
 const QUERY_SETTINGS = { shared_buffers: "4GB" };
 
 /**
- * Starts a PostgreSQL with this many events and default settings, except for its buffers. The data is generated once
+ * Starts a PostgreSQL with this many events over `days`, and default settings, except for its buffers. The data is generated once
  * and kept in the shared cache. New migrations are applied to it. It is regenerated if an existing migration or the row
  * generator has changed.
  *
  * @throws Error if another process is using the data.
  */
-export async function openSearchStore(rows: number): Promise<SearchStore> {
-  const folder = join(cacheFolder(), `bench-search-${rows}`);
+export async function openSearchStore(rows: number, days: number = DAYS): Promise<SearchStore> {
+  const folder = join(cacheFolder(), `bench-search-${rows}-${days}`);
   mkdirSync(join(folder, "log"), { recursive: true });
   const lock = acquireLock(join(folder, "lock"), "");
   if (!("release" in lock))
@@ -86,13 +86,13 @@ export async function openSearchStore(rows: number): Promise<SearchStore> {
     return { url: postgresUrl(port, location.password, POSTGRES_DATABASE), stop: () => child.stop() };
   };
   const [made, begun] = [join(folder, "made"), join(folder, "begun")];
-  const wanted = fingerprint(rows);
+  const wanted = fingerprint({ rows, days });
   if (!(await isUpToDate(made, wanted, start))) {
     rmSync(made, { force: true });
     // An interrupted fill is resumed.
     if (!hasText(begun, wanted)) rmSync(location.dataDir, { recursive: true, force: true });
     writeFileSync(begun, wanted);
-    await make(location, start, rows);
+    await make(location, start, { rows, days });
     renameSync(begun, made);
   }
   const { url, stop } = await start(QUERY_SETTINGS);
@@ -102,6 +102,8 @@ export async function openSearchStore(rows: number): Promise<SearchStore> {
   return { url, open: (options) => open(url, options), [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
 
+type Size = Pick<FillOptions, "rows" | "days">;
+
 interface Running {
   readonly url: string;
   readonly stop: () => Promise<void>;
@@ -110,9 +112,9 @@ interface Running {
 type Start = (settings: Readonly<Record<string, string>>) => Promise<Running>;
 
 /** A hash of some encoded rows. It changes if the code generates or encodes rows differently. */
-function fingerprint(rows: number): string {
+function fingerprint({ rows, days }: Size): string {
   return createHash("sha256")
-    .update(encodeRows(createChunk(0, rows)))
+    .update(encodeRows(createChunk(0, rows, days)))
     .digest("hex");
 }
 
@@ -147,17 +149,18 @@ function open(url: string, options: Partial<DatabaseOptions>): Database {
   });
 }
 
-async function make(location: PostgresLocation, start: Start, rows: number): Promise<void> {
+async function make(location: PostgresLocation, start: Start, size: Size): Promise<void> {
+  const { rows, days } = size;
   const began = performance.now();
   const say = (line: string): void => {
     const seconds = ((performance.now() - began) / 1_000).toFixed(0);
     process.stdout.write(`${seconds.padStart(6)} s  ${line}\n`);
   };
-  say(`generating ${rows.toLocaleString("en")} events over ${DAYS} days, once, in ${location.dataDir}`);
+  say(`generating ${rows.toLocaleString("en")} events over ${days} days, once, in ${location.dataDir}`);
   const { url, stop } = await start(FILL_SETTINGS);
   try {
     await migrate({ url, logger: silentLogger, now: new Date(END) });
-    await fill(url, rows, say);
+    await fill(url, size, say);
     await passCheckpoints(url, rows);
     say("vacuuming and analyzing");
     const client = new pg.Client({ connectionString: url });
@@ -175,7 +178,7 @@ async function make(location: PostgresLocation, start: Start, rows: number): Pro
  * Copies the events in from several processes while the index role merges terms. Reports the cost per row after each
  * {@link STEP}.
  */
-async function fill(url: string, rows: number, say: (line: string) => void): Promise<void> {
+async function fill(url: string, size: Size, say: (line: string) => void): Promise<void> {
   await using db = open(url, {});
   await using indexing = open(url, { applicationName: INDEXER });
   const filled = new AbortController();
@@ -192,7 +195,7 @@ async function fill(url: string, rows: number, say: (line: string) => void): Pro
         runClient<FillResult>("search/fill-task.ts", {
           url,
           applicationName: FILLER,
-          rows,
+          ...size,
           index,
           of: FILLERS,
         } satisfies FillOptions),

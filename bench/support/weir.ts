@@ -49,11 +49,14 @@ export interface BenchServer extends AsyncDisposable {
 /**
  * Starts a server with its own topics and waits until `service` is ready. Disposing of it stops it and deletes the
  * topics.
+ *
+ * @param root The folder with its source. Default: this checkout.
  */
 export async function startServer(
   { address }: BenchBroker,
   env: Readonly<Record<string, string>> = {},
   service: string = INGEST,
+  root: string = join(import.meta.dirname, "../.."),
 ): Promise<BenchServer> {
   await using stack = new AsyncDisposableStack();
   const folder = mkdtempSync(join(tmpdir(), "weir-bench-"));
@@ -67,7 +70,7 @@ export async function startServer(
     name: "server",
     command: process.execPath,
     args: ["--disable-warning=TimeoutNegativeWarning", ...profiling("server"), "server/main.ts"],
-    cwd: join(import.meta.dirname, "../.."),
+    cwd: root,
     env: {
       ...process.env,
       WEIR_PORT: String(port),
