@@ -11,7 +11,8 @@ import { compareStores } from "./opensearch.ts";
 
 // `npm run bench -- pipeline`: measures events from an HTTP request to a searchable row, with every role running, for
 // this checkout and a released commit in turns. It reads CPU time and memory from /proc, so it needs Linux.
-// `--opensearch` compares the two stores of this checkout instead (opensearch.ts).
+// `--kafka` puts the event log in Kafka, which releases before 0.4.0 need. `--opensearch` compares the two stores of this
+// checkout instead (opensearch.ts).
 
 type Result = Stored & Accepted;
 
@@ -23,6 +24,7 @@ export async function run(args: readonly string[]): Promise<void> {
       events: { type: "string", default: "300000" },
       ...VERSION_OPTIONS,
       seconds: { type: "string", default: "4" },
+      kafka: { type: "boolean", default: false },
       opensearch: { type: "boolean", default: false },
       stores: { type: "string", default: "postgres,opensearch" },
     },
@@ -30,7 +32,7 @@ export async function run(args: readonly string[]): Promise<void> {
   const batches = Math.ceil(positive(values, "events") / BATCH_EVENTS);
   if (values.opensearch) return await compareStores(values.stores, batches, positive(values, "rounds"));
   const load = createLoad(batches);
-  await using broker = await openBroker();
+  await using broker = values.kafka ? await openBroker() : undefined;
   const results = await compareVersions(values, describeResult, async (version) => {
     await using weir = await install(version, broker);
     const stored = await measureStoring(weir, load);
