@@ -13,7 +13,7 @@ import {
 } from "#gen/weir/v1/ingest_pb.ts";
 import { jsonBody, NOW } from "../openapi/curl.ts";
 import { errorResponse, errorSchema, RETRY_AFTER } from "../openapi/errors.ts";
-import { type RouteDoc } from "../openapi/routes.ts";
+import { anyBytes, type RouteDoc } from "../openapi/routes.ts";
 import { type Schemas } from "../openapi/schemas.ts";
 
 const tag: Tag = {
@@ -24,7 +24,6 @@ const tag: Tag = {
 
 const STRUCTURED = "application/cloudevents+json";
 const BATCH = "application/cloudevents-batch+json";
-const BYTES: Schema = { type: "string", format: "binary" };
 
 const ATTRIBUTES = {
   specversion: { type: "string", const: "1.0", description: 'The version of CloudEvents: "1.0".' },
@@ -59,11 +58,12 @@ const EVENT: Schema = {
 };
 
 const HEADERS: readonly Parameter[] = [
-  ...Object.entries(ATTRIBUTES).map(([name, { description, ...schema }]): Parameter => ({
+  ...Object.entries(ATTRIBUTES).map(([name, { description }]): Parameter => ({
     name: `ce-${name}`,
     in: "header",
     description: `In binary mode only. ${description}`,
-    schema,
+    // Once it is percent-encoded, a value no longer has the format of its attribute.
+    schema: { type: "string" },
   })),
   {
     name: "Idempotency-Key",
@@ -100,16 +100,12 @@ const SINGLE_CURL = {
 function singleContent({ named }: Schemas): Content {
   return {
     [STRUCTURED]: { schema: named("CloudEvent", () => EVENT) },
-    "application/cloudevents+protobuf": { schema: BYTES },
-    "*/*": { schema: { ...BYTES, description: "The data, in binary mode." } },
+    ...anyBytes("The data, in binary mode."),
   };
 }
 
 function batchContent({ named }: Schemas): Content {
-  return {
-    [BATCH]: { schema: { type: "array", minItems: 1, items: named("CloudEvent", () => EVENT) } },
-    "application/cloudevents-batch+protobuf": { schema: BYTES },
-  };
+  return { [BATCH]: { schema: { type: "array", minItems: 1, items: named("CloudEvent", () => EVENT) } } };
 }
 
 function json(description: string, schema: Schema): Response {
@@ -120,9 +116,10 @@ function batchFailures(schemas: Schemas): Operation["responses"] {
   const results = schemas.of(BatchCreateEventsResponseSchema);
   const failed = {
     ...errorResponse(schemas),
-    ...json("The request failed. If a batch's events were checked, the error also has their results.", {
-      allOf: [errorSchema(schemas), results],
-    }),
+    ...json(
+      "The request failed. If a batch's events were checked, the error also has their results.",
+      schemas.named("BatchError", () => ({ allOf: [errorSchema(schemas), results] })),
+    ),
   };
   return {
     207: { ...json("Some events of the batch were rejected.", results), headers: RETRY_AFTER },
@@ -143,12 +140,17 @@ ${MODES}
 
 ${BATCH_STATUS}`,
   parameters: HEADERS,
-  // In binary mode, an event without data has no body.
-  requestBody: { required: false, content: { ...singleContent(schemas), ...batchContent(schemas) } },
+  // In binary mode, an event without data has no body. A list among several bodies would make every call of
+  // openapi-python-client's function raise, so only the description has the batch.
+  requestBody: { required: false, content: singleContent(schemas) },
   responses: {
-    200: json("The event was accepted, or every event of the batch.", {
-      anyOf: [schemas.of(CreateEventResponseSchema), schemas.of(BatchCreateEventsResponseSchema)],
-    }),
+    200: json(
+      "The event was accepted and has a `receipt`, or every event of the batch was, and they have `results`.",
+      // Neither has a required field, so a generated client could not tell them apart in an `anyOf`.
+      schemas.named("PublishResponse", () => ({
+        allOf: [schemas.of(CreateEventResponseSchema), schemas.of(BatchCreateEventsResponseSchema)],
+      })),
+    ),
     ...batchFailures(schemas),
   },
   curl: SINGLE_CURL,
@@ -159,7 +161,7 @@ export const batchDoc: RouteDoc = (schemas) => ({
   operationId: "PublishCloudEventBatch",
   tag,
   summary: "Publish a batch",
-  description: `Accepts a batch of events, by default up to 256 and 8 MiB.\n\n${BATCH_STATUS}`,
+  description: `Accepts a batch of events, by default up to 256 and 8 MiB, as \`${BATCH}\` or \`application/cloudevents-batch+protobuf\`.\n\n${BATCH_STATUS}`,
   requestBody: { required: true, content: batchContent(schemas) },
   responses: {
     200: json("Every event was accepted.", schemas.of(BatchCreateEventsResponseSchema)),

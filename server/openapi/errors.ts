@@ -4,7 +4,7 @@ import { codeToString } from "@connectrpc/connect/protocol-connect";
 import { type Operation, type Response, type Schema } from "#core/openapi.ts";
 import { REASONS } from "#core/reason.ts";
 import { ErrorInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
-import { DETAILS, type Schemas } from "./schemas.ts";
+import { anyDetail, type Schemas } from "./schemas.ts";
 
 const CODES = Object.values(Code)
   .filter((code) => typeof code === "number")
@@ -48,15 +48,18 @@ export function errorResponse(schemas: Schemas): Response {
 export function errorSchema(schemas: Schemas): Schema {
   const detail = (): Schema => ({
     description: "A detail of an error.",
-    anyOf: DETAILS.map((type) => ({
-      type: "object",
-      required: ["type", "value", "debug"],
-      properties: {
-        type: { type: "string", const: type.typeName },
-        value: { type: "string", description: "The detail in protobuf, as base64 without padding." },
-        debug: { ...schemas.of(type), description: "The same detail in JSON." },
-      },
-    })),
+    ...anyDetail("type", (type) => [
+      type.typeName,
+      schemas.named(`${type.name}Detail`, () => ({
+        type: "object",
+        required: ["type", "value", "debug"],
+        properties: {
+          type: { type: "string", const: type.typeName },
+          value: { type: "string", description: "The detail in protobuf, as base64 without padding." },
+          debug: { ...schemas.of(type), description: "The same detail in JSON." },
+        },
+      })),
+    ]),
   });
   return schemas.named("Error", () => ({
     type: "object",

@@ -1,4 +1,4 @@
-import { type Operation, type Tag } from "#core/openapi.ts";
+import { type Content, type Operation, type Tag } from "#core/openapi.ts";
 import { type HttpRoute } from "../http/http-routes.ts";
 import { paragraphs } from "./comments.ts";
 import { command, TOKEN_HEADER, urlWord } from "./curl.ts";
@@ -18,6 +18,16 @@ export interface RouteDescription extends Omit<Operation, "tags" | "security" | 
 /** A route of the server. It must be described, unless it is a page for browsers. */
 export interface DocumentedRoute extends HttpRoute {
   readonly doc: RouteDoc | "web page";
+}
+
+/** A body of any media type. Generators cannot send a range of types, nor most types other than JSON and this one. */
+export function anyBytes(description: string): Content {
+  const schema = {
+    type: "string",
+    format: "binary",
+    description: `${description} It can also have any other media type.`,
+  };
+  return { "application/octet-stream": { schema } };
 }
 
 /** Completes the description of a route from its declaration. */

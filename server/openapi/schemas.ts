@@ -14,8 +14,20 @@ export interface Schemas {
   readonly all: () => Record<string, Schema>;
 }
 
-/** The message types that error details can have. */
-export const DETAILS: readonly DescMessage[] = [...DETAIL_TYPES].filter((type) => type.kind === "message");
+/**
+ * One of the message types that error details can have, told apart by a property. openapi-python-client cannot read an
+ * inline `allOf` among them, and openapi-generator ignores `const`, so each is named and has an entry in a discriminator.
+ *
+ * @param variantOf gives the property's value for a type, and a reference to its schema.
+ */
+export function anyDetail(
+  propertyName: string,
+  variantOf: (type: DescMessage) => readonly [string, Schema],
+): Schema {
+  const variants = [...DETAIL_TYPES].filter((type) => type.kind === "message").map(variantOf);
+  const mapping = Object.fromEntries(variants.map(([value, { $ref }]) => [value, $ref]));
+  return { anyOf: variants.map(([, schema]) => schema), discriminator: { propertyName, mapping } };
+}
 
 const INT32: Schema = { type: "integer", format: "int32" };
 const UINT32: Schema = { type: "integer", minimum: 0, maximum: 2 ** 32 - 1 };
@@ -69,16 +81,15 @@ const WELL_KNOWN: Readonly<Record<string, (schemas: Schemas) => Schema>> = {
   "google.protobuf.Any": (schemas) => ({
     description:
       "A message with its type. JSON can carry only these types, so send any other protobuf payload as `binaryData`.",
-    anyOf: DETAILS.map((type) => ({
-      allOf: [
-        {
-          type: "object",
-          required: ["@type"],
-          properties: { "@type": { type: "string", const: `type.googleapis.com/${type.typeName}` } },
-        },
-        schemas.of(type),
-      ],
-    })),
+    ...anyDetail("@type", (type) => {
+      const url = `type.googleapis.com/${type.typeName}`;
+      const typed = {
+        type: "object",
+        required: ["@type"],
+        properties: { "@type": { type: "string", const: url } },
+      };
+      return [url, schemas.named(`Any${type.name}`, () => ({ allOf: [typed, schemas.of(type)] }))];
+    }),
   }),
 };
 
@@ -115,15 +126,34 @@ export function createSchemas(overrides: ReadonlyMap<DescField, Schema> = new Ma
     );
     const exclusions = message.oneofs.flatMap(exclusionsOf);
     return {
-      type: "object",
       description: paragraphs(commentOn(message), ...oneofs),
+      ...fieldsSchema(message),
+      ...(exclusions.length > 0 && { dependentSchemas: Object.fromEntries(exclusions) }),
+    };
+  }
+
+  /**
+   * A Go struct cannot have a field and a method of one name, and openapi-generator has no keyword that renames a
+   * field. But it embeds a schema that has `x-parent` as another struct, where the name is free. To every other reader,
+   * that is the same object in two parts.
+   */
+  function fieldsSchema({ typeName, fields }: DescMessage): Schema {
+    const inherited = fields.filter((field) => fields.some((other) => collidesInGo(field, other)));
+    const own = objectOf(fields.filter((field) => !inherited.includes(field)));
+    if (inherited.length === 0) return own;
+    const parent = schemas.named(`${typeName}.Base`, () => ({ ...objectOf(inherited), "x-parent": true }));
+    return { allOf: [own, parent] };
+  }
+
+  function objectOf(fields: readonly DescField[]): Schema {
+    return {
+      type: "object",
       properties: Object.fromEntries(
-        message.fields.map((field) => [
+        fields.map((field) => [
           field.jsonName,
           { ...typeOf(field), ...annotationsOf(field), ...overrides.get(field) },
         ]),
       ),
-      ...(exclusions.length > 0 && { dependentSchemas: Object.fromEntries(exclusions) }),
     };
   }
 
@@ -135,6 +165,11 @@ export function createSchemas(overrides: ReadonlyMap<DescField, Schema> = new Ma
   }
 
   return schemas;
+}
+
+/** For a field `x`, openapi-generator writes the methods HasX, GetX, SetX and GetXOk. The last is also the getter of `x_ok`. */
+function collidesInGo(field: DescField, { name }: DescField): boolean {
+  return [`has_${name}`, `get_${name}`, `set_${name}`, `get_${name}_ok`, `${name}_ok`].includes(field.name);
 }
 
 /** Each member of a oneof forbids the later ones. With `oneOf` instead, generators would lose the message's other fields. */

@@ -1,5 +1,5 @@
 import { jsonBody } from "../openapi/curl.ts";
-import { type RouteDoc } from "../openapi/routes.ts";
+import { anyBytes, type RouteDoc } from "../openapi/routes.ts";
 
 /** Describes POST /v1/inbound/{id}. */
 export const inboundDoc: RouteDoc = () => ({
@@ -14,7 +14,7 @@ export const inboundDoc: RouteDoc = () => ({
   parameters: [
     { name: "id", in: "path", required: true, description: "The source's id.", schema: { type: "string" } },
   ],
-  requestBody: { required: false, content: { "*/*": { schema: {} } } },
+  requestBody: { required: false, content: anyBytes("What the provider signed.") },
   responses: {
     200: {
       description:

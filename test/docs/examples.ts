@@ -371,11 +371,19 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ),
   ],
   "docs/telemetry.md": notRun("It only sets variables.", "OTEL_METRICS_EXPORTER"),
-  "docs/clients.md": notRun(
-    "test/interop/generated-clients.release.test.ts generates both clients, and runs a program with each.",
-    "client -- python",
-    "client -- go",
-  ),
+  "docs/clients.md": [
+    ...notRun(
+      "test/interop/generated-clients.release.test.ts generates both clients, and runs a program with each.",
+      "client -- python",
+      "client -- go",
+    ),
+    ...notRun(
+      "test/server/openapi/generators.release.test.ts runs it, and a program with the client.",
+      "oazapfts",
+      "openapi-python-client",
+      "openapi-generator-cli",
+    ),
+  ],
   "sdk/python/README.md": [{ runBy: "test/sdk/python.slow.test.ts" }],
   "examples/shop/README.md": notRun(
     "test/examples/shop.release.test.ts runs the same script and request on other ports.",

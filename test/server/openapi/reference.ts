@@ -97,6 +97,8 @@ function validator(
     };
   };
   const ajv = new Ajv2020({ strictTypes: false, validateSchema: false, inlineRefs: false });
+  // These only guide generators.
+  ajv.removeKeyword("discriminator").addVocabulary(["discriminator", "x-parent"]);
   formats.default(ajv);
   for (const [name, schema] of Object.entries(document.components.schemas))
     ajv.addSchema(tighten(schema, true), `weir:${name}`);

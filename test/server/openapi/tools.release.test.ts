@@ -1,7 +1,7 @@
 import { execFile, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
@@ -28,7 +28,6 @@ beforeAll(async () => {
   });
   reference = await loadReference(weir.baseUrl);
   folder = mkdtempSync(join(tmpdir(), "weir-openapi-"));
-  symlinkSync(MODULES, join(folder, "node_modules"));
   writeFileSync(join(folder, "openapi.json"), JSON.stringify(reference.document));
   env = {
     PATH: [join(MODULES, ".bin"), process.env["PATH"]].join(delimiter),
@@ -62,49 +61,6 @@ it("passes Redocly's strictest rules, also on a server for tenants", async () =>
   );
   expect(output.toString()).toContain("Your API descriptions are valid");
 });
-
-const PROGRAM = `
-import { setTimeout as sleep } from "node:timers/promises";
-import * as weir from "./client.ts";
-
-weir.defaults.baseUrl = process.env.WEIR_URL!;
-weir.defaults.headers = { authorization: "Bearer " + process.env.WEIR_TOKEN };
-
-const created = await weir.createSubscription({
-  subscriptionId: "generated",
-  subscription: { filter: 'source = "/generated"', pull: { lease: "45s" } },
-});
-const attributes = { time: { ceTimestamp: new Date().toISOString() } };
-const published = await weir.createEvent({
-  event: { specVersion: "1.0", id: "rpc", source: "/generated", type: "com.acme.tried", attributes },
-});
-await weir.publishCloudEvent(
-  { specversion: "1.0", id: "http", source: "/generated", type: "com.acme.tried", time: new Date().toISOString() },
-  {},
-  { headers: { "content-type": "application/cloudevents+json" } },
-);
-
-let names: (string | undefined)[] = [];
-for (let tries = 0; names.length < 2 && tries < 600; tries++) {
-  await sleep(100);
-  names = (await weir.searchEvents({ filter: 'source = "/generated"' })).events?.map(({ name }) => name) ?? [];
-}
-console.log(JSON.stringify({ lease: created.subscription?.pull?.lease, stage: published.receipt?.stage, names: names.sort() }));
-`;
-
-it("gives oazapfts a typed client that creates a subscription, publishes and searches", async () => {
-  writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
-  writeFileSync(join(folder, "main.ts"), PROGRAM);
-  await sh("oazapfts --optimistic openapi.json client.ts");
-  await sh(
-    "tsc --strict --skipLibCheck --types node --module nodenext --rewriteRelativeImportExtensions main.ts",
-  );
-  expect(JSON.parse((await sh("node main.js")).toString())).toEqual({
-    lease: "45s",
-    stage: "STAGE_ACCEPTED",
-    names: ["events/%2Fgenerated:http", "events/%2Fgenerated:rpc"],
-  });
-}, 120_000);
 
 describe("the commands in the document", () => {
   const commands = () =>
