@@ -5,9 +5,12 @@ import socket
 import subprocess
 import sys
 import traceback
+from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
+from enum import Enum
 from typing import Any
+from uuid import UUID
 
 import pytest
 from conftest import LIMIT, stored
@@ -21,6 +24,16 @@ from weir.gen.weir.v1.search_pb import GetEventRequest
 NAIVE = datetime(2026, 1, 1)  # noqa: DTZ001
 CYCLE: list[object] = []
 CYCLE.append(CYCLE)
+
+
+class Status(Enum):
+    PAID = "paid"
+    DUE = date(2026, 11, 1)
+
+
+@dataclass
+class Line:
+    price: object
 
 
 @pytest.mark.parametrize(
@@ -41,7 +54,9 @@ CYCLE.append(CYCLE)
         ({"data": {"a": [1, math.nan]}}, "data['a'][1] is nan"),
         ({"data": -math.inf}, "data is -inf"),
         ({"data": {"a": b"x"}}, "data['a'] has the type bytes"),
-        ({"data": {"a": Decimal(1)}}, "data['a'] has the type Decimal"),
+        ({"data": Line(Decimal("NaN"))}, "data['price'] is NaN"),
+        ({"data": Line}, "data has the type type"),
+        ({"data": {Status.PAID: 1, "paid": 2}}, "Two keys of data are the same"),
         ({"data": {"a": {1}}}, "data['a'] has the type set"),
         ({"data": weir.Violation("a", "b", "c")}, "data has the type Violation"),
         ({"data": {"a": NAIVE}}, "data['a'] has no time zone"),
@@ -92,6 +107,16 @@ def test_values_come_back_as_they_were_sent(client: weir.Client, source: str) ->
     assert event.extensions == {"n": "-2147483648", "yes": "true", "raw": "/w==", "at": "2026-01-01T00:00:00Z"}
     with pytest.raises(ValueError, match="with_data=True"):
         _ = next(client.search(f'source = "{source}"')).data
+
+
+def test_common_types_become_json_and_a_decimal_keeps_its_digits(client: weir.Client, source: str) -> None:
+    lines = [Line(Decimal(price)) for price in ("19.90", "0.1234567890123456789012345678901", "-1E+3")]
+    data = {Status.PAID: [UUID(int=1), Status.DUE, NAIVE.time(), timedelta(minutes=1)], 'a"': lines}
+    client.publish({"source": source, "type": "t", "data": data})
+    assert stored(client, source, 1)[0].data_bytes == (
+        b'{"paid":["00000000-0000-0000-0000-000000000001","2026-11-01","00:00:00",60.0],'
+        b'"a\\"":[{"price":19.90},{"price":0.1234567890123456789012345678901},{"price":-1E+3}]}'
+    )
 
 
 @pytest.mark.parametrize(

@@ -3,10 +3,15 @@
 import json
 import math
 import re
+import sys
 from collections.abc import Mapping
-from datetime import UTC, datetime
+from dataclasses import fields, is_dataclass
+from datetime import UTC, date, datetime, timedelta
+from datetime import time as time_of_day
+from decimal import Decimal
+from enum import Enum
 from typing import Any, Literal, Required, TypedDict
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 from protobuf import Oneof
 from protobuf.wkt import Timestamp
@@ -40,6 +45,7 @@ class NewEvent(TypedDict, total=False):
     specversion: Literal["1.0"]
 
 
+ENCODER = json.JSONEncoder(ensure_ascii=False)
 KEYS = list(NewEvent.__annotations__)
 RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
 
@@ -108,7 +114,7 @@ def set_data(message: CloudEvent, data: object, media_type: str | None) -> None:
         if not is_json(media_type):
             raise TypeError(f"data must be text or bytes, because {media_type!r} is not a JSON media type.")
         try:
-            encoded = json.dumps(json_value("data", data), ensure_ascii=False, separators=(",", ":"))
+            encoded = to_json("data", data)
         except RecursionError:
             raise ValueError("data contains itself, or is nested too deeply.") from None
         message.data = oneof("text_data", encoded)
@@ -116,22 +122,52 @@ def set_data(message: CloudEvent, data: object, media_type: str | None) -> None:
         message.attributes["datacontenttype"] = attribute("ce_string", media_type)
 
 
-def json_value(path: str, value: object) -> object:
-    """json.dumps alone would write NaN, turn keys into text, and drop the field names of a named tuple."""
-    match value:
-        case float() if not math.isfinite(value):
-            raise ValueError(f"{path} is {value}, which JSON cannot represent. Send None or text instead.")
-        case None | int() | float():
-            return value
+def to_json(path: str, value: object) -> str:
+    """json.dumps cannot write a Decimal's digits. It also writes NaN, and drops the field names of a named tuple."""
+    match value := simplified(path, value):
         case str():
-            return text(path, value)
+            return ENCODER.encode(text(path, value))
+        case float() if math.isfinite(value):
+            return ENCODER.encode(value)
+        case Decimal() if value.is_finite():
+            return str(value)
+        case float() | Decimal():
+            raise ValueError(f"{path} is {value}, which JSON cannot represent. Send None or text instead.")
+        case None | int():
+            return ENCODER.encode(value)
+        case Mapping():
+            where = f"A key of {path}"
+            members = {text(where, simplified(where, key)): item for key, item in value.items()}
+            if len(members) < len(value):
+                raise ValueError(f"Two keys of {path} are the same as text. Remove one of them.")
+            pairs = [f"{ENCODER.encode(key)}:{to_json(f'{path}[{key!r}]', item)}" for key, item in members.items()]
+            return "{" + ",".join(pairs) + "}"
+        case list() | tuple() if not hasattr(value, "_fields"):
+            return "[" + ",".join([to_json(f"{path}[{index}]", item) for index, item in enumerate(value)]) + "]"
+    raise TypeError(f"{path} has the type {type(value).__name__}, which JSON cannot represent. Convert it first.")
+
+
+def simplified(path: str, value: object) -> object:
+    """Converts a type that JSON lacks as FastAPI's jsonable_encoder does, but a datetime to UTC."""
+    match value:
+        case Enum():
+            return simplified(path, value.value)
+        case None | str() | int() | float() | list() | Mapping():
+            return value
         case datetime():
             return in_utc(path, value).isoformat().replace("+00:00", "Z")
-        case Mapping():
-            return {text(f"A key of {path}", key): json_value(f"{path}[{key!r}]", item) for key, item in value.items()}
-        case list() | tuple() if not hasattr(value, "_fields"):
-            return [json_value(f"{path}[{index}]", item) for index, item in enumerate(value)]
-    raise TypeError(f"{path} has the type {type(value).__name__}, which JSON cannot represent. Convert it first.")
+        case date() | time_of_day():
+            return value.isoformat()
+        case timedelta():
+            return value.total_seconds()
+        case UUID():
+            return str(value)
+    if is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in fields(value)}
+    # pydantic is no dependency. A program that has a model has imported it.
+    if (pydantic := sys.modules.get("pydantic")) and isinstance(value, pydantic.BaseModel):
+        return value.model_dump(mode="json", by_alias=True)
+    return value
 
 
 def extension(path: str, value: object) -> Attribute:
