@@ -82,16 +82,18 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
     beforeAll(installTools, TIMEOUT_MS);
 
     test("its own tests pass against a real Weir", async () => {
-      expect(await bash(`pytest -q "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);
+      expect(await bash(`pytest -q -m "not release" "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);
     });
 
     test("it passes ruff and mypy, and so do the README's programs with its types", async () => {
       const [generated] = globSync(join(project, ".venv/lib/*/site-packages/weir/gen"));
       cpSync(generated!, join(sources, "src/weir/gen"), { recursive: true });
+      // The others need libraries that only python.release.test.ts installs.
+      const typed = programs.filter(({ name }) => !/^outbox_|_async/.test(name));
       // With one cache, the second run does not check the libraries again.
       const output = await bash(`
         export MYPY_CACHE_DIR="$PWD/.mypy_cache"
-        mypy --strict ${programs.map(({ name }) => name).join(" ")}
+        mypy --strict ${typed.map(({ name }) => name).join(" ")}
         cd "${sources}"; ruff format --check; ruff check; mypy`);
       expect(output.match(/^Success/gm)).toHaveLength(2);
     });

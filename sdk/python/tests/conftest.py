@@ -6,6 +6,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from email.message import Message
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlsplit
@@ -38,7 +39,9 @@ class Proxy(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), ProxyHandler)
         self.faults: defaultdict[str, list[Fault]] = defaultdict(list)
         self.requests: defaultdict[str, list[bytes]] = defaultdict(list)
-        self.client = weir.Client(f"http://127.0.0.1:{self.server_port}", os.environ["WEIR_TOKEN"], timeout=LIMIT)
+        self.last_headers = Message()
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.client = weir.Client(self.url, os.environ["WEIR_TOKEN"], timeout=LIMIT)
 
 
 class ProxyHandler(BaseHTTPRequestHandler):
@@ -48,6 +51,7 @@ class ProxyHandler(BaseHTTPRequestHandler):
         method = self.path.rpartition("/")[2]
         body = self.rfile.read(int(self.headers["content-length"]))
         self.server.requests[method].append(body)
+        self.server.last_headers = self.headers
         faults = self.server.faults[method]
         answer = faults.pop(0)(body, self.forward) if faults else self.forward(body)
         if answer is not None:
@@ -59,7 +63,8 @@ class ProxyHandler(BaseHTTPRequestHandler):
 
     def forward(self, body: bytes) -> Answer:
         connection = HTTPConnection(urlsplit(os.environ["WEIR_URL"]).netloc, timeout=LIMIT)
-        connection.request("POST", self.path, body, {n: self.headers[n] for n in ("authorization", "content-type")})
+        headers = {name: self.headers[name] for name in ("authorization", "content-type")}
+        connection.request("POST", urlsplit(self.path).path, body, headers)
         response = connection.getresponse()
         answer = Answer(response.status, response.read(), {"content-type": response.headers["content-type"]})
         connection.close()

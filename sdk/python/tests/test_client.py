@@ -2,8 +2,6 @@ import asyncio
 import math
 import os
 import socket
-import subprocess
-import sys
 import traceback
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta, timezone
@@ -13,7 +11,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from conftest import LIMIT, stored
+from conftest import stored
 from connectrpc.code import Code
 from connectrpc.errors import ConnectError
 
@@ -162,24 +160,3 @@ def test_the_key_is_in_no_repr_or_error() -> None:
             assert key not in "".join(traceback.format_exception(raised.value)) + repr(vars(raised.value))
     client = weir.Client(url, key)
     assert key not in repr([client, vars(client), vars(client._interceptor)])
-
-
-FORKS = """
-import os, signal, weir
-client = weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"])
-for _ in range(2):
-    if os.fork() == 0:
-        signal.alarm(25)
-        try:
-            print(client.publish({"source": "/fork", "type": "t", "id": "1"}).name, flush=True)
-        except RuntimeError as error:
-            print(error, flush=True)
-        os._exit(0)
-    os.wait()
-    client.publish({"source": "/fork", "type": "t"})
-"""
-
-
-def test_a_fork_can_publish_or_is_told_why_not() -> None:
-    output = subprocess.check_output([sys.executable, "-c", FORKS], text=True, timeout=LIMIT)
-    assert output.startswith("events/%2Ffork:1\nThis process was forked after its parent had used a weir.Client")

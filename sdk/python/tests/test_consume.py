@@ -127,6 +127,18 @@ def test_never_acks_work_that_was_not_done(client: weir.Client, source: str) -> 
     assert [(each.state, each.attempt_count) for each in deliveries(client, name)] == [(pb.DeliveryState.RETRYING, 2)]
 
 
+@pytest.mark.release
+def test_stop_iteration_is_a_failure_like_any_other(client: weir.Client, source: str) -> None:
+    name, stop = subscribe(client, source, "a"), threading.Event()
+
+    def handle(event: weir.Event, delivery: weir.Delivery) -> None:
+        stop.set()
+        raise StopIteration
+
+    client.consume(name, handle, concurrency=1, stop=stop)
+    assert [each.state for each in deliveries(client, name)] == [pb.DeliveryState.RETRYING]
+
+
 def test_raises_what_a_retry_would_not_help(client: weir.Client) -> None:
     with pytest.raises(weir.WeirError) as raised:
         client.consume("missing", print)

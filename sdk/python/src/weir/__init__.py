@@ -1,7 +1,8 @@
-"""The Python client of Weir. Start with `Client`. The messages and clients of every service are in `weir.gen`."""
+"""The Python client of Weir. Start with `Client` or `AsyncClient`. Every service has a client in `weir.gen`."""
 
+from ._async_client import AsyncClient
 from ._client import Client
-from ._consume import Delivery
+from ._consume import AsyncDelivery, Delivery
 from ._errors import Violation, WeirError
 from ._event import Event
 from ._new_event import NewEvent
@@ -9,6 +10,8 @@ from ._publish import BatchError, PublishError
 from .gen.weir.v1.event_pb import Receipt
 
 __all__ = [
+    "AsyncClient",
+    "AsyncDelivery",
     "BatchError",
     "Client",
     "Delivery",

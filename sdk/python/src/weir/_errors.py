@@ -1,10 +1,12 @@
 """Decodes failed calls, and decides which are worth a retry. The rules are those of sdk/rpc/retry.ts."""
 
+import asyncio
 import random
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from email.utils import mktime_tz, parsedate_tz
-from typing import NamedTuple, Self, TypeVar
+from typing import NamedTuple, Self
 
 from connectrpc.client import ResponseMetadata
 from connectrpc.code import Code
@@ -12,9 +14,6 @@ from connectrpc.errors import ConnectError
 
 from .gen.google.rpc.error_details_pb import BadRequest, ErrorInfo, RetryInfo
 from .gen.google.rpc.status_pb import Status
-
-Request = TypeVar("Request")
-Response = TypeVar("Response")
 
 # Worth a retry if the error did not come from Weir.
 TRANSIENT_CODES = {
@@ -74,12 +73,14 @@ def error_of_status(status: Status) -> WeirError:
     return WeirError.of(ConnectError(CODES_BY_NUMBER.get(status.code, Code.UNKNOWN), status.message, status.details))
 
 
-def call(method: Callable[[Request], Response], request: Request) -> Response:
-    """Calls a unary method. Raises a WeirError whose cause is the network's error, if there was one."""
+@contextmanager
+def decoded_errors() -> Iterator[None]:
+    """Surrounds a unary call. Raises a WeirError whose cause is the network's error, if there was one."""
     with ResponseMetadata() as response:
         try:
-            return method(request)
+            yield
         except ConnectError as error:
+            raise_if_cancelled(error)
             decoded = WeirError.of(error)
             if decoded.reason is None and response.http_status is not None:
                 advice = "Check the URL and any proxy in front of Weir."
@@ -89,6 +90,12 @@ def call(method: Callable[[Request], Response], request: Request) -> Response:
             if decoded.retry_after is None:
                 decoded.retry_after = parse_retry_after(response.headers.get("retry-after", ""))
             raise decoded from error.__cause__
+
+
+def raise_if_cancelled(error: ConnectError) -> None:
+    """Connect turns a task's cancellation into an error of the call, which would be retried."""
+    if isinstance(error.__cause__, asyncio.CancelledError):
+        raise error.__cause__ from None
 
 
 def parse_retry_after(header: str) -> float | None:

@@ -1,17 +1,16 @@
-"""Publishes events in order, one batch at a time, and retries transient failures."""
+"""Decides how events are published: in order, one batch at a time, and with retries of transient failures."""
 
 import time
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
 from connectrpc.code import Code
 
-from ._errors import TRANSIENT_CODES, WeirError, backoff, call, error_of_status, is_retryable
+from ._errors import TRANSIENT_CODES, WeirError, backoff, error_of_status, is_retryable
 from ._new_event import NewEvent, to_message, with_id_and_time
 from .gen.weir.v1.event_pb import Receipt
-from .gen.weir.v1.ingest_connect import IngestServiceClientSync
-from .gen.weir.v1.ingest_pb import BatchCreateEventsRequest, EventResult
+from .gen.weir.v1.ingest_pb import BatchCreateEventsRequest, BatchCreateEventsResponse, EventResult
 
 BATCH_EVENTS = 256
 BATCH_BYTES = 1_000_000
@@ -66,27 +65,43 @@ class Entry:
         return error
 
 
-def publish(
-    ingest: IngestServiceClientSync, events: Iterable[NewEvent], retry_for: float
-) -> list[Receipt | PublishError]:
-    """Returns the result of each event. Gives up once no event has been settled for `retry_for` seconds."""
-    if not retry_for >= 0:
-        raise ValueError(f"retry_for must be 0 or more seconds, not {retry_for}.")
-    entries = [Entry(event) for event in events]
-    queue = deque(entries)
-    limit, failures, deadline = BATCH_EVENTS, 0, time.monotonic() + retry_for
-    while queue:
-        batch = take(queue, limit)
-        try:
-            response = call(ingest.batch_create_events, BatchCreateEventsRequest(events=[e.message for e in batch]))
+class Publication:
+    """One call of `publish` or `publish_all`, without its I/O: a client sends each request, and records the response.
+
+    It gives up once no event has been settled for `retry_for` seconds.
+    """
+
+    def __init__(self, events: Iterable[NewEvent], retry_for: float) -> None:
+        if isinstance(events, Mapping):
+            raise TypeError("publish_all takes a list of events. For one event, use publish.")
+        if not retry_for >= 0:
+            raise ValueError(f"retry_for must be 0 or more seconds, not {retry_for}.")
+        self.entries = [Entry(event) for event in events]
+        self.queue = deque(self.entries)
+        self.batch: list[Entry] = []
+        self.limit = BATCH_EVENTS
+        self.retry_for = retry_for
+        self.failures, self.deadline = 0, time.monotonic() + retry_for
+
+    def next_request(self) -> BatchCreateEventsRequest | None:
+        """Returns None when there is nothing more to send."""
+        if not self.queue:
+            return None
+        self.batch = take(self.queue, self.limit)
+        return BatchCreateEventsRequest(events=[entry.message for entry in self.batch])
+
+    def record(self, response: BatchCreateEventsResponse | WeirError) -> float:
+        """Takes the response to the last request, and returns the seconds to wait before the next."""
+        batch = self.batch
+        if not isinstance(response, WeirError):
             results = [*response.results, *[EventResult()] * len(batch)]
             outcomes = [outcome_of(result) for result in results[: len(batch)]]
-        except WeirError as error:
-            if len(batch) > 1 and error.reason in ("TOO_LARGE", "MESSAGE_TOO_LARGE"):
-                limit = len(batch) // 2
-                queue.extendleft(reversed(batch))
-                continue
-            outcomes = [error] * len(batch)
+        elif len(batch) > 1 and response.reason in ("TOO_LARGE", "MESSAGE_TOO_LARGE"):
+            self.limit = len(batch) // 2
+            self.queue.extendleft(reversed(batch))
+            return 0
+        else:
+            outcomes = [response] * len(batch)
 
         retries, retry_after = [], 0.0
         for entry, outcome in zip(batch, outcomes, strict=True):
@@ -97,16 +112,35 @@ def publish(
                     retries.append(entry)
                     retry_after = max(retry_after, outcome.retry_after or 0.0)
         if len(retries) < len(batch):
-            failures, deadline = 0, time.monotonic() + retry_for
-        if retries:
-            failures += 1
-            left = deadline - time.monotonic()
-            if retry_after >= left:
-                break
-            time.sleep(min(backoff(failures, retry_after), left))
-            # At the front, so that no later event with the same key overtakes them.
-            queue.extendleft(reversed(retries))
-    return [entry.result() for entry in entries]
+            self.failures, self.deadline = 0, time.monotonic() + self.retry_for
+        if not retries:
+            return 0
+        self.failures += 1
+        left = self.deadline - time.monotonic()
+        if retry_after >= left:
+            self.queue.clear()
+            return 0
+        # At the front, so that no later event with the same key overtakes them.
+        self.queue.extendleft(reversed(retries))
+        return min(backoff(self.failures, retry_after), left)
+
+    def receipt(self) -> Receipt:
+        """Returns the receipt of the only event, or raises its PublishError."""
+        result = self.entries[0].result()
+        if isinstance(result, PublishError):
+            raise result
+        return result
+
+    def receipts(self) -> list[Receipt]:
+        """Returns a receipt for each event, or raises a BatchError."""
+        results = [entry.result() for entry in self.entries]
+        if failed := [result for result in results if isinstance(result, PublishError)]:
+            first = failed[0]
+            error = BatchError(f"{len(failed)} of {len(results)} events were not acknowledged. {first}")
+            error.code, error.reason, error.violations = first.code, first.reason, first.violations
+            error.results = results
+            raise error
+        return [result for result in results if isinstance(result, Receipt)]
 
 
 def take(queue: deque[Entry], limit: int) -> list[Entry]:
@@ -125,7 +159,7 @@ def outcome_of(result: EventResult) -> Receipt | WeirError:
 
 
 def is_outcome_unknown(error: WeirError) -> bool:
-    # Connect's HTTP client raises ConnectionError only if it could not connect.
+    # The transport raises ConnectionError only if it could not connect.
     if isinstance(error.__cause__, ConnectionError):
         return False
     if error.reason is None:

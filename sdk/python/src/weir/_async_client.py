@@ -1,0 +1,97 @@
+"""The client for asyncio."""
+
+import asyncio
+import math
+from collections.abc import AsyncGenerator, Callable, Iterable
+from functools import cached_property
+from typing import Literal
+
+from connectrpc.errors import ConnectError
+
+from ._base_client import BaseClient, export_request, search_request
+from ._consume import AsyncDelivery, Consumer
+from ._errors import WeirError, decoded_errors, raise_if_cancelled
+from ._event import Event, to_event
+from ._new_event import NewEvent
+from ._publish import Publication
+from .gen.weir.v1.delivery_connect import DeliveryServiceClient
+from .gen.weir.v1.event_pb import Receipt
+from .gen.weir.v1.ingest_connect import IngestServiceClient
+from .gen.weir.v1.search_connect import SearchServiceClient
+
+
+class AsyncClient(BaseClient):
+    """`Client` for asyncio, with the same arguments. Tasks and event loops can share it, and it needs no closing."""
+
+    @cached_property
+    def _ingest(self) -> IngestServiceClient:
+        return self.service(IngestServiceClient)
+
+    async def publish(self, event: NewEvent, *, retry_for: float = 30) -> Receipt:
+        """Like `Client.publish`. If it is cancelled, the event may have been published."""
+        return (await self._send(Publication([event], retry_for))).receipt()
+
+    async def publish_all(self, events: Iterable[NewEvent], *, retry_for: float = 30) -> list[Receipt]:
+        """Like `Client.publish_all`. If it is cancelled, any of the events may have been published."""
+        return (await self._send(Publication(events, retry_for))).receipts()
+
+    async def _send(self, publication: Publication) -> Publication:
+        while (request := publication.next_request()) is not None:
+            try:
+                with decoded_errors():
+                    delay = publication.record(await self._ingest.batch_create_events(request))
+            except WeirError as error:
+                delay = publication.record(error)
+            if delay:
+                await asyncio.sleep(delay)
+        return publication
+
+    async def search(
+        self, filter: str = "", *, order_by: Literal["time desc", "time"] = "time desc", with_data: bool = False
+    ) -> AsyncGenerator[Event, None]:
+        """Like `Client.search`, for `async for`."""
+        if with_data:
+            search = self.service(SearchServiceClient, timeout=math.inf)
+            try:
+                async for batch in search.export_events(export_request(filter, order_by)):
+                    for event in batch.events:
+                        yield to_event(event)
+            except ConnectError as error:
+                raise_if_cancelled(error)
+                raise WeirError.of(error) from error.__cause__
+            return
+        search, request = self.service(SearchServiceClient), search_request(filter, order_by)
+        while True:
+            with decoded_errors():
+                page = await search.search_events(request)
+            for event in page.events:
+                yield to_event(event)
+            if not page.next_page_token:
+                return
+            request.page_token = page.next_page_token
+
+    async def consume(
+        self,
+        subscription: str,
+        handler: Callable[[Event, AsyncDelivery], object],
+        *,
+        concurrency: int = 10,
+        max_lease: float = 3600,
+        stop: asyncio.Event | None = None,
+    ) -> None:
+        """Like `Client.consume`. An async handler runs as a task, and an ordinary function in a thread.
+
+        Cancelling it is like setting `stop`: the running handlers finish, and their results are reported. Cancelling
+        it again cancels them, and Weir hands their deliveries out again when the leases end.
+        """
+        service = self.service(DeliveryServiceClient)
+        consumer = Consumer(service, subscription, handler, concurrency, max_lease, stop, is_async=True)
+        running = asyncio.create_task(consumer.run())
+        try:
+            await asyncio.shield(running)
+        except asyncio.CancelledError:
+            consumer.stopping.set()
+            await running
+            raise
+        if consumer.fatal is not None:
+            raise consumer.fatal

@@ -1,0 +1,80 @@
+"""What the blocking and the asynchronous client share: a URL, a key, and the generated clients."""
+
+import math
+import re
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import pyqwest
+from connectrpc.client import ConnectClient, ConnectClientSync
+from connectrpc.request import RequestContext
+
+from ._transport import Transport
+from .gen.weir.v1.search_pb import ExportEventsRequest, SearchEventsRequest, Summary
+
+Service = TypeVar("Service", bound=ConnectClientSync | ConnectClient)
+
+
+class BaseClient:
+    def __init__(self, url: str, key: str, *, timeout: float = 10) -> None:
+        # Neither message quotes its argument, because the two may have been swapped.
+        if not isinstance(url, str) or not re.fullmatch(r"https?://[^\s/?#@]+(/[^\s?#]*)?", url):
+            raise ValueError('url must be such as "http://127.0.0.1:8080", without credentials or a query.')
+        if not isinstance(key, str) or not re.fullmatch(r"[!-~]+", key.strip()):
+            raise ValueError('key must be an API key or a token: ASCII text without spaces, and without "Bearer".')
+        self._url = url.rstrip("/")
+        self._interceptor = Interceptor(key.strip())
+        self._timeout_ms = to_timeout_ms(timeout)
+        self._transport = Transport(self._url)
+
+    def __repr__(self) -> str:
+        return f"<weir.{type(self).__name__} {self._url}>"
+
+    def service(self, client_class: type[Service], *, timeout: float | None = None) -> Service:
+        """Creates a generated client from `weir.gen`, synchronous or asynchronous, with this URL and key.
+
+        `timeout` defaults to this client's. For a stream, pass `math.inf`. The generated clients do not retry, and
+        raise ConnectError, which `WeirError.of` decodes.
+        """
+        http_class: Any = pyqwest.SyncClient if issubclass(client_class, ConnectClientSync) else pyqwest.Client
+        return client_class(
+            self._url,
+            timeout_ms=self._timeout_ms if timeout is None else to_timeout_ms(timeout),
+            send_compression=None,
+            interceptors=[self._interceptor],
+            http_client=http_class(self._transport),
+        )
+
+
+def search_request(filter: str, order_by: str) -> SearchEventsRequest:
+    return SearchEventsRequest(filter=filter, order_by=order_by, summaries=[Summary.NONE], allow_partial=True)
+
+
+def export_request(filter: str, order_by: str) -> ExportEventsRequest:
+    return ExportEventsRequest(filter=filter, order_by=order_by, allow_partial=True)
+
+
+def to_timeout_ms(seconds: float) -> int | None:
+    if not seconds > 0:
+        raise ValueError(f"timeout must be more than 0 seconds, not {seconds}.")
+    return None if seconds == math.inf else math.ceil(seconds * 1000)
+
+
+class Interceptor:
+    """Sends the key with every call, for both kinds of generated client."""
+
+    def __init__(self, key: str) -> None:
+        # In a closure, so that tools that print an object's attributes do not find it.
+        self._header: Callable[[], str] = lambda: f"Bearer {key}"
+
+    def on_start_sync(self, ctx: RequestContext[Any, Any]) -> None:
+        ctx.request_headers["authorization"] = self._header()
+
+    def on_end_sync(self, token: None, ctx: RequestContext[Any, Any], error: Exception | None) -> None:
+        pass
+
+    async def on_start(self, ctx: RequestContext[Any, Any]) -> None:
+        self.on_start_sync(ctx)
+
+    async def on_end(self, token: None, ctx: RequestContext[Any, Any], error: Exception | None) -> None:
+        pass
