@@ -220,7 +220,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy("test/outbox/application.ts", "to shop_app", "to shop_relay"),
     ...notRun("These are signatures.", "weir.record_event(type text"),
     { has: "recordEvent", after: stored("subject = order-18"), prints: /"order-18"/ },
-    ...notRun("It needs psycopg, and calls the same function as the first block.", "import psycopg"),
     {
       has: "weir outbox list",
       before: `entry=$(psql "$DATABASE_URL" -qAt -c "
@@ -384,7 +383,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "openapi-generator-cli",
     ),
   ],
-  "sdk/python/README.md": [{ runBy: "test/sdk/python.slow.test.ts" }],
+  "sdk/python/README.md": [
+    ...runBy(
+      "test/sdk/python.release.test.ts",
+      "# publish_async",
+      "# outbox_psycopg",
+      "# outbox_sqlalchemy",
+      "# outbox_django",
+    ),
+    { runBy: "test/sdk/python.slow.test.ts" },
+  ],
   "examples/shop/README.md": notRun(
     "test/examples/shop.release.test.ts runs the same script and request on other ports.",
     "npm run shop",

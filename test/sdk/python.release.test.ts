@@ -1,9 +1,27 @@
+import { randomBytes } from "node:crypto";
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { read } from "../docs/markdown.ts";
-import { installPackage, installTools, project, python, TIMEOUT_MS, withoutNode } from "./python.ts";
+import { createApplication, type Application } from "../outbox/application.ts";
+import { startWeir } from "../support/weir.ts";
+import {
+  bash,
+  env,
+  installPackage,
+  installTools,
+  project,
+  python,
+  TIMEOUT_MS,
+  withoutNode,
+} from "./python.ts";
+
+/** Prints the id and the data of each event that matches the filter in its argument. */
+const SEARCH = `
+import os, sys, weir
+for event in weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"]).search(sys.argv[1], with_data=True):
+    print(event.id, event.data_bytes.decode())`;
 
 describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS }, () => {
   beforeAll(installPackage, TIMEOUT_MS);
@@ -21,5 +39,59 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
     const { version } = JSON.parse(read("package.json")) as { version: string };
     const installed = globSync("*", { cwd: join(project, "from-sdist") });
     expect(installed.toSorted()).toEqual(["weir", `weir_sdk-${version}.dist-info`]);
+  });
+
+  describe("with a Weir", () => {
+    let shop: Application;
+
+    beforeAll(async () => {
+      await using stack = new AsyncDisposableStack();
+      shop = stack.use(await createApplication());
+      const settings = {
+        WEIR_OUTBOXES: `shop=${shop.relayUrl}`,
+        WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+      };
+      const weir = stack.use(await startWeir({ workers: true, env: settings }));
+      const token = await weir.token();
+      Object.assign(env, { WEIR_URL: weir.baseUrl, WEIR_TOKEN: token, SHOP_KEY: token });
+      await shop.owner.query(`
+        create table orders (id int primary key, total int);
+        grant select, insert on orders to ${shop.appRole}, ${shop.otherRole}`);
+      await bash(`pip install -r "$WEIR/test/sdk/python-examples.txt"`);
+      const started = stack.move();
+      return () => started.disposeAsync();
+    }, TIMEOUT_MS);
+
+    const search = (filter: string): Promise<string> => bash(`python -c '${SEARCH}' '${filter}'`);
+
+    test("the rest of its own tests pass", async () => {
+      expect(await bash(`pytest -q -m release "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);
+    });
+
+    test("the README publishes a pydantic model with the asynchronous client", async () => {
+      await bash("mypy --strict publish_async.py");
+      const [, id] = /:(\S+)\n$/.exec(await bash("python publish_async.py"))!;
+      await expect
+        .poll(() => search(`id = "${id}"`))
+        .toMatch(/ \{"orderId":"[\da-f-]{36}","amount":"19\.90"\}/);
+    });
+
+    test.for([
+      ["psycopg", 21],
+      ["sqlalchemy", 22],
+      ["django", 23],
+    ] as const)("the README commits an order and its event together with %s", async ([library, id]) => {
+      const program = (url: string): Promise<string> =>
+        bash(`DATABASE_URL='${url}' python outbox_${library}.py`);
+      const orders = async (): Promise<unknown[]> =>
+        (await shop.owner.query("select total from orders where id = $1", [id])).rows;
+
+      await expect(program(shop.otherUrl)).rejects.toThrow("permission denied for schema weir");
+      expect(await orders()).toEqual([]);
+
+      const [, eventId] = /^events\/%2Fshop:(\S+)\n$/.exec(await program(shop.appUrl))!;
+      expect(await orders()).toEqual([{ total: 120 }]);
+      await expect.poll(() => search(`subject = "order-${id}" data.total = 120`)).toContain(eventId);
+    });
   });
 });
