@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from conftest import LIMIT, Proxy, stored
+from conftest import LIMIT, Proxy, respond, stored
 from connectrpc.code import Code
 from opentelemetry import trace
 from test_publish import BATCH
@@ -49,6 +49,15 @@ def publish(request: pytest.FixtureRequest) -> Publish:
         return asyncio.run(weir.AsyncClient(url, key, timeout=timeout).publish(EVENT, retry_for=0))
 
     return publish
+
+
+def test_follows_a_redirect_only_within_the_origin(publish: Publish, proxy: Proxy) -> None:
+    proxy.faults[BATCH] = [respond(308, {"location": f"/weir.v1.IngestService/{BATCH}"})]
+    assert publish(proxy.url, LIMIT).name
+    proxy.faults[BATCH] = [respond(307, {"location": f"{os.environ['WEIR_URL']}/weir.v1.IngestService/{BATCH}"})]
+    with pytest.raises(weir.WeirError):
+        publish(proxy.url, LIMIT)
+    assert len(proxy.requests[BATCH]) == 3
 
 
 FORKS = """

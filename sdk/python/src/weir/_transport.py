@@ -17,6 +17,7 @@ import pyqwest
 from opentelemetry import propagate
 
 from ._pools import async_pool, pool, proxy_of
+from ._redirects import send, send_async
 
 # In seconds. It also limits calls that have no timeout.
 CONNECT_TIMEOUT = 30
@@ -39,7 +40,7 @@ class Transport:
         deadline = time.monotonic() + (timeout or math.inf)
 
         def exchange() -> Iterator[Any]:
-            with translated_errors(), closing(pool(self.proxy).handle_request(to_httpx(request, timeout))) as response:
+            with translated_errors(), closing(send(pool(self.proxy), to_httpx(request, timeout))) as response:
                 # The generator has then started, so closing it releases the connection even if no content was read.
                 yield response
                 for chunk in response.iter_bytes():
@@ -83,7 +84,7 @@ class Exchange(AsyncIterator[Any]):
     async def run(self, pool: httpx2.AsyncHTTPTransport, request: httpx2.Request) -> None:
         try:
             with translated_errors():
-                response = await pool.handle_async_request(request)
+                response = await send_async(pool, request)
                 async with aclosing(response), aclosing(response.aiter_bytes()) as chunks:
                     await self.items.put(response)
                     async for chunk in chunks:
