@@ -17,7 +17,7 @@ type Context<Options = object> = SubcommandContext<KeysClient, Options>;
 
 interface CreateOptions {
   readonly scope?: readonly string[];
-  readonly preset?: string;
+  readonly preset?: readonly string[];
   readonly ttl?: number;
   readonly description?: string;
   readonly local?: true;
@@ -55,10 +55,10 @@ export function define(keys: WeirCommand): void {
         "what it allows, such as events.write; comma-separated or repeated (default with --local: every scope)",
         repeated,
       )
-      .addOption(
-        new Option("--preset <name>", "the scopes of a common kind of key, to which --scope adds").choices([
-          ...SCOPE_PRESETS.keys(),
-        ]),
+      .option(
+        "--preset <name>",
+        "adds the scopes of a common kind of key; comma-separated or repeated",
+        repeated,
       )
       .option("--ttl <duration>", "how long it works, such as 90d (default: until it is deleted)", duration)
       .option("--description <text>", "your own note")
@@ -106,10 +106,21 @@ function handle<Options, Args extends unknown[]>(
   );
 }
 
+function itemsOf(lists: readonly string[]): string[] {
+  return lists.flatMap((list) => list.trim().split(/[\s,]+/));
+}
+
+function scopesOfPreset(name: string): readonly string[] {
+  const scopes = SCOPE_PRESETS.get(name);
+  if (scopes !== undefined) return scopes;
+  throw new UsageError(
+    `Unknown preset ${JSON.stringify(name)}. Use ${[...SCOPE_PRESETS.keys()].join(", ")}.`,
+  );
+}
+
 async function createKey({ client, options, print }: Context<CreateOptions>, id: string): Promise<void> {
-  const { scope = [], preset = "", ttl, description = "", local } = options;
-  const listed = scope.flatMap((list) => list.trim().split(/[\s,]+/));
-  const chosen = [...new Set([...(SCOPE_PRESETS.get(preset) ?? []), ...listed])];
+  const { scope = [], preset = [], ttl, description = "", local } = options;
+  const chosen = [...new Set([...itemsOf(preset).flatMap(scopesOfPreset), ...itemsOf(scope)])];
   if (chosen.length === 0 && !local)
     throw new UsageError("Say what the key may do, such as --scope events.write or --preset read-only.");
   const expireTime = ttl === undefined ? undefined : fromMillis(Date.now() + ttl);

@@ -194,9 +194,12 @@ describe("weir keys", () => {
     expect(await run("keys delete apiKeys/cli")).toMatchObject({ code: 1 });
   });
 
-  test("adds scopes to those of a preset, and accepts --yes", async () => {
-    const { stderr } = await run("keys create preset --preset consumer --scope events.read,deliveries.pull");
-    expect(stderr).toContain("apiKeys/preset has deliveries.pull, events.read, and works");
+  test("adds scopes to those of presets, and accepts --yes", async () => {
+    const { stderr } = await run(
+      "keys create preset --preset consumer --preset publisher --scope events.read,deliveries.pull",
+    );
+    expect(stderr).toContain("apiKeys/preset has deliveries.pull, events.write, events.read, and works");
+    expect((await run("keys create typo --preset reader")).stderr).toContain("Unknown preset");
     expect(await run("keys delete preset --yes")).toMatchObject({ code: 0 });
   });
 
