@@ -72,7 +72,7 @@ export function problemsOf(subscription: Subscription): string[] {
   return [
     ...(missingCredentialsOf(subscription) ? ["credentials missing"] : []),
     ...(isOpen ? [`circuit ${nameOf(CircuitState, health.circuit)}`] : []),
-    ...(!isOpen && health.failingSince ? ["failing"] : []),
+    ...(!isOpen && health.failingSince ? [health.failed ? "failing" : "retrying"] : []),
     ...(!isOpen && health.holdTime ? ["throttled"] : []),
     ...(health.lane === Lane.SLOW ? ["slow"] : []),
     ...(hasRecentFailures(subscription) ? ["recent failures"] : []),
