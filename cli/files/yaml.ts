@@ -162,7 +162,8 @@ function parse(text: string, mayQuote = true): { document: Document; before: str
   const tag = findUnknownTag(text, document);
   if (tag !== undefined) {
     const word = mayQuote ? `"${tag.source}"` : 'a word that starts with "!"';
-    throw new Error(`Invalid YAML at line ${lineAt(text, tag.offset)}: ${word} is read as a tag. ${QUOTE}`);
+    const advice = `${QUOTE} To negate a filter, write NOT.`;
+    throw new Error(`Invalid YAML at line ${lineAt(text, tag.offset)}: ${word} is read as a tag. ${advice}`);
   }
   const reports = "empty" in documents ? [documents] : documents;
   const [problem] = reports.flatMap(({ errors, warnings }) => [...errors, ...warnings]);

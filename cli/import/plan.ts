@@ -70,7 +70,7 @@ interface Target {
 }
 
 const MAX_DISPLAY_NAME = 200;
-const DELETED = "was deleted at Svix during the import, and is skipped.";
+const DELETED = "was deleted at Svix during the import, so there is nothing to import.";
 
 /** Reads the account, compares it with Weir's tenants, and has Weir validate each new subscription. It changes nothing. */
 export async function planImport(

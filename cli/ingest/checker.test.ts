@@ -68,3 +68,12 @@ test("prints the first five rejections, without control characters", () => {
     checker.reportRejection(line, { reason: "", message: "\u001b", violations: [] });
   expect(messages.slice(4)).toEqual(["a.csv:5: refused: \ufffd", "Further refused records are not shown."]);
 });
+
+test("does not warn about JSON in another charset", () => {
+  const messages: string[] = [];
+  const data = Buffer.from("\ufeff{}", "utf16le");
+  createChecker((message) => messages.push(message)).check(
+    recordOf({ datacontenttype: "application/json; charset=utf-16", data }),
+  );
+  expect(messages).toEqual([]);
+});

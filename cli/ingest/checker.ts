@@ -5,6 +5,11 @@ import { createConflictDetector } from "./conflicts.ts";
 import { type Rejection } from "./ledger.ts";
 import { type InputRecord } from "./record.ts";
 
+/** Weir reads JSON in other charsets too, which this command does not decode. */
+function isUtf8Json(type: string): boolean {
+  return isJsonType(type) && !/;\s*charset="?(?!"?utf-?8)/i.test(type);
+}
+
 /** Checks the records of one run before they are sent, and tells the user what it finds. */
 export interface Checker {
   /** Names the input that later messages refer to. */
@@ -52,7 +57,7 @@ export function createChecker(print: (message: string) => void, isDryRun = false
       attributeOf(event, "datacontenttype"),
       attributeOf(event, "time"),
     ];
-    if (data !== undefined && type !== undefined && isJsonType(type) && jsonTextOf(data) === undefined) {
+    if (data !== undefined && type !== undefined && isUtf8Json(type) && jsonTextOf(data) === undefined) {
       const text = `warning: The data is declared as ${type} but is not JSON. It is sent as it is.`;
       report("warnings about data", MAX_MESSAGES, line, text);
     }
