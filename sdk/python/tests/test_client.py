@@ -58,7 +58,7 @@ class Line:
         ({"data": {"a": {1}}}, "data['a'] has the type set"),
         ({"data": weir.Violation("a", "b", "c")}, "data has the type Violation"),
         ({"data": {"a": NAIVE}}, "data['a'] has no time zone"),
-        ({"data": {1: "a"}}, "A key of data must be a str, not int"),
+        ({"data": {0.5: "a"}}, "A key of data must be a str, not float"),
         ({"data": ["\ud800"]}, "data[0] contains a lone surrogate"),
         ({"data": CYCLE}, "data contains itself"),
         ({"extensions": {"n": 2**31}}, "extensions['n'] does not fit in the 32 bits"),
@@ -109,10 +109,10 @@ def test_values_come_back_as_they_were_sent(client: weir.Client, source: str) ->
 
 def test_common_types_become_json_and_a_decimal_keeps_its_digits(client: weir.Client, source: str) -> None:
     lines = [Line(Decimal(price)) for price in ("19.90", "0.1234567890123456789012345678901", "-1E+3")]
-    data = {Status.PAID: [UUID(int=1), Status.DUE, NAIVE.time(), timedelta(minutes=1)], 'a"': lines}
+    data = {Status.PAID: [UUID(int=1), Status.DUE, NAIVE.time(), timedelta(minutes=1)], 7: 8, 'a"': lines}
     client.publish({"source": source, "type": "t", "data": data})
     assert stored(client, source, 1)[0].data_bytes == (
-        b'{"paid":["00000000-0000-0000-0000-000000000001","2026-11-01","00:00:00",60.0],'
+        b'{"paid":["00000000-0000-0000-0000-000000000001","2026-11-01","00:00:00",60.0],"7":8,'
         b'"a\\"":[{"price":19.90},{"price":0.1234567890123456789012345678901},{"price":-1E+3}]}'
     )
 

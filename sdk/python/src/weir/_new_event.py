@@ -137,7 +137,7 @@ def to_json(path: str, value: object) -> str:
             return ENCODER.encode(value)
         case Mapping():
             where = f"A key of {path}"
-            members = {text(where, simplified(where, key)): item for key, item in value.items()}
+            members = {key_text(where, key): item for key, item in value.items()}
             if len(members) < len(value):
                 raise ValueError(f"Two keys of {path} are the same as text. Remove one of them.")
             pairs = [f"{ENCODER.encode(key)}:{to_json(f'{path}[{key!r}]', item)}" for key, item in members.items()]
@@ -145,6 +145,11 @@ def to_json(path: str, value: object) -> str:
         case list() | tuple() if not hasattr(value, "_fields"):
             return "[" + ",".join([to_json(f"{path}[{index}]", item) for index, item in enumerate(value)]) + "]"
     raise TypeError(f"{path} has the type {type(value).__name__}, which JSON cannot represent. Convert it first.")
+
+
+def key_text(path: str, key: object) -> str:
+    key = simplified(path, key)
+    return text(path, str(key) if type(key) is int else key)
 
 
 def simplified(path: str, value: object) -> object:
