@@ -1,5 +1,5 @@
 import pg from "pg";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, inject, onTestFinished, test } from "vitest";
 
 import { publish } from "../server/dead-letters/poison.ts";
 import { describeAudit } from "./audit.ts";
@@ -12,11 +12,17 @@ const { audit } = describeAudit(async (weir, partition) => {
   return 0;
 });
 
-test("says how many offsets have left the log, and are not covered", async () => {
-  expect((await audit()).stdout).not.toContain("does not cover");
-  const db = new pg.Client(databaseUrl);
-  await db.connect();
-  onTestFinished(() => db.end());
-  await db.query("update event_log.partition set start_offset = 2 where partition = 1");
-  expect((await audit()).stdout).toContain("The audit does not cover the 2 offsets that have left the log.");
-});
+// It changes the PostgreSQL log's own table.
+test.skipIf(inject("isRepeatOnKafka"))(
+  "says how many offsets have left the log, and are not covered",
+  async () => {
+    expect((await audit()).stdout).not.toContain("does not cover");
+    const db = new pg.Client(databaseUrl);
+    await db.connect();
+    onTestFinished(() => db.end());
+    await db.query("update event_log.partition set start_offset = 2 where partition = 1");
+    expect((await audit()).stdout).toContain(
+      "The audit does not cover the 2 offsets that have left the log.",
+    );
+  },
+);

@@ -68,11 +68,12 @@ it.runIf(hasPython).each([
     await sendBacklog(clients, { prefix: "c", count: WEBHOOKS }, EVENTS);
 
     const count = async (from: string) => (await queryOnce(weir.databaseUrl, `select from ${from}`)).length;
-    await expect.poll(() => new Set(ids).size, { timeout: 240_000, interval: 250 }).toBe(EVENTS);
+    // The busy receiver needs a minute of CPU time, and gets a small share of it beside the other files.
+    await expect.poll(() => new Set(ids).size, { timeout: 600_000, interval: 250 }).toBe(EVENTS);
     await expect
       .poll(() => count("delivery.delivery where state = 'DELIVERED'"), { timeout: 60_000 })
       .toBe(EVENTS);
     expect([await count("delivery.attempt where outcome <> 'SUCCEEDED'"), ids.length]).toEqual([0, EVENTS]);
   },
-  400_000,
+  800_000,
 );
