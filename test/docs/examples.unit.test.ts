@@ -3,7 +3,8 @@ import { expect, test } from "vitest";
 
 import { unknownVariables } from "#runtime/config.ts";
 import { loadCommands } from "./commands.ts";
-import { EXAMPLES, isExample } from "./examples.ts";
+import { isExample } from "./example.ts";
+import { EXAMPLES } from "./examples.ts";
 import { blocksOf, FILES, PAGES, proseOf, read } from "./markdown.ts";
 
 /** The changelog may name commands and settings of other versions. */

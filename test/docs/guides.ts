@@ -14,7 +14,8 @@ import { defaultEventLog } from "../support/event-log.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
 import { bundledWeir } from "./bundled-weir.ts";
-import { type Example, EXAMPLES } from "./examples.ts";
+import { type Example } from "./example.ts";
+import { EXAMPLES } from "./examples.ts";
 import { type Block, blocksOf, ROOT } from "./markdown.ts";
 
 // Runs the manual's examples against `npm start`, in a folder that stands in for the reader's clone.

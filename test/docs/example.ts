@@ -1,0 +1,26 @@
+import { type Block } from "./markdown.ts";
+
+/** How a block of the manual is tested. It has one of `prints`, `runBy` and `notRun`. */
+export interface Example {
+  /** Text that only this block of the page contains. Without it, the entry covers all of the page's blocks. */
+  readonly has?: string;
+  /** guides.ts runs the block, and its output must match. */
+  readonly prints?: RegExp;
+  /** Shell commands that prepare what the block assumes. */
+  readonly before?: string;
+  /** Shell commands that wait for the block's effect, or print it. */
+  readonly after?: string;
+  /** Replacements for the block's placeholders. */
+  readonly replace?: Readonly<Record<string, string>>;
+  /** The block runs until it is interrupted, which happens once its output matches. */
+  readonly isEndless?: true;
+  /** The test that runs the block. */
+  readonly runBy?: string;
+  /** Why no test runs the block as it is written. */
+  readonly notRun?: string;
+}
+
+/** Whether a block is code, and not data or output. */
+export function isExample({ language }: Block): boolean {
+  return !["", "text", "json", "yaml", "csv", "ini"].includes(language);
+}
