@@ -50,6 +50,11 @@ export function microsSql(timestamp: string): string {
   return `(extract(epoch from ${timestamp}) * 1000000)::int8`;
 }
 
+/** SQL: a timestamp as whole milliseconds since 1970, rounded down, which is read as a number. */
+export function millisSql(timestamp: string): string {
+  return `floor(extract(epoch from ${timestamp}) * 1000)::float8`;
+}
+
 /** Converts a row with two bigint columns, `from` and `to`. */
 export function toOffsetRange({ from, to }: Readonly<Record<"from" | "to", string>>): OffsetRange {
   return { from: BigInt(from), to: BigInt(to) };

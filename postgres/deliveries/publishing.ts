@@ -1,3 +1,4 @@
+import { millisSql } from "../db/columns.ts";
 import { and, eq, inArray } from "../db/drizzle.ts";
 import { createLeases, type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
@@ -28,7 +29,7 @@ const MAX_BATCH_ROWS = 500;
 const MAX_BATCH_BYTES = 2 * 1024 * 1024;
 
 const READ = `
-select id, floor(extract(epoch from created_at) * 1000)::float8 as "timeMs", body from (
+select id, ${millisSql("created_at")} as "timeMs", body from (
   select *, sum(octet_length(body)) over (order by id) - octet_length(body) as bytes_before
   from delivery.notice where kind = $1 order by id limit ${MAX_BATCH_ROWS}
 ) as front where bytes_before < ${MAX_BATCH_BYTES} order by id`;

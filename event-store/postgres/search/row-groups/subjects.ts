@@ -1,13 +1,14 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { createGlob } from "#core/filter/strings.ts";
 import { type Filter, type Glob } from "#core/filter/tree.ts";
+import { millisSql } from "#postgres/db/columns.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 
 import { pendingRows, pendingSegments } from "../../log/segments.ts";
-import { withCandidateTimes } from "../planner/candidate-times.ts";
+import { candidateTimesOf, withCandidateTimes } from "../planner/candidate-times.ts";
 import { estimateRows } from "../planner/estimates.ts";
 import { estimateEvents, type PageQuery, rangeOf } from "../planner/plan.ts";
 import { storeStatistics } from "../planner/statistics.ts";
@@ -52,18 +53,19 @@ export async function narrowBySubjectIfFaster(
   if (!(share >= MIN_SHARE && candidates >= MIN_EVENTS)) return filter;
   // Twice as many as should fill the page.
   const narrowed = await narrowBySubject(db, { ...query, limit: (2 * query.limit) / share }, signal);
-  return narrowed !== undefined && narrowed.events < candidates ? narrowed.filter : filter;
+  const times = candidateTimesOf(narrowed);
+  return times !== undefined && times.events < candidates ? narrowed : filter;
 }
 
 /**
- * Attaches the times of about the first `limit` events whose subject matches, and estimates how many events are at those
- * times. Undefined if the filter has no such condition, or the groups cannot serve it.
+ * Returns the filter with the times of about the first `limit` events whose subject matches. Undefined if it has no such
+ * condition, or the groups cannot serve it.
  */
 export async function narrowBySubject(
   db: Database,
   query: PageQuery,
   signal?: AbortSignal,
-): Promise<{ readonly filter: Filter; readonly events: number } | undefined> {
+): Promise<Filter | undefined> {
   const glob = subjectGlobOf(query.filter);
   const listed = glob && (await listGroups(db, glob, query, signal));
   if (glob === undefined || listed === undefined || listed.ungrouped.length > MAX_BURST) return undefined;
@@ -95,7 +97,7 @@ export async function narrowBySubject(
   const statistics = await storeStatistics(db);
   const events = scanned.reduce((sum, each) => sum + estimateRows(each, statistics), found.length);
   const times = { ranges: isNewestFirst ? ranges.toReversed() : ranges, events, rest };
-  return { filter: withCandidateTimes(query.filter!, glob, times), events };
+  return withCandidateTimes(query.filter!, glob, times);
 }
 
 function subjectGlobOf(filter: Filter | undefined): Glob | undefined {
@@ -115,8 +117,6 @@ interface Group extends TimeRange {
   /** False if a subject was too long. */
   readonly hasSubjects: boolean;
 }
-
-const millisSql = (time: string): string => `floor(extract(epoch from ${time}) * 1000)::float8`;
 
 /**
  * Lists the groups in the query's order, and the times of the ungrouped matches, from one snapshot. Undefined if grouping

@@ -75,12 +75,12 @@ test("with the times that row groups give for part of a subject, a search finds 
       const after = skipped === undefined ? undefined : cursorOf(all[skipped]!);
       const expected = offsetsOf(matching(filter, order, after));
       const request = { filter, now: NOW, order, after, limit };
-      const query = { ...request, ...(await narrowBySubject(suite.db, { ...request, limit: wanted })) };
+      const query = { ...request, filter: await narrowBySubject(suite.db, { ...request, limit: wanted }) };
       const page = selectStatement('"offset"', query, planSearch(query, statistics));
       expect(await selectOffsets(page)).toEqual(expected.slice(0, limit));
       // Summaries have no cursor, and read the newest first.
       const whole = { filter, now: NOW, order: "time desc", after: undefined, limit: wanted } as const;
-      const summarized = { ...whole, ...(await narrowBySubject(suite.db, whole)) };
+      const summarized = { ...whole, filter: await narrowBySubject(suite.db, whole) };
       const parameters = createParameters();
       const every = `${selectAll('"offset"', summarized, statistics, parameters)} order by 1`;
       const ascending = offsetsOf(matching(filter)).toSorted((a, b) => Number(a - b));
