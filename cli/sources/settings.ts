@@ -36,11 +36,14 @@ const OPTIONS: Readonly<Record<string, readonly Option[]>> = {
   locations: [
     new Option(
       "--id-from <location>",
-      "custom and token: where the event's id is, such as header:X-Event-Id or body:event_id. Requests with the same id are one event. " +
+      "for a provider without ids of its own: where the event's id is, such as header:X-Event-Id or body:event_id. Requests with the same id are one event. " +
         "With none, each request is an event, also a redelivery (empty: a hash of the body, so equal bodies are one event)",
     ),
     new Option("--type-from <location>", "custom and token: where its type is (empty: unknown)"),
-    new Option("--subject-from <location>", "custom and token: where its subject is (empty: none)"),
+    new Option(
+      "--subject-from <location>",
+      "where its subject is, such as body:entry.0.id. Events with one subject stay in order (empty: the provider's, if any)",
+    ),
   ],
   kept_headers: [
     new Option(

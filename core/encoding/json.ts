@@ -47,12 +47,12 @@ export function readJsonObject(
 }
 
 /** Parses a JSON array into its elements, as `readJsonObject` does for members. */
-export function readJsonArray(text: string): JsonResult<JsonValue> {
+export function readJsonArray(text: string, limit: number = Number.POSITIVE_INFINITY): JsonResult<JsonValue> {
   const elements: JsonValue[] = [];
   return readDocument(text, OPEN_ARRAY, elements, (start) =>
     itemsEnd(text, start, CLOSE_ARRAY, (at) => {
       const end = valueEnd(text, at);
-      elements.push({ kind: kindAt(text, at), start: at, end });
+      if (elements.length <= limit) elements.push({ kind: kindAt(text, at), start: at, end });
       return end;
     }),
   );

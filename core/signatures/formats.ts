@@ -13,8 +13,8 @@ export interface SignatureFormat {
   /** Set if `${body}` does not stand for the body's bytes, but for what twilio.ts makes of them. */
   readonly body?: "twilio";
   /** How the URL that the provider signs may differ from the one that it requests. */
-  readonly urlMayDiffer?: "in its port" | "in escapes";
-  /** A signed timestamp may have any age. The event's id must then be a hash of the body, so that a replay is a duplicate. */
+  readonly urlMayDiffer?: "in its port and query" | "in escapes";
+  /** A signed timestamp may have any age. The event's default id must then be a hash of the body, so that a replay is a duplicate. */
   readonly anyAge?: true;
   readonly hash: (typeof HASHES)[number];
   readonly encoding: (typeof ENCODINGS)[number];
@@ -29,6 +29,8 @@ export interface SignatureFormat {
   /** How a second signature differs that the provider sends too. Weir sends it, but a source does not rely on it. */
   readonly second?: Pick<SignatureFormat, "header"> &
     Partial<Pick<SignatureFormat, "value" | "hash" | "onlyWith">>;
+  /** With a token, how the provider signs if its user chooses that instead, or as well. A source accepts either. */
+  readonly alternative?: SignatureFormat;
   /** The signature is sent only in a request that has this header. */
   readonly onlyWith?: string;
 }
@@ -45,6 +47,8 @@ export type Location = `${"header" | "query" | "body"}:${string}`;
 export interface InboundFormat {
   readonly id: readonly Location[];
   readonly type: readonly Location[];
+  /** Where a request without `type` may have one, and the prefix that keeps its values apart from those of `type`. */
+  readonly otherType?: { readonly at: Location; readonly prefix: string };
   /** Stands for a type that the request does not have. Default: "unknown". */
   readonly defaultType?: string;
   /** Follows the type, after a dot. */

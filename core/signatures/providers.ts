@@ -84,8 +84,10 @@ function standardWebhooks(label: string, prefix: string): ProviderRow {
   };
 }
 
+const STANDARD = standardWebhooks("Standard Webhooks", "webhook");
+
 export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
-  standard: standardWebhooks("Standard Webhooks", "webhook"),
+  standard: STANDARD,
   svix: standardWebhooks("Svix", "svix"),
   stripe: {
     label: "Stripe",
@@ -202,15 +204,23 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
       header: "X-Twilio-Signature",
       signedText: "${url}${body}",
       body: "twilio",
-      urlMayDiffer: "in its port",
+      urlMayDiffer: "in its port and query",
       hash: "sha1",
       encoding: "base64",
     },
     inbound: {
       // All statuses of a message have the same MessageSid.
       id: ["header:I-Twilio-Idempotency-Token"],
-      type: ["body:EventType", "body:MessageStatus", "body:SmsStatus", "body:CallStatus"],
-      subject: ["body:MessageSid", "body:CallSid"],
+      type: [
+        "body:EventType",
+        "body:MessageStatus",
+        "body:SmsStatus",
+        "body:CallStatus",
+        "body:StatusCallbackEvent",
+      ],
+      // A call can be "completed" too.
+      otherType: { at: "body:RecordingStatus", prefix: "recording." },
+      subject: ["body:MessageSid", "body:CallSid", "body:ConferenceSid"],
       typePrefix: "twilio",
       // A caller who presses the same key twice causes the same form.
       bodiesRepeat: true,
@@ -301,10 +311,10 @@ export const PROVIDERS: Readonly<Record<ProviderName, ProviderRow>> = {
   },
   gitlab: {
     label: "GitLab",
-    format: { ...PLAIN_HMAC, header: "X-Gitlab-Token", secret: "token" },
+    format: { ...PLAIN_HMAC, header: "X-Gitlab-Token", secret: "token", alternative: STANDARD.format },
     inbound: {
-      // Webhooks that trigger each other share their X-Gitlab-Event-UUID.
-      id: ["header:Idempotency-Key"],
+      // These two are equal, but only the first is signed. Webhooks that trigger each other share their X-Gitlab-Event-UUID.
+      id: ["header:webhook-id", "header:Idempotency-Key"],
       type: ["body:object_kind", "body:event_name"],
       action: "body:object_attributes.action",
       subject: ["body:project.path_with_namespace"],

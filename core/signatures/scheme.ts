@@ -1,8 +1,9 @@
 import { decodeBase64 } from "../encoding/base64.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
+import { checkSigningSecret } from "../subscriptions/signing-secret.ts";
 import { ENCODINGS, HASHES, type SignatureFormat } from "./formats.ts";
 import { PROVIDER_NAMES, type ProviderName, PROVIDERS } from "./providers.ts";
-import { isTimestamp, placeholdersOf, signedHeadersOf } from "./signed-text.ts";
+import { type HeaderOf, isTimestamp, placeholdersOf, signedHeadersOf } from "./signed-text.ts";
 
 /** A scheme as it is stored: a provider, and what the user chose if that is "custom" or "token". */
 export interface Scheme extends Partial<Pick<SignatureFormat, Choice>> {
@@ -51,6 +52,16 @@ export function signsUrl({ signedText }: SignatureFormat): boolean {
 export function isNewerScheme({ provider, signedText = "", value = "" }: Scheme): boolean {
   if (provider !== "custom") return PROVIDER_NAMES.indexOf(provider) > PROVIDER_NAMES.indexOf("token");
   return LIST_END.test(value) || /\$\{(?!(body|signature|timestamp)\})/.test(signedText + value);
+}
+
+/** Whether a secret can be the key of a format's alternative, as GitLab's signing tokens are. */
+export function isSigningToken({ alternative }: SignatureFormat, secret: string): boolean {
+  return alternative !== undefined && checkSigningSecret(secret) === undefined;
+}
+
+/** Whether a request has the header of a format's signature or token, or that of its alternative. */
+export function hasSignature(format: SignatureFormat, header: HeaderOf): boolean {
+  return [format, format.alternative].some((each) => each && header(each.header));
 }
 
 /** A format, and that of its second signature if it has one. */

@@ -1,3 +1,4 @@
+import { decodeFormText, percentEncode, UNRESERVED } from "../encoding/percent.ts";
 import { type SignatureFormat } from "./formats.ts";
 
 /** Returns a request's header, by its name in any case. */
@@ -72,11 +73,23 @@ function valueOf(name: string, covered: Covered): string | Uint8Array {
 /** The escapes that HubSpot decodes, which are those of ! $ ' ( ) * , / : ; ? and @. */
 const DECODED = /%(?:2[14789ACF]|3[ABF]|40)/gi;
 
-/** The spellings of a request's URL that its sender may have signed, beginning with the given one. */
+/** The spellings of a request's URL that its sender may have signed. The first is the same for equivalent requests. */
 export function spellingsOf({ urlMayDiffer }: SignatureFormat, url: string): string[] {
   if (urlMayDiffer === undefined) return [url];
-  if (urlMayDiffer === "in escapes") return [...new Set([url, url.replaceAll(DECODED, decodeURIComponent)])];
-  const [, host, port, rest] = /^(.*?\/\/[^/]*?)(:\d+)?(\/.*)$/s.exec(url)!;
+  if (urlMayDiffer === "in escapes") return [...new Set([url.replaceAll(DECODED, decodeURIComponent), url])];
+  const [, host, port = "", path, query = ""] = /^(.*?\/\/[^/]*?)(:\d+)?(\/[^?]*)(.*)$/s.exec(url)!;
   const defaultPort = url.startsWith("https:") ? ":443" : ":80";
-  return [url, `${host}${port === undefined ? defaultPort : ""}${rest}`];
+  const asParsedUrl = query.replaceAll(/["'<>]/g, (each) => percentEncode(each, UNRESERVED));
+  return [...new Set([encodeAgain(query), asParsedUrl, query])].flatMap((spelling) =>
+    ["", port || defaultPort].map((each) => `${host}${each}${path}${spelling}`),
+  );
+}
+
+/** Writes a query, with its "?", as Node.js's querystring would after parsing it: the values of one name come together. */
+function encodeAgain(query: string): string {
+  const parameters = (query.slice(1).match(/[^&]+/g) ?? []).map((parameter) =>
+    parameter.split(/=(.*)/s, 2).map((part) => encodeURIComponent(decodeFormText(part))),
+  );
+  const grouped = Object.values(Object.groupBy(parameters, ([name]) => name!)).flatMap((group) => group!);
+  return query && `?${grouped.map(([name, value = ""]) => `${name}=${value}`).join("&")}`;
 }

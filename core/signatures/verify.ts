@@ -3,7 +3,7 @@ import { createValueReader, TIMESTAMP } from "./header-value.ts";
 import { readKey } from "./key-pair.ts";
 import { type SignatureFormat } from "./formats.ts";
 import { PROVIDERS } from "./providers.ts";
-import { keyOf, signsTimestamp, signsUrl } from "./scheme.ts";
+import { isSigningToken, keyOf, signsTimestamp, signsUrl } from "./scheme.ts";
 import {
   compileSignedText,
   type Covered,
@@ -65,6 +65,19 @@ export function createVerifier(
   secrets: readonly string[],
   crypto: Crypto,
 ): Verifier {
+  const { alternative } = format;
+  const verify = createSingleVerifier(format, secrets, crypto);
+  if (alternative === undefined) return verify;
+  const keys = secrets.filter((secret) => isSigningToken(format, secret));
+  const verifyAlternative = createSingleVerifier(alternative, keys, crypto);
+  return (request, now) => {
+    // A request can have both, each made with its own secret, of which the source knows one.
+    const hasToken = matches([request.header(format.header) ?? ""], secrets);
+    return (!hasToken && request.header(alternative.header) ? verifyAlternative : verify)(request, now);
+  };
+}
+
+function createSingleVerifier(format: SignatureFormat, secrets: readonly string[], crypto: Crypto): Verifier {
   const { idHeader, timestampHeader, anyAge } = format;
   const readValue = createValueReader(format);
   const isTimed = signsTimestamp(format);
@@ -110,7 +123,7 @@ export function createVerifier(
         update(rest);
         after(covered, { update });
         const results = checks.map((check) => check.end(signatures));
-        digest = results[0]!.digest;
+        digest = results[0]?.digest;
         if (!results.some(({ isMatch }) => isMatch)) return mismatch(format, covered);
         return isTimed && !anyAge ? checkAge(Number(timestamp) * unit, now) : undefined;
       },

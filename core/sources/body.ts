@@ -1,9 +1,9 @@
 import { essenceOf } from "../cloudevents/media-type.ts";
-import { type JsonMember, readJsonString, readLeadingMembers } from "../encoding/json.ts";
+import { type JsonMember, readJsonArray, readJsonString, readLeadingMembers } from "../encoding/json.ts";
 import { decodeUtf8Lossy } from "../encoding/utf8.ts";
 import { formToJson } from "../payload/form.ts";
 
-/** Returns the string or number at a path such as "data.id". A number keeps its digits, however many it has. */
+/** Returns the string or number at a path such as "data.id" or "entry.0.id". A number keeps its digits, however many it has. */
 export type ValueAt = (path: string) => string | undefined;
 
 /** Limits the memory that a body of very many members takes. */
@@ -11,22 +11,30 @@ const MAX_MEMBERS = 1_000;
 const IS_OBJECT = /^\s*\{/;
 
 /**
- * Reads a JSON object, whatever its media type, or a form. GitHub and Slack put JSON in a form's field `payload`, and
- * paths reach into that too. Of a body that is cut off or invalid, what precedes the fault is read. Never throws.
+ * Reads a JSON object, whatever its media type, a JSON array or a form. GitHub and Slack put JSON in a form's field `payload`, and
+ * paths reach into that too. Of an object that is cut off or invalid, what precedes the fault is read. Never throws.
  */
 export function readBody(body: Uint8Array, contentType = ""): ValueAt {
   const text = decodeUtf8Lossy(body);
   if (IS_OBJECT.test(text) || essenceOf(contentType) !== "application/x-www-form-urlencoded")
-    return readObject(text);
+    return withBrackets(readObject(text));
   const inForm = readObject(formToJson(text, undefined));
-  const inPayload = readObject(inForm("payload") ?? "");
+  const inPayload = withBrackets(readObject(inForm("payload") ?? ""));
   return (path) => inPayload(path) ?? inForm(path);
+}
+
+/** Also reads an index as filters and templates write it, as in "entry[0].id". */
+function withBrackets(valueAt: ValueAt): ValueAt {
+  return (path) => {
+    const dotted = path.replaceAll(/\[(\d+)\]/g, ".$1").replace(/^\./, "");
+    return valueAt(path) ?? (dotted === path ? undefined : valueAt(dotted));
+  };
 }
 
 function readObject(text: string): ValueAt {
   let members: readonly JsonMember[] | undefined;
   return (path) => {
-    members ??= IS_OBJECT.test(text) ? readLeadingMembers(text, MAX_MEMBERS) : [];
+    members ??= membersOf(text);
     const dot = path.indexOf(".");
     const name = dot < 0 ? path : path.slice(0, dot);
     const member = members.findLast((each) => each.name === name);
@@ -36,4 +44,11 @@ function readObject(text: string): ValueAt {
     if (kind === "string") return readJsonString(text, start, end);
     return kind === "number" ? text.slice(start, end) : undefined;
   };
+}
+
+/** An array's elements are named by their indexes. */
+function membersOf(text: string): readonly JsonMember[] {
+  if (IS_OBJECT.test(text)) return readLeadingMembers(text, MAX_MEMBERS);
+  const elements = readJsonArray(text, MAX_MEMBERS);
+  return elements.ok ? elements.value.map((element, at) => ({ ...element, name: String(at) })) : [];
 }

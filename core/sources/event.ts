@@ -56,7 +56,7 @@ export function readRequest(
   sha256: Sha256,
 ): { readonly event: CloudEvent; readonly missing: Missing } {
   const { find } = request;
-  const ownType = find(inbound.type);
+  const ownType = typeOf(inbound, find);
   const { action, typeSeparator, typePrefix = sourceId, defaultType = "unknown" } = inbound;
   const ownId = toId(find(inbound.id), sha256);
   const id = ownId ?? newId?.() ?? `sha256:${sha256(request.body)}`;
@@ -137,6 +137,11 @@ export function createFinder({ header, query = "", body }: InboundRequest): Find
     }
     return undefined;
   };
+}
+
+function typeOf({ type, otherType }: InboundFormat, find: Finder): string | undefined {
+  const other = otherType && find([otherType.at]);
+  return find(type) ?? (other && otherType.prefix + other);
 }
 
 function toId(own: string | undefined, sha256: Sha256): string | undefined {

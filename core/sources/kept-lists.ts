@@ -70,8 +70,8 @@ export function withSignedHeaders(kept: Kept, scheme: Scheme): Kept {
   return { ...kept, headers: [...signed, ...(kept.headers ?? [])] };
 }
 
-/** @param name in lower case. */
-function checkKeptHeader(name: string, scheme: Scheme): string | undefined {
+/** Returns why a source cannot keep the header with this lower-case name, or undefined if it can. */
+export function checkKeptHeader(name: string, scheme: Scheme): string | undefined {
   if (!/^[a-z\d][a-z\d-]{0,63}$/.test(name))
     return "Give a header name of 1 to 64 letters, digits and hyphens.";
   if (headersOf(formatOf(scheme)).some((own) => own.toLowerCase() === name) || SECRET_HEADERS.has(name))

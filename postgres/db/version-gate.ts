@@ -24,6 +24,7 @@ const FEATURES = [
   "idempotency keys, conflicts as dead letters and sources without ids", // level 11
   "the newer providers, signature schemes and forwarding", // level 12
   "a maximum age", // level 13
+  "a provider's id or subject location, array indexes and GitLab's signing tokens", // level 14
 ] as const;
 
 /** A feature that needs every process to know it. */

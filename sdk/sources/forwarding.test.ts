@@ -55,6 +55,23 @@ describe("forwardingOf", () => {
     expect(extraSignature).toBeUndefined();
   });
 
+  it("signs for a GitLab handler whose secret can be a signing token", () => {
+    const source = sourceWith({ scheme: { provider: Provider.GITLAB } });
+    const secret = `whsec_${"A".repeat(43)}=`;
+    expect([secret, "a token"].map((each) => forwardingOf(source, each).secret)).toEqual([secret, ""]);
+  });
+
+  it("forwards a provider's header once if it is the subject too", () => {
+    const source = sourceWith({
+      scheme: { provider: Provider.LINEAR },
+      locations: { subject: "header:linear-event" },
+    });
+    expect(Object.keys(forwardingOf(source, "secret").webhook.eventHeaders)).toEqual([
+      "Linear-Delivery",
+      "Linear-Event",
+    ]);
+  });
+
   it("needs a secret and a provider that it knows", () => {
     expect(() => forwardingOf(sourceWith({ scheme: { provider: Provider.STRIPE } }), "")).toThrow(/secret/);
     const unknown = sourceWith({ scheme: { provider: 99 as Provider } });

@@ -3,6 +3,7 @@ import { parseStoredFilter } from "../../core/filter/parse.ts";
 import { printFilter } from "../../core/filter/print.ts";
 import { type Filter } from "../../core/filter/tree.ts";
 import { PROVIDER_NAMES, PROVIDERS } from "../../core/signatures/providers.ts";
+import { isSigningToken } from "../../core/signatures/scheme.ts";
 import { inboundOf } from "../../core/sources/locations.ts";
 import { SOURCE_PREFIX } from "../../core/sources/name.ts";
 import { type SignatureScheme } from "../gen/weir/v1/signature_pb.ts";
@@ -50,10 +51,17 @@ export function forwardingOf(source: Source, handlerSecret: string): Forwarding 
   const base = { secret: "", retry: { retryAllStatuses: true }, webhook };
   // Every webhook has this signature already.
   if (provider === "standard") return { ...base, secret: handlerSecret };
-  const { header, value, idHeader, secret } = PROVIDERS[provider].format;
+  const { format } = PROVIDERS[provider];
+  const { header, value, idHeader, secret } = format;
   if (secret === "token") {
     const token = (scheme.value || value).replace("${signature}", () => handlerSecret);
-    return { ...base, webhook: { ...webhook, headers: { [scheme.header || header]: token } } };
+    // A secret token can have the form of a signing token, so the handler may check either.
+    const signingSecret = isSigningToken(format, handlerSecret) ? handlerSecret : "";
+    return {
+      ...base,
+      secret: signingSecret,
+      webhook: { ...webhook, headers: { [scheme.header || header]: token } },
+    };
   }
   if (idHeader !== undefined) eventHeaders[idHeader] = "${id}";
   return { ...base, webhook: { ...webhook, extraSignature: { scheme, secret: handlerSecret } } };

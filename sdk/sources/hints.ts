@@ -3,8 +3,7 @@ import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
 import { type SignatureFormat } from "../../core/signatures/formats.ts";
 import { PROVIDER_NAMES, PROVIDERS } from "../../core/signatures/providers.ts";
 import { formatOf, readScheme, type SchemeMessage, signsUrl } from "../../core/signatures/scheme.ts";
-import { NO_ID } from "../../core/sources/locations.ts";
-import { Provider } from "../gen/weir/v1/signature_pb.ts";
+import { type AttributeLocations, locatableOf, NO_ID } from "../../core/sources/locations.ts";
 import { type Source } from "../gen/weir/v1/source_pb.ts";
 
 // What the CLI and the console point out about a source.
@@ -60,9 +59,15 @@ export function notableCounts({
   return counts.filter(([, count]) => count > 0n);
 }
 
-/** Says where a custom or token source gets its ids, and what follows from that. Undefined for other providers. */
+/** The attributes whose location a source with this scheme can name. None if this version does not know its provider. */
+export function locatableIn(scheme: SchemeMessage | undefined): readonly (keyof AttributeLocations)[] {
+  const provider = scheme && PROVIDER_NAMES[scheme.provider - 1];
+  return provider === undefined ? [] : locatableOf(provider);
+}
+
+/** Says where a source gets its ids, and what follows from that. Undefined if its provider has ids of its own. */
 export function describeIds({ scheme, locations }: Source): string | undefined {
-  if (scheme?.provider !== Provider.CUSTOM && scheme?.provider !== Provider.TOKEN) return undefined;
+  if (!locatableIn(scheme).includes("id")) return undefined;
   const location = locations?.id ?? "";
   if (location === NO_ID) return `${NO_ID} (each request is an event, also a redelivery)`;
   return location === ""

@@ -1,5 +1,5 @@
 import crypto, { createHmac, hash, randomUUID } from "node:crypto";
-import { formatOf, signsUrl } from "#core/signatures/scheme.ts";
+import { formatOf, hasSignature, signsUrl } from "#core/signatures/scheme.ts";
 import { type HeaderOf } from "#core/signatures/signed-text.ts";
 import { createVerifier, type RequestHead, type Verifier } from "#core/signatures/verify.ts";
 import { type InboundSource } from "#core/sources/event.ts";
@@ -83,7 +83,7 @@ function prepare(row: SourceRow, keyring: Keyring): LoadedSource {
     },
   });
   if (isPlaceholder)
-    return { ...source, secretsFor, verify: ({ header }) => withoutSecret(Boolean(header(format.header))) };
+    return { ...source, secretsFor, verify: ({ header }) => withoutSecret(hasSignature(format, header)) };
   const withCurrent = createVerifier(format, [secret], crypto);
   const withBoth = oldSecret ? createVerifier(format, [secret, oldSecret], crypto) : withCurrent;
   return {

@@ -7,11 +7,12 @@ import {
   checkSecret,
   formatOf,
   isNewerScheme,
+  isSigningToken,
   readScheme,
   type Scheme,
   signsUrl,
 } from "#core/signatures/scheme.ts";
-import { NO_ID } from "#core/sources/locations.ts";
+import { hasNewerLocations, NO_ID } from "#core/sources/locations.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { warnOfSecret } from "#core/sources/secret-warning.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
@@ -58,6 +59,9 @@ const DAY_MS = 24 * 60 * 60_000;
 const WITHOUT_IDS: GatedFeature = "idempotency keys, conflicts as dead letters and sources without ids";
 /** An older server could not load the source, or would reject its requests. */
 const NEWER_SOURCES: GatedFeature = "the newer providers, signature schemes and forwarding";
+/** An older server would give events another id or subject, or reject what GitLab never sends again. */
+const LOCATIONS_AND_SIGNING_TOKENS: GatedFeature =
+  "a provider's id or subject location, array indexes and GitLab's signing tokens";
 
 /** Implements weir.v1.SourceService. */
 export function createSourceService(options: SourceServiceOptions): ServiceImpl<typeof SourceService> {
@@ -65,6 +69,10 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
 
   const show = (found: FoundSource, context: HandlerContext): Source =>
     toSourceMessage(found, publicUrl ?? new URL(context.url).origin, decryptSecrets(keyring, found.source));
+
+  async function find(id: string, context: HandlerContext): Promise<FoundSource> {
+    return existing(await withPermit(context, (signal) => findSource(database, id, signal)), id);
+  }
 
   async function change(
     id: string,
@@ -112,6 +120,11 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       const verifyToken = createVerifyToken(settings.scheme.provider);
       const secrets = encrypt({ ...(withoutSecret ? createPlaceholder() : { secret }), verifyToken }, id);
       await checkScheme(settings.scheme, context);
+      if (
+        hasNewerLocations(settings.scheme.provider, settings.locations) ||
+        isSigningToken(formatOf(settings.scheme), secret)
+      )
+        await passGate(LOCATIONS_AND_SIGNING_TOKENS, context);
       if (keepsMore(source)) await passGate(NEWER_SOURCES, context);
       await passGate(settings.locations.id === NO_ID ? WITHOUT_IDS : "sources", context);
       const result = await change(id, context, async () => {
@@ -131,8 +144,7 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
 
     async getSource({ name }, context) {
       const id = valueOf(parseSourceName(name, "name"));
-      const found = await withPermit(context, (signal) => findSource(database, id, signal));
-      return { source: show(existing(found, id), context) };
+      return { source: show(await find(id, context), context) };
     },
 
     async listSources(request, context) {
@@ -153,6 +165,9 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       const scheme = changes.scheme && readScheme(changes.scheme, () => {});
       if (scheme?.provider === "custom") await checkScheme(scheme, context);
       if (changes.locations?.id === NO_ID) await passGate(WITHOUT_IDS, context);
+      const { provider } = (await find(id, context)).source.scheme;
+      if (hasNewerLocations(provider, changes.locations ?? {}))
+        await passGate(LOCATIONS_AND_SIGNING_TOKENS, context);
       if (keepsMore(changes)) await passGate(NEWER_SOURCES, context);
       return change(id, context, () =>
         updateSource(database, id, (current) => {
@@ -182,6 +197,8 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
     async rotateSourceSecret({ name, secret, overlap }, context) {
       requireScope(context, "events.write");
       const id = valueOf(parseSourceName(name, "name"));
+      const { scheme } = (await find(id, context)).source;
+      if (isSigningToken(formatOf(scheme), secret)) await passGate(LOCATIONS_AND_SIGNING_TOKENS, context);
       const result = await change(id, context, () =>
         updateSource(database, id, (current) => {
           const violations = createViolationCollector();

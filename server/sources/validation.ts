@@ -1,8 +1,15 @@
 import { create } from "@bufbuild/protobuf";
 import { PROVIDERS } from "#core/signatures/providers.ts";
 import { formatOf, headersOf, readScheme, type Scheme } from "#core/signatures/scheme.ts";
-import { readKept } from "#core/sources/kept-lists.ts";
-import { type AttributeLocations, headerOf, LOCATED_ATTRIBUTES, NO_ID } from "#core/sources/locations.ts";
+import { checkKeptHeader, readKept } from "#core/sources/kept-lists.ts";
+import {
+  type AttributeLocations,
+  headerOf,
+  isNamedProvider,
+  locatableOf,
+  LOCATED_ATTRIBUTES,
+  NO_ID,
+} from "#core/sources/locations.ts";
 import { isTenantId, TENANT_ID_RULE } from "#core/tenants/tenant.ts";
 import { type ViolationCollector } from "#core/violations.ts";
 import { SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
@@ -40,22 +47,28 @@ export function readSettings(source: SourceFields, violations: ViolationCollecto
   const given = LOCATED_ATTRIBUTES.flatMap((name) => {
     const location = source.locations?.[name];
     if (!location) return [];
-    check(`locations.${name}`, checkLocation(location, scheme, name === "id"));
+    check(`locations.${name}`, checkLocation(location, scheme, name));
     return [[name, location] as const];
   });
   const locations: AttributeLocations = Object.fromEntries(given);
   return { description, scheme, locations, tenant: tenant || null, kept: readKept(source, scheme, check) };
 }
 
-function checkLocation(location: string, scheme: Scheme, isId: boolean): string | undefined {
-  if (scheme.provider !== "custom" && scheme.provider !== "token")
+function checkLocation(
+  location: string,
+  scheme: Scheme,
+  attribute: keyof AttributeLocations,
+): string | undefined {
+  if (!locatableOf(scheme.provider).includes(attribute))
     return `Weir knows where ${PROVIDERS[scheme.provider].label} has this. Remove it, or choose the custom provider.`;
+  const isId = attribute === "id";
   if (isId && location === NO_ID) return undefined;
   if (!LOCATION.test(location)) {
     const orNone = isId ? ` With "${NO_ID}", each request is an event of its own.` : "";
     return `Use "header:NAME", such as "header:X-Event-Id", or "body:PATH", such as "body:data.id".${orNone}`;
   }
   const header = headerOf(location)?.toLowerCase();
+  if (header !== undefined && isNamedProvider(scheme.provider)) return checkKeptHeader(header, scheme);
   return headersOf(formatOf(scheme)).some((own) => own.toLowerCase() === header)
     ? "The scheme uses this header, so it is secret or changes with each attempt. Name another."
     : undefined;

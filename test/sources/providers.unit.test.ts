@@ -1,4 +1,5 @@
 import crypto, { generateKeyPairSync, hash } from "node:crypto";
+import { Webhook } from "standardwebhooks";
 import { describe, expect, test } from "vitest";
 
 import { checkKey } from "#core/signatures/key-pair.ts";
@@ -139,6 +140,30 @@ describe("a signed URL", () => {
     expect(verify(withPort(square))).toMatch(/does not match/);
   });
 
+  test.each([
+    ["name=O%27Brien", "name=O'Brien", true],
+    ["name=O'Brien", "name=O%27Brien", true],
+    ["name=a+b", "name=a%20b", true],
+    ["a=x@y&b&a=%7e", "a=x%40y&a=~&b=", true],
+    ["name=a%2Bb", "name=a%20b", false],
+    ["name=a+b", "name=a%2Bb", false],
+    ["a=1%26b%3D2", "a=1&b=2", false],
+    ["__proto__=%ff%", "a=1", false],
+  ])("of Twilio with ?%s may have been signed with ?%s: %s", (requested, asSigned, isValid) => {
+    for (const base of [SOURCE_URL, SOURCE_URL.replace(".com", ".com:443")]) {
+      const signature = crypto
+        .createHmac("sha1", form.secret)
+        .update(`${base}?${asSigned}To1`)
+        .digest("base64");
+      const request = {
+        url: `${SOURCE_URL}?${requested}`,
+        headers: { "x-twilio-signature": signature },
+        body: "To=1",
+      };
+      expect(verify({ ...form, ...request })).toMatch(isValid ? /^verified/ : /does not match/);
+    }
+  });
+
   test("of HubSpot may have been decoded", () => {
     expect(verify({ ...hubspot, url: hubspot.url.replace("@", "%40") })).toBe("verified");
   });
@@ -155,6 +180,41 @@ describe("a signed URL", () => {
 test("Twilio's form is not sorted if it has too many fields", () => {
   expect(verify({ ...form, body: form.body + "&".repeat(995) })).toBe("verified");
   expect(verify({ ...form, body: form.body + "&".repeat(996) })).toMatch(/more than 1,000 fields/);
+});
+
+describe("GitLab's signing token", () => {
+  const secret = `whsec_${Buffer.alloc(32, 1).toString("base64")}`;
+  const headers = {
+    "webhook-id": "k1",
+    "webhook-timestamp": String(NOW / 1_000),
+    "webhook-signature": new Webhook(secret).sign("k1", new Date(NOW), BASE.body),
+  };
+  const request: Request = { ...BASE, provider: "gitlab", secret, headers };
+
+  test("covers the body and the time", () => {
+    expect(verify(request)).toBe("verified");
+    expect(verify({ ...request, body: "{}" })).toMatch(/does not match/);
+    expect(verify({ ...request, secret: "a token" })).toMatch(/does not match/);
+    expect(verify(request, NOW + 301_000)).toMatch(/301 s old/);
+  });
+
+  test("may come with a secret token, and the source may have either", () => {
+    const both = { ...request, headers: { ...headers, "x-gitlab-token": "a token" } };
+    expect([verify(both), verify({ ...both, secret: "a token" })]).toEqual(["verified", "verified"]);
+    expect(verify({ ...both, secret: "another" })).toMatch(/does not match/);
+  });
+});
+
+test.each([
+  ["1.to.0", "b"],
+  ["[1].to[0]", "b"],
+  ["0.0", "member"],
+  ["2.to.0", undefined],
+  ["length", undefined],
+  ["to.0", undefined],
+])("in an array, the path %s finds %s", (path, value) => {
+  const body = Buffer.from('[{"0": "member", "to": ["a"]}, {"to": ["b"]}]');
+  expect(createFinder({ header: () => undefined, body })([`body:${path}`])).toBe(value);
 });
 
 describe("SendGrid", () => {
@@ -199,14 +259,26 @@ describe("SendGrid", () => {
   });
 });
 
+const TWILIO = { ...FORM_TYPE, "i-twilio-idempotency-token": "t1" };
+
 test.each<[ProviderName, Record<string, string>, string, string, string, string?]>([
+  ["twilio", TWILIO, "MessageSid=SM1&MessageStatus=sent", "t1", "twilio.sent", "SM1"],
+  ["twilio", TWILIO, "CallSid=CA1&RecordingStatus=completed", "t1", "twilio.recording.completed", "CA1"],
+  ["twilio", TWILIO, "CallSid=CA1&RecordingStatus=absent&CallStatus=busy", "t1", "twilio.busy", "CA1"],
   [
     "twilio",
-    { ...FORM_TYPE, "i-twilio-idempotency-token": "t1" },
-    "MessageSid=SM1&MessageStatus=sent",
+    TWILIO,
+    "ConferenceSid=CF1&StatusCallbackEvent=conference-end",
     "t1",
-    "twilio.sent",
-    "SM1",
+    "twilio.conference-end",
+    "CF1",
+  ],
+  [
+    "gitlab",
+    { "webhook-id": "signed", "idempotency-key": "changed" },
+    '{"object_kind": "push"}',
+    "signed",
+    "gitlab.push",
   ],
   ["sendgrid", {}, '[{"sg_event_id": "1", "event": "open"}, {}]', "sha256:", "sendgrid.events"],
   ["hubspot", {}, '[{"eventId": 1}, {"eventId": 1}]', "sha256:", "hubspot.events"],

@@ -200,7 +200,8 @@ export const Provider = {
   SQUARE: 15,
 
   /**
-   * No signature: the header X-Gitlab-Token holds the secret itself. Only for sources.
+   * The header X-Gitlab-Token holds the secret itself, or the secret is a signing token, used as in Standard Webhooks.
+   * Only for sources.
    *
    * @generated from enum value: PROVIDER_GITLAB = 16;
    */

@@ -52,7 +52,9 @@ export type Source = Message<"weir.v1.Source"> & {
   tenant: string;
 
   /**
-   * Where a request has the event's id, type and subject. Only for PROVIDER_CUSTOM and PROVIDER_TOKEN.
+   * Where a request has the event's id, type and subject. Every provider takes the subject, those without ids of their own
+   * also the id, and PROVIDER_CUSTOM and PROVIDER_TOKEN all three. While Weir 0.5 is running, an array's index or a location
+   * for any other provider fails with FAILED_PRECONDITION (OLDER_VERSION_RUNNING).
    *
    * @generated from field: weir.v1.AttributeLocations locations = 5;
    */
@@ -66,7 +68,7 @@ export type Source = Message<"weir.v1.Source"> & {
   etag: string;
 
   /**
-   * Output only. The URL to give the provider.
+   * Output only. The URL to give the provider. For Twilio, append "#rc=3&rp=ct,rt,5xx", without which it does not retry a 503.
    *
    * @generated from field: string url = 7;
    */
@@ -141,7 +143,7 @@ export const SourceSchema: GenMessage<Source> = /*@__PURE__*/
 
 /**
  * Where a request has an event's attributes. Each is "header:NAME", such as "header:X-Event-Id", or "body:PATH" with the
- * names of JSON members or form fields, such as "body:data.id".
+ * names of JSON members or form fields and the indexes of arrays, such as "body:data.id" or "body:entry.0.id".
  *
  * @generated from message weir.v1.AttributeLocations
  */
@@ -163,7 +165,8 @@ export type AttributeLocations = Message<"weir.v1.AttributeLocations"> & {
   type: string;
 
   /**
-   * The subject. Events with the same subject stay in order. Default: none.
+   * The subject. Events with the same subject stay in order. If this is empty, or a request lacks it, the provider's
+   * usual subject applies, if there is one.
    *
    * @generated from field: string subject = 3;
    */
@@ -785,7 +788,8 @@ export const SourceService: GenService<{
    * Replaces a source's secret. During the overlap, the previous secret is valid too, and any older one is not. Also needs
    * the scope events.write.
    *
-   * Errors: NOT_FOUND (SOURCE_NOT_FOUND); FAILED_PRECONDITION (SECRET_KEY_MISSING).
+   * Errors: NOT_FOUND (SOURCE_NOT_FOUND); FAILED_PRECONDITION (SECRET_KEY_MISSING), or (OLDER_VERSION_RUNNING) for GitLab's
+   * signing token while Weir 0.5 is running.
    *
    * @generated from rpc weir.v1.SourceService.RotateSourceSecret
    */
