@@ -1,5 +1,6 @@
 import { Provider, type Rejection, type Source } from "../../sdk/admin.ts";
 import { describeIds, describeReach, notableCounts } from "../../sdk/sources/hints.ts";
+import { describeRetries, urlForProvider } from "../../sdk/sources/retries.ts";
 import { fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeScheme } from "../signatures/scheme-options.ts";
@@ -7,13 +8,13 @@ import { sourceId } from "./name.ts";
 
 /** Formats sources as a table. */
 export function describeSources(sources: readonly Source[]): string {
-  const rows = sources.map(({ name, scheme, health, url }) => [
-    sourceId(name),
-    nameOf(Provider, scheme!.provider),
-    count(health?.acceptedCount),
-    count(health?.rejectedCount),
-    time(health?.lastAcceptTime) || "never",
-    url,
+  const rows = sources.map((source) => [
+    sourceId(source.name),
+    nameOf(Provider, source.scheme!.provider),
+    count(source.health?.acceptedCount),
+    count(source.health?.rejectedCount),
+    time(source.health?.lastAcceptTime) || "never",
+    urlForProvider(source),
   ]);
   return table(
     ["ID ", "PROVIDER ", "ACCEPTED", "REJECTED", "LAST ACCEPTED ", "URL "],
@@ -32,10 +33,11 @@ export function describeSource(source: Source): string {
   return fields([
     ["Source", source.name],
     ["Description", source.description],
-    ["URL", source.url],
+    ["URL", urlForProvider(source)],
     ["Verify token", source.verifyToken],
     ["Secret", source.lacksSecret ? "none yet, so every event is rejected" : ""],
     ["Provider", describeScheme(source.scheme!)],
+    ["Retries a 503", describeRetries(source)],
     ["Id from", describeIds(source)],
     ["Type from", locations?.type],
     ["Subject from", locations?.subject],

@@ -22,6 +22,7 @@ import {
   WRITE_SCOPE,
 } from "../deliveries/subcommand.ts";
 import { warnOfUnknownTypes } from "../event-types/unknown-types.ts";
+import { warnOfUnorderedSources } from "../sources/ordering.ts";
 import { defineFileCommands } from "./apply/commands.ts";
 import { type ExtraSignatureOptions, readExtraSecret } from "./extra-signature.ts";
 import {
@@ -183,6 +184,7 @@ async function create(
   const shown = withoutGivenSecret(response, options);
   await print([shown], describeSubscription(shown.subscription!, shown.secret));
   await warnOfUnknownTypes(options, shown.subscription!.filter, { subscription: shown.subscription!.name });
+  await warnOfUnorderedSources(options, shown.subscription!);
   if (dryRun) process.stderr.write("The settings are valid. Nothing was created.\n");
 }
 
@@ -202,8 +204,10 @@ async function update(
     ENDPOINT_CALL,
   );
   await print([subscription!], describeSubscription(subscription!));
-  if (paths.includes("filter"))
+  if (paths.includes("filter")) {
     await warnOfUnknownTypes(options, subscription!.filter, { subscription: name });
+    await warnOfUnorderedSources(options, subscription!);
+  }
   process.stderr.write(describeKeptBacklog(current.subscription!, subscription!));
   process.stderr.write(describeMissingCredentials(subscription!));
 }

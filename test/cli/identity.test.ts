@@ -1,9 +1,14 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { sign } from "@octokit/webhooks-methods";
+import { Webhook } from "standardwebhooks";
 import { describe, expect, test } from "vitest";
 
 import { startReceiver } from "../deliveries/receiver.ts";
-import { PROVIDER_SECRET, useSources } from "./sources.ts";
+import { HANDLER_SECRET, PROVIDER_SECRET, useSources } from "./sources.ts";
 
-const suite = useSources();
+const suite = useSources({ WEIR_PUBLIC_URL: "https://hooks.example.com" });
 const { weir, output, json } = suite;
 const SOON = { timeout: 30_000, interval: 100 };
 
@@ -35,6 +40,85 @@ describe.concurrent("a source", () => {
     const shown = await output("sources get lamp");
     expect(shown).toMatch(/^Id from +none \(each request is an event/m);
     expect(shown).not.toMatch(/^Duplicates|not found/m);
+  });
+
+  test("for Meta keeps a sender's START before their STOP with --subject-from", async ({ expect }) => {
+    let attempts = 0;
+    await using handler = await startReceiver(() => ((attempts += 1) === 1 ? 500 : 200));
+    await output(
+      "sources create chat --provider meta --secret-env PROVIDER_SECRET --subject-from body:entry.0.changes.0.value.messages.0.from",
+    );
+    expect(
+      await weir(
+        `subscriptions create chat --source chat --secret-env HANDLER_SECRET --webhook ${handler.url} --ordered --retry-delays 1s`,
+      ),
+    ).toMatchObject({ code: 0, stderr: "" });
+    const [start, stop] = ["START", "STOP"].map((body) =>
+      JSON.stringify({ entry: [{ changes: [{ value: { messages: [{ from: "1555", text: { body } }] } }] }] }),
+    );
+    for (const body of [start!, stop!])
+      await suite.post("chat", body, { "x-hub-signature-256": await sign(PROVIDER_SECRET, body) });
+    await expect
+      .poll(() => handler.requests.map(({ body }) => String(body)), SOON)
+      .toEqual([start, start, stop]);
+  });
+
+  test("that gives each event its own partition key causes a warning for --ordered", async ({
+    expect,
+    onTestFinished,
+  }) => {
+    const folder = mkdtempSync(join(tmpdir(), "weir-ordered-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const file = join(folder, "subscriptions.yaml");
+    writeFileSync(
+      file,
+      "subscriptions: { filed: { filter: principal = sources/loose, ordered: true, pull: {} } }",
+    );
+    const warns = async (words: string, ...args: readonly string[]): Promise<boolean> => {
+      const { code, stderr } = await weir(`subscriptions ${words}`, ...args);
+      expect(code).toBe(0);
+      return stderr.includes("Warning: sources/loose gives each event its own partition key");
+    };
+    await output("sources create loose --provider meta");
+    expect(await warns("create loose --pull --source loose --dry-run")).toBe(false);
+    expect(await warns("create loose --pull --source loose --ordered")).toBe(true);
+    expect(await warns("apply --yes", file)).toBe(true);
+    expect(
+      await warns("update loose --any-principal --filter", "id = a AND NOT principal = sources/loose"),
+    ).toBe(false);
+    expect(
+      await warns("update loose --filter", 'principal = sources/gone OR source = "/sources/loose"'),
+    ).toBe(true);
+    await output("sources update loose --id-from none");
+    expect(await warns("create together --pull --source loose --ordered")).toBe(false);
+  });
+
+  test("for GitLab accepts a signing token, and forwards with the handler's", async ({ expect }) => {
+    await using handler = await startReceiver();
+    await output("sources create repo --provider gitlab --secret-env PROVIDER_SECRET");
+    await output(
+      `subscriptions create repo --source repo --secret-env HANDLER_SECRET --webhook ${handler.url}`,
+    );
+    const [body, now] = ['{"object_kind":"push"}', new Date()];
+    const kept = { "x-gitlab-event": "Push Hook", "idempotency-key": "k1" };
+    const signature = {
+      "webhook-id": "k1",
+      "webhook-timestamp": String(Math.floor(now.getTime() / 1_000)),
+      "webhook-signature": new Webhook(PROVIDER_SECRET).sign("k1", now, body),
+    };
+    expect(await suite.post("repo", body, { ...kept, ...signature })).toBe(true);
+    await expect.poll(() => handler.requests, SOON).toHaveLength(1);
+    const headers = handler.requests[0]!.headers as Record<string, string>;
+    expect(headers).toMatchObject({ ...kept, "ce-id": "k1", "ce-type": "gitlab.push" });
+    expect(new Webhook(HANDLER_SECRET).verify(body, headers)).toEqual({ object_kind: "push" });
+    expect(await output("sources get repo")).toMatch(/^Retries a 503 +no,/m);
+  });
+
+  test("for Twilio shows its URL with the fragment for retries, except in JSON", async ({ expect }) => {
+    const url = "https://hooks.example.com/v1/inbound/texts";
+    for (const words of ["sources create texts --provider twilio", "sources list"])
+      expect(await output(words)).toContain(`${url}#rc=3&rp=ct,rt,5xx`);
+    expect(await json("sources get texts")).toMatchObject({ url });
   });
 
   test("counts the requests in which it does not find the id or the type", async ({ expect }) => {

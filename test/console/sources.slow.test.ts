@@ -75,3 +75,26 @@ test("a new user sees why a request was rejected, corrects the secret, and watch
   await expect.poll(() => page.evaluate("navigator.clipboard.readText()")).toBe(url);
   expect(new URL(page.url()).search).toBe("");
 });
+
+test("ordering a source's events causes a warning, and the source can be given a subject", async () => {
+  const page = await suite.open("sources");
+  await button(page, "New inbound webhook").click();
+  await page.getByLabel("ID", { exact: true }).fill("chat");
+  await page.getByLabel("Provider").selectOption({ label: "Meta" });
+  await button(page, "Create inbound webhook").click();
+  await expectText(page, "Retries a 503");
+  const sourcePage = page.url();
+
+  await goTo(page, "Subscriptions");
+  await page.getByText("New subscription").first().click();
+  await page.getByLabel("Filter", { exact: true }).fill('principal = "sources/chat"');
+  await page.getByLabel("Deliver in order").check();
+  await expectText(page, "sources/chat gives each event its own partition key");
+
+  await page.goto(sourcePage);
+  await button(page, "Edit").click();
+  await page.getByLabel("Event subject").fill("body:entry.0.id");
+  expect(await page.getByRole("dialog").getByLabel("Event type").count()).toBe(0);
+  await button(page, "Save changes").click();
+  await expectText(page, "body:entry.0.id");
+});

@@ -4,6 +4,7 @@ import { toText } from "../../command/layout.ts";
 import { type PlanOptions, withPlanOptions } from "../../command/subcommand.ts";
 import { addTenantOption, type Context, handle, READ_SCOPE } from "../../deliveries/subcommand.ts";
 import { warnOfUnknownTypes } from "../../event-types/unknown-types.ts";
+import { warnOfUnorderedSources } from "../../sources/ordering.ts";
 import { applyPlan } from "./apply.ts";
 import { exportSubscriptions } from "./export.ts";
 import { formatPath, includesPath, type Path, SIGNING_SECRET } from "./fields.ts";
@@ -86,8 +87,9 @@ async function applyFile(context: Context<ApplyOptions>, path: string): Promise<
       (change.action === "update" && change.before.filter === change.after.filter)
     )
       continue;
-    if (!includesPath(change.wanted.hidden ?? [], ["filter"]))
-      await warnOfUnknownTypes(options, change.after.filter, { subscription: change.name });
+    if (includesPath(change.wanted.hidden ?? [], ["filter"])) continue;
+    await warnOfUnknownTypes(options, change.after.filter, { subscription: change.name });
+    await warnOfUnorderedSources(options, change.after);
   }
   return applyPlan(context, plan, "apply");
 }

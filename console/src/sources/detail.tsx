@@ -4,6 +4,7 @@ import { useState } from "react";
 
 import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
 import { describeIds, describeReach, notableCounts, onlyRejects } from "#sdk/sources/hints.ts";
+import { describeRetries, urlForProvider } from "#sdk/sources/retries.ts";
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
 import { idOf } from "../admin/values.tsx";
@@ -83,7 +84,7 @@ function OnlyRejects({ source }: { readonly source: Source }) {
 }
 
 function Endpoint({ source }: { readonly source: Source }) {
-  const { url, tenant, health, oldSecretExpireTime } = source;
+  const { tenant, health, oldSecretExpireTime } = source;
   const accepted = health?.lastAcceptTime ? (
     <>
       {plural(health.acceptedCount, "request")}, the latest <Time value={health.lastAcceptTime} relative />
@@ -96,16 +97,18 @@ function Endpoint({ source }: { readonly source: Source }) {
   return (
     <Panel title="URL" description="Give it to the provider.">
       <div className="stack">
-        <CodeBlock label="URL of the inbound webhook" text={url} />
+        <CodeBlock label="URL of the inbound webhook" text={urlForProvider(source)} />
         {describeReach(source) && <p className="muted">{describeReach(source)}</p>}
         <Details
           items={[
             ["Provider", providerLabel(source)],
+            ["Retries a 503", describeRetries(source)],
             ["Verify token", source.verifyToken && <code>{source.verifyToken}</code>],
             ["Tenant", tenant],
             ["Kept headers", source.keptHeaders.join(", ")],
             ["Kept parameters", source.keptQueryParameters.join(", ")],
             ["Id from", describeIds(source)],
+            ["Subject from", source.locations?.subject],
             ["Accepted", accepted],
             ...notableCounts(source).map(
               ([label, count, outcome]) => [label, `${plural(count, "request")}, ${outcome}`] as const,

@@ -5,7 +5,7 @@ import { PROVIDER_NAMES } from "#core/signatures/providers.ts";
 import { type SchemeMessage } from "#core/signatures/scheme.ts";
 import { Provider, type SignatureScheme } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
-import { splitNames } from "#sdk/sources/hints.ts";
+import { locatableIn, splitNames } from "#sdk/sources/hints.ts";
 import { api } from "../admin/clients.ts";
 import { idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
@@ -30,7 +30,12 @@ const PROVIDER_OPTIONS = [
 const LOCATIONS = [
   { key: "id", label: "Event ID", placeholder: "header:X-Event-Id", hint: "Default: a hash of the body" },
   { key: "type", label: "Event type", placeholder: "body:type", hint: "Default: unknown" },
-  { key: "subject", label: "Event subject", placeholder: "body:data.id", hint: "Default: none" },
+  {
+    key: "subject",
+    label: "Event subject",
+    placeholder: "body:data.id",
+    hint: "Default: the provider's, if any",
+  },
 ] as const;
 
 const KEPT = [
@@ -60,19 +65,14 @@ function draftOf(source?: Source): Draft {
   };
 }
 
-function hasLocations({ provider }: SchemeMessage): boolean {
-  return provider === Provider.CUSTOM || provider === Provider.TOKEN;
-}
-
 function readDraft({ description, tenant, scheme, locations, keptHeaders, keptQueryParameters }: Draft) {
-  const trimmed = { id: locations.id.trim(), type: locations.type.trim(), subject: locations.subject.trim() };
   return {
     description,
     tenant: tenant.trim(),
     scheme: schemeToSend(scheme) as SignatureScheme,
     keptHeaders: splitNames(keptHeaders),
     keptQueryParameters: splitNames(keptQueryParameters),
-    ...(hasLocations(scheme) && { locations: trimmed }),
+    locations: Object.fromEntries(locatableIn(scheme).map((key) => [key, locations[key].trim()])),
   };
 }
 
@@ -183,6 +183,7 @@ function DescriptionField({ draft, onChange }: FieldsProps) {
 /** The settings that decide which requests become which events. */
 function EventFields({ draft, onChange }: FieldsProps) {
   const { tenant, scheme, locations } = draft;
+  const locatable = locatableIn(scheme);
   return (
     <>
       <SchemeFields
@@ -190,15 +191,21 @@ function EventFields({ draft, onChange }: FieldsProps) {
         onChange={(changed) => onChange({ ...draft, scheme: changed })}
         errorAt={() => undefined}
       />
-      {hasLocations(scheme) && (
+      {locatable.length > 0 && (
         <>
           <p className="muted">
             Say where a request has each attribute, as <code>header:NAME</code> or <code>body:PATH</code>.
-            Requests with the same event ID are one event, and by default so are those with equal bodies. If
-            the sender has no IDs, enter <code>none</code>: each request is then an event, also a redelivery.
+            Events with one subject stay in order.
           </p>
+          {locatable.includes("id") && (
+            <p className="muted">
+              Requests with the same event ID are one event, and by default so are those with equal bodies. If
+              the sender has no IDs, enter <code>none</code>: each request is then an event, also a
+              redelivery.
+            </p>
+          )}
           <div className="field-row">
-            {LOCATIONS.map(({ key, ...field }) => (
+            {LOCATIONS.filter(({ key }) => locatable.includes(key)).map(({ key, ...field }) => (
               <TextField
                 key={key}
                 mono

@@ -5,6 +5,7 @@ import { Import, Plus } from "lucide-react";
 import { useState } from "react";
 
 import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
+import { urlForProvider } from "#sdk/sources/retries.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
@@ -33,12 +34,12 @@ const COLUMNS: readonly Column<Source>[] = [
   {
     header: "URL",
     width: 280,
-    cell: ({ url }) => (
+    cell: (source) => (
       <span className="row">
-        <span className="source-url mono muted truncate" title={url}>
-          <bdi>{url}</bdi>
+        <span className="source-url mono muted truncate" title={urlForProvider(source)}>
+          <bdi>{urlForProvider(source)}</bdi>
         </span>
-        <CopyButton text={url} label="Copy URL" />
+        <CopyButton text={urlForProvider(source)} label="Copy URL" />
       </span>
     ),
   },

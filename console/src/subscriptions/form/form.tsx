@@ -22,6 +22,7 @@ import { DroppedSource } from "./dropped-source.tsx";
 import { Preview } from "./preview.tsx";
 import { RetryFields } from "./retry.tsx";
 import { UnknownTypes } from "./unknown-types.tsx";
+import { UnorderedSources } from "./unordered-sources.tsx";
 import { useSubscriptionForm } from "./use-form.ts";
 import { SecretDialog } from "../secret.tsx";
 
@@ -111,6 +112,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
           </Panel>
           {CredentialFields && <CredentialFields {...fields} />}
           <RetryFields {...fields} />
+          {draft.ordered && <UnorderedSources filter={draft.filter} />}
         </form>
         <Preview draft={draft} tenant={tenant} />
       </div>
