@@ -1,5 +1,6 @@
 import { parseArgs } from "node:util";
 
+import { RELEASES } from "../../test/upgrade/released.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { choose, positive } from "../support/options.ts";
 import { compareVersions, VERSION_OPTIONS } from "../support/versions.ts";
@@ -29,7 +30,7 @@ export async function run(args: readonly string[]): Promise<void> {
     args: [...args],
     options: {
       ...VERSION_OPTIONS,
-      against: { type: "string", default: "4cb549ec" },
+      against: { type: "string", default: RELEASES["0.4.0"] },
       only: { type: "string" },
       kafka: { type: "boolean", default: false },
       seconds: { type: "string", default: "10" },

@@ -4,16 +4,15 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 
 import { Summary } from "#gen/weir/v1/search_pb.ts";
 
-import { checkOutReleased } from "../../test/upgrade/released.ts";
+import { checkOutReleased, RELEASES } from "../../test/upgrade/released.ts";
 import { positive } from "../support/options.ts";
 import { alternate, printRatio } from "../support/rounds.ts";
-import { VERSION_OPTIONS } from "../support/versions.ts";
 import { END, FREQUENT_TAG } from "./events.ts";
 import { type SearchServer, startSearchServer } from "./server.ts";
 import { openSearchStore } from "./store.ts";
 
-// `npm run bench -- week`: the searches that must look at a whole week of events. A server of this checkout and one of the
-// latest release read the same database, in turns. Their statement timeout is raised, so that both finish.
+// `npm run bench -- week`: the searches that must look at a whole week of events. A server of this checkout and one of
+// release 0.4.0 read the same database, in turns. Their statement timeout is raised, so that both finish.
 
 const DAYS = 7;
 const START = END - DAYS * 86_400_000;
@@ -62,7 +61,7 @@ export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      against: VERSION_OPTIONS.against,
+      against: { type: "string", default: RELEASES["0.4.0"] },
       rounds: { type: "string", default: "5" },
       rows: { type: "string", default: "1000000" },
       only: { type: "string", default: "" },

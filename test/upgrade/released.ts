@@ -10,6 +10,7 @@ export const RELEASES = {
   "0.2.0": "bf1724c",
   "0.3.0": "441c2d69",
   "0.4.0": "4cb549ec",
+  "0.5.0": "2937bc49",
 } as const;
 /** A released version. */
 export type Release = keyof typeof RELEASES;

@@ -113,16 +113,17 @@ function declareTests(version: Release): void {
   }, SLOW);
   afterAll(() => stack.disposeAsync(), SLOW);
 
-  test("this CLI plans a recovery on the release, and says what needs an upgrade", async () => {
+  test("this CLI plans recoveries and cancellations on the release, or says what needs an upgrade", async () => {
     const { weir } = previous!;
     const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
     const run = (words: string) => runWithEnv(env, ["deliveries", ...words.split(" "), hooks[0]!.name]);
     expect((await run("recover --since now-1h")).stdout).toMatch(/^To retry +0$/m);
-    for (const words of ["recover --since now-1h --filter type=a --yes", "cancel --all --pause --yes"])
-      expect(await run(words)).toMatchObject({
-        code: 3,
-        stderr: expect.stringContaining("Upgrade the server.") as string,
-      });
+    const { flag, code, stream, text } = isAtLeast(version, "0.5.0")
+      ? { flag: "--dry-run", code: 0, stream: "stdout", text: /^To (retry|cancel) +0$/m }
+      : { flag: "--yes", code: 3, stream: "stderr", text: /Upgrade the server\./ };
+    const expected = { code, [stream]: expect.stringMatching(text) as string };
+    for (const words of ["recover --since now-1h --filter type=a", "cancel --all --pause"])
+      expect(await run(`${words} ${flag}`)).toMatchObject(expected);
   });
 
   test("the release goes on through the migration", { timeout: SLOW }, async () => {
