@@ -1,6 +1,7 @@
-import { Command, type ParseOptionsResult } from "commander";
+import { Command, type Option, type ParseOptionsResult } from "commander";
 
 import { DEFAULT_URL } from "./connection.ts";
+import { rejectSecondValue } from "./repeated-options.ts";
 
 /** A commander command with the conventions that all `weir` commands share. */
 export class WeirCommand extends Command {
@@ -10,6 +11,11 @@ export class WeirCommand extends Command {
 
   override createCommand(name?: string): WeirCommand {
     return new WeirCommand(name);
+  }
+
+  override addOption(option: Option): this {
+    rejectSecondValue(this, pathOf(this), option);
+    return super.addOption(option);
   }
 
   /** Adds --url and --token, and documents the scopes that the token needs. Pass the parsed options to `connect`. */
@@ -87,4 +93,9 @@ export class WeirCommand extends Command {
 
 function rootOf(command: WeirCommand): WeirCommand {
   return command.parent instanceof WeirCommand ? rootOf(command.parent) : command;
+}
+
+/** The words that run a command, such as "weir keys create". */
+export function pathOf(command: Command): string {
+  return command.parent === null ? command.name() : `${pathOf(command.parent)} ${command.name()}`;
 }

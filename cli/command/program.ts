@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { type Command, CommanderError } from "commander";
 
 import { openOutput } from "../output/output.ts";
-import { WeirCommand } from "./command.ts";
+import { pathOf, WeirCommand } from "./command.ts";
 import { urlOf } from "./connection.ts";
 import { UsageError } from "./usage-error.ts";
 
@@ -103,8 +103,4 @@ async function report(error: unknown, command: Command): Promise<number> {
   const { reportFailure } = await import("./failure.ts");
   const isConnected = command.options.some(({ long }) => long === "--url");
   return reportFailure(error, isConnected ? `${name} at ${urlOf(command.optsWithGlobals())}` : name);
-}
-
-function pathOf(command: Command): string {
-  return command.parent === null ? command.name() : `${pathOf(command.parent)} ${command.name()}`;
 }

@@ -40,7 +40,6 @@ export function define(command: WeirCommand): void {
     .option(
       "--containing <text>",
       "read every event, or those that the filter matches, and erase those that contain this text in any case or escaping; - reads it from standard input",
-      onlyOne,
     )
     .option("--yes", "erase, instead of showing what would be erased")
     .option("--reason <text>", "why, such as a ticket number; it is kept, so do not name the person")
@@ -88,13 +87,6 @@ async function erase(
     );
   }
   return erasure.state === ErasureState.CANCELLED ? 1 : 0;
-}
-
-/** Commander's own error would quote the text, which is private. */
-function onlyOne(text: string, earlier: string | undefined): string {
-  if (earlier !== undefined)
-    throw new UsageError("Give --containing once, and start one erasure for each text.");
-  return text;
 }
 
 /** With a text, the request's own filter stays empty, so that an older server rejects the request. */
