@@ -79,6 +79,7 @@ export async function checkQuery(
   } catch {
     throw notUtf8("The URL query");
   }
+  if (new Set(query.getAll("message")).size > 1) throw severalMessages();
   const text = query.get("message") ?? "";
   const coding = query.get("compression");
   let bytes: Uint8Array;
@@ -271,6 +272,14 @@ function notUtf8(what: string): Error {
     code: Code.InvalidArgument,
     reason: "INVALID_REQUEST",
     message: `${what} is not valid UTF-8, which JSON requires (RFC 8259 section 8.1). The request was not processed.`,
+  });
+}
+
+function severalMessages(): Error {
+  return toConnectError({
+    code: Code.InvalidArgument,
+    reason: "INVALID_REQUEST",
+    message: "The URL query has more than one message. Send only one. The request was not processed.",
   });
 }
 

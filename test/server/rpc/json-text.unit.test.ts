@@ -184,6 +184,13 @@ describe("by a Connect GET", () => {
     expect(seen).toEqual([]);
   });
 
+  it("two different messages are rejected", async () => {
+    expect(await get('encoding=json&message={"name":"a"}&message={"name":"b"}')).toContain(
+      "more than one message",
+    );
+    expect(seen).toEqual([]);
+  });
+
   it("a message with too many parts is rejected, however well it compresses", async () => {
     const many = gzipSync(Buffer.from(`{"name":[${"1,".repeat(200_000)}1]}`));
     expect(await get(`encoding=json&base64=1&compression=gzip&message=${base64(many)}`)).toContain(
