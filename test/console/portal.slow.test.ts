@@ -23,6 +23,13 @@ const openSection = (page: Page, name: string) =>
 const secretOf = (page: Page) => page.getByRole("group", { name: "Signing secret" }).textContent();
 
 describe("a tenant", () => {
+  it("is told that a link has two values for a parameter", async () => {
+    await expectText(
+      await openPortal("initech", "events?from=all&from=now-1h"),
+      "more than one value for “from”",
+    );
+  });
+
   it("adds an endpoint, gets a verified example, then edits, rotates, pauses and deletes it", async () => {
     await using receiver = await startReceiver();
     const page = await openPortal("initech");

@@ -9,6 +9,7 @@ import { session } from "../auth/session.ts";
 import { useStore } from "../lib/store.ts";
 import { useParams } from "../lib/url-state.ts";
 import { tenantLabel } from "../tenants/names.ts";
+import { AddressCheck } from "../ui/address-check.tsx";
 import { ErrorBoundary } from "../ui/error-boundary.tsx";
 import { EmptyState, ErrorNotice } from "../ui/feedback.tsx";
 import { type Account, AccountContext, portalDefaults } from "./account.tsx";
@@ -79,17 +80,19 @@ function Pages({ isReadOnly }: { readonly isReadOnly: boolean }) {
     <main>
       <ErrorBoundary key={page}>
         <Suspense>
-          <Switch>
-            <Route path="/" component={Endpoints} />
-            <Route path="/endpoint" component={Endpoint} />
-            {!isReadOnly && <Route path="/edit" component={EndpointForm} />}
-            <Route path="/deliveries" component={Deliveries} />
-            <Route path="/delivery" component={Delivery} />
-            <Route path="/events" component={Events} />
-            <Route path="/event" component={Event} />
-            <Route path="/reference" component={Reference} />
-            <Redirect to="/" replace />
-          </Switch>
+          <AddressCheck>
+            <Switch>
+              <Route path="/" component={Endpoints} />
+              <Route path="/endpoint" component={Endpoint} />
+              {!isReadOnly && <Route path="/edit" component={EndpointForm} />}
+              <Route path="/deliveries" component={Deliveries} />
+              <Route path="/delivery" component={Delivery} />
+              <Route path="/events" component={Events} />
+              <Route path="/event" component={Event} />
+              <Route path="/reference" component={Reference} />
+              <Redirect to="/" replace />
+            </Switch>
+          </AddressCheck>
         </Suspense>
       </ErrorBoundary>
     </main>

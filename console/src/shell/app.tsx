@@ -5,6 +5,7 @@ import { Link, Route, Switch } from "wouter";
 import { session, useMissingScope } from "../auth/session.ts";
 import { SignInAgainDialog, SignInPage } from "../auth/sign-in.tsx";
 import { useStore } from "../lib/store.ts";
+import { AddressCheck } from "../ui/address-check.tsx";
 import { ErrorBoundary } from "../ui/error-boundary.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
@@ -51,7 +52,9 @@ function RoutedPage({ route: { page: Content, scope, link } }: { readonly route:
   return (
     <ErrorBoundary>
       <Suspense>
-        <Content />
+        <AddressCheck>
+          <Content />
+        </AddressCheck>
       </Suspense>
     </ErrorBoundary>
   );
