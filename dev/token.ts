@@ -4,11 +4,11 @@ import { parseArgs } from "node:util";
 
 import { SignJWT } from "jose";
 
+import { parseDuration } from "#core/duration.ts";
 import { DEFAULT_SCOPE_CLAIMS, isPullScope, SCOPES } from "#core/scope-claims.ts";
 import { type Config, loadConfig, settingText } from "#runtime/config.ts";
 import { IS_CLONE, weirCommand } from "#runtime/installation.ts";
 import { JWT } from "#runtime/settings/jwt.ts";
-import { duration } from "#runtime/settings/schemas.ts";
 import { dataFolderPath, openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
 
 /** The issuer of a local Weir's tokens. */
@@ -27,7 +27,7 @@ const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope S
 
 const SECRET_FILE = "jwt-secret";
 
-const ttlSchema = duration("1s", "365d");
+const MAX_TTL_MS = 365 * 86_400_000;
 
 /** The HS256 secret of a local Weir. Created if missing. */
 export function devSecret(dataFolder: string): string {
@@ -125,9 +125,10 @@ async function main(): Promise<void> {
   if (values.sub === "") throw new Error("--sub is empty. Give the name of a user or service.");
   if (/^(apiKeys|sources)\/|^weir:system$/.test(values.sub))
     throw new Error("--sub is reserved for Weir's own use. Give the name of a user or service.");
-  const ttl = ttlSchema.safeParse(values.ttl);
-  if (!ttl.success) throw new Error(`--ttl: ${ttl.error.issues[0]?.message}.`);
-  const claims = { scopes, subject: values.sub, ttlMs: ttl.data };
+  const ttlMs = parseDuration(values.ttl);
+  if (ttlMs === undefined || ttlMs < 1_000 || ttlMs > MAX_TTL_MS)
+    throw new Error("--ttl: must be a duration from 1s to 365d, such as 12h.");
+  const claims = { scopes, subject: values.sub, ttlMs };
   process.stdout.write(`${await signToken(activeSigner(), claims)}\n`);
 }
 

@@ -1,6 +1,6 @@
 import { Argument, InvalidArgumentError } from "commander";
 
-import { parseDuration } from "./duration.ts";
+import { DURATION_ADVICE, parseDuration } from "../../sdk/duration.ts";
 import { parseTimestamp, type Timestamp } from "./time.ts";
 
 // Arguments and option parsers that several commands use.
@@ -34,7 +34,7 @@ export function positiveNumber(text: string): number {
 export function duration(text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined) return ms;
-  throw new InvalidArgumentError("Use a duration such as 30s, 5m, 2h or 7d.");
+  throw new InvalidArgumentError(DURATION_ADVICE);
 }
 
 /** Collects the values of an option that can be repeated. */

@@ -1,4 +1,5 @@
-import { fromMillis, parseDuration } from "./duration.ts";
+import { parseDuration } from "../../sdk/duration.ts";
+import { fromMillis } from "./duration.ts";
 import { UsageError } from "./usage-error.ts";
 
 const TIME = /^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}(?::\d{2})?)(?:\.(\d+))?(Z|[+-]\d{2}:\d{2})$/i;

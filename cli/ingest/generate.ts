@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { InvalidArgumentError } from "commander";
 
 import { createWeirClient, type PublishError } from "../../sdk/index.ts";
-import { positiveNumber } from "../command/arguments.ts";
+import { duration, positiveNumber } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { stopOnSignals } from "../command/stop.ts";
@@ -27,7 +27,6 @@ const GRACE_MS = 2_000;
 const OUTAGE_CHECK_MS = 250;
 /** Percentiles are computed from this many of the latest latencies. */
 const MAX_LATENCIES = 100_000;
-const UNITS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000 };
 
 /** Defines `weir generate`. */
 export function define(command: WeirCommand): void {
@@ -39,7 +38,7 @@ export function define(command: WeirCommand): void {
     )
     .option("--rate <n>", "events per second", positiveNumber, 10)
     .option("--count <n>", "stop after this many events", positiveNumber)
-    .option("--duration <time>", "stop after this time, such as 30s, 5m or 1h", parseDuration)
+    .option("--duration <time>", "stop after this time, such as 30s, 5m or 1h", duration)
     .option(
       "--types <list>",
       "comma-separated event types; unknown types get a minimal payload (default: all built-in types)",
@@ -56,7 +55,7 @@ export function define(command: WeirCommand): void {
 }
 
 async function generate(options: Options): Promise<number> {
-  const { rate, count = Infinity, duration = Infinity, types = TRAFFIC_TYPES } = options;
+  const { rate, count = Infinity, duration: limitMs = Infinity, types = TRAFFIC_TYPES } = options;
   const { url, client } = connect(options, createWeirClient);
   const nextEvent = createTraffic(types);
 
@@ -75,7 +74,7 @@ async function generate(options: Options): Promise<number> {
     await using publisher = client.publisher({ signal: ended.signal });
     const checking = setInterval(() => outage.check(publisher.buffered.events > 0), OUTAGE_CHECK_MS);
     stop.signal.addEventListener("abort", () => setTimeout(() => ended.abort(), GRACE_MS).unref());
-    while (sent < count && elapsed() < duration && !stop.signal.aborted) {
+    while (sent < count && elapsed() < limitMs && !stop.signal.aborted) {
       const due = Math.min(count, Math.floor((elapsed() / 1_000) * rate) + 1);
       while (sent < due && !stop.signal.aborted) {
         await publisher.ready();
@@ -109,10 +108,4 @@ function parseTypes(text: string): readonly string[] {
   const types = text.split(",").filter((type) => type !== "");
   if (types.length === 0) throw new InvalidArgumentError("List at least one type.");
   return types;
-}
-
-function parseDuration(text: string): number {
-  const [, digits, unit] = /^(\d+(?:\.\d+)?)([smh])$/.exec(text) ?? [];
-  if (digits !== undefined && unit !== undefined) return Number(digits) * UNITS[unit]!;
-  throw new InvalidArgumentError("Use a duration such as 30s, 5m or 1h.");
 }

@@ -93,7 +93,8 @@ test.each([
   [["send", "-", "--speed"], "unknown option '--speed'"],
   [["send", "-", "--refused", "--format=csv"], "'--refused <file>' needs a value"],
   [["generate", "--rate", "0"], "Use a number above 0"],
-  [["generate", "--duration", "1d"], "Use a duration such as 30s"],
+  [["generate", "--duration", "1y"], "Use a duration such as 30s"],
+  [["subscriptions", "update", "a", "--max-age", "0.4ms", "--url", "none"], "Use a duration such as 30s"],
 ])("%j exits with 2 and says: %s", async (args, message) => {
   const { code, stdout, stderr } = await run(args);
   expect(stderr).toContain(message);

@@ -91,6 +91,14 @@ describe("subscriptions", () => {
     const { subscription } = await clients.subscriptions.getSubscription({ name: NAME });
     expect(subscription?.retry?.delays.map(({ seconds }) => seconds)).toEqual([90n, 7200n]);
     expect(subscription?.retry?.maxAge?.seconds).toBe(172_800n);
+
+    await page.keyboard.press("Escape");
+    await button(page, "Edit").click();
+    await page.getByLabel("Maximum age").fill("0");
+    await button(page, "Save changes").click();
+    await button(page, "Send test").waitFor();
+    const unlimited = await clients.subscriptions.getSubscription({ name: NAME });
+    expect(unlimited.subscription!.retry!.maxAge).toBeUndefined();
   });
 
   it("shows each attempt's response as text, and retries a delivery", async () => {

@@ -86,7 +86,7 @@ it("refuses where its token could not work, and points to API keys", () => {
 });
 
 it("accepts scopes, a subject and a lifetime", () => {
-  const { stdout } = token("--scope", "events.write,events.read", "--sub", "alice", "--ttl", "90m");
+  const { stdout } = token("--scope", "events.write,events.read", "--sub", "alice", "--ttl", "1.5h");
   const payload = decodeJwt(stdout.trim());
   expect(payload).toMatchObject({ sub: "alice", scope: "events.write events.read" });
   expect((payload.exp ?? 0) - (payload.iat ?? 0)).toBe(90 * 60);

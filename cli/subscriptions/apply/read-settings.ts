@@ -11,7 +11,8 @@ import {
 import { DurationSchema } from "@bufbuild/protobuf/wkt";
 
 import { SubscriptionSchema } from "../../../sdk/gen/weir/v1/subscription_pb.ts";
-import { fromMillis, parseDuration } from "../../command/duration.ts";
+import { parseDuration } from "../../../sdk/duration.ts";
+import { fromMillis } from "../../command/duration.ts";
 import { isExactNumber, isObject } from "../../files/exact-json.ts";
 import { variableOrEmpty } from "../option-values.ts";
 import {

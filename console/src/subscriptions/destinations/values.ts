@@ -1,18 +1,12 @@
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 
-const UNITS = new Map([
-  ["d", 86_400_000],
-  ["h", 3_600_000],
-  ["m", 60_000],
-  ["s", 1000],
-  ["ms", 1],
-]);
+import { DURATION_ADVICE, DURATION_UNITS, parseDuration } from "#sdk/duration.ts";
 
 /** Formats a duration without rounding, such as "90s". */
 export function formatExact(duration: Duration | undefined): string {
   if (duration === undefined) return "";
   const ms = durationMs(duration);
-  const [unit, size] = [...UNITS].find(([, each]) => ms >= each && ms % each === 0) ?? ["s", 1000];
+  const [unit, size] = [...DURATION_UNITS].find(([, each]) => ms >= each && ms % each === 0) ?? ["s", 1000];
   return `${ms / size}${unit}`;
 }
 
@@ -26,9 +20,9 @@ export function createParser() {
     return Number(text);
   };
   const duration = (path: string, text: string): Duration => {
-    const [, amount = 0, unit = ""] = /^(\d{1,9}(?:\.\d+)?) ?(ms|s|m|h|d)$/.exec(text.trim()) ?? [];
-    if (unit === "") problems.set(path, "Use a number with ms, s, m, h or d, such as 30s.");
-    return durationFromMs(Math.round(Number(amount) * (UNITS.get(unit) ?? 0)));
+    const ms = parseDuration(text);
+    if (ms === undefined) problems.set(path, DURATION_ADVICE);
+    return durationFromMs(ms ?? 0);
   };
   return { problems, integer, duration };
 }

@@ -1,4 +1,5 @@
 import { type RetryPolicy } from "#gen/weir/v1/subscription_pb.ts";
+import { parseDuration } from "#sdk/duration.ts";
 import { Checkbox, TextField } from "../../ui/fields.tsx";
 import { Panel } from "../../ui/panel.tsx";
 import { KINDS } from "../destinations/kinds.ts";
@@ -8,13 +9,14 @@ import { formatExact, type Parser } from "../destinations/values.ts";
 export function readRetry(draft: Draft, { integer, duration }: Parser) {
   const { isPush } = KINDS[draft.kind];
   const items = (text: string): string[] => text.split(",").filter((item) => item.trim() !== "");
+  const hasMaxAge = draft.maxAge.trim() !== "" && parseDuration(draft.maxAge) !== 0;
   return {
     delays: items(draft.delays).map((item) => duration("retry.delays", item)),
     retryStatuses: isPush
       ? items(draft.retryStatuses).map((item) => integer("retry.retry_statuses", item))
       : [],
     retryAllStatuses: isPush && draft.retryAllStatuses,
-    ...(draft.maxAge.trim() !== "" && { maxAge: duration("retry.max_age", draft.maxAge) }),
+    ...(hasMaxAge && { maxAge: duration("retry.max_age", draft.maxAge) }),
   };
 }
 
