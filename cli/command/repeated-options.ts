@@ -27,6 +27,11 @@ const REPEATABLE_IN: Readonly<Record<string, readonly string[]>> = {
   "weir erasures apply": ["reason"],
   "weir types export": ["from"],
   "weir types generate": ["from"],
+  // These commands print a position to add to the same command line, where it replaces an earlier one.
+  "weir tail": ["cursor"],
+  "weir export": ["resume"],
+  "weir outbox snapshot": ["after"],
+  "weir get": ["time"],
 };
 
 const ADVICE: Readonly<Record<string, string>> = {

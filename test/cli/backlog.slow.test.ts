@@ -65,7 +65,7 @@ test("plans a cancellation, carries it out with --yes, and prints a command that
   );
 
   const undo = /To undo it, run: weir deliveries (.*)/.exec(stderr)![1]!.replaceAll("'", "");
-  expect(await deliveries(`${undo} --filter type=other`)).toMatchObject({
+  expect(await deliveries(undo.replace(/--filter \S+/, "--filter type=other"))).toMatchObject({
     stdout: expect.stringMatching(/^To retry +0$/m) as string,
     stderr: expect.stringContaining("An undo skips") as string,
   });

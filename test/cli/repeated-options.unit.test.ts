@@ -54,6 +54,8 @@ test.each([
   ["search", "--url a --url b --token c --token d --limit 1 --limit 2", { url: "b", token: "d", limit: 2 }],
   ["publish", "--source /a --source /b --ext a=1 --ext b=2", { source: "/b", ext: ["a=1", "b=2"] }],
   ["erase", "--reason a --reason b --yes --yes", { reason: "b", yes: true }],
+  ["tail", "--cursor a --cursor b", { cursor: "b" }],
+  ["outbox snapshot", "--after 1 --after 2", { after: "2" }],
   ["erasures apply", "--reason a --reason b", { reason: "b" }],
   ["deliveries cancel", "--filter a --filter=a", { filter: "a" }],
   ["tenants update", "--set-limit subscriptions=1 --set-limit subscriptions=2", { setLimit: { length: 2 } }],
