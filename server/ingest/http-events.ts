@@ -12,7 +12,7 @@ import { jsonResponse } from "../http/response.ts";
 import { type HttpCall } from "../http/http-routes.ts";
 import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type Validate } from "./validate.ts";
-import { withHeaderKey } from "./idempotency-header.ts";
+import { warnOfHeaderKey, withHeaderKey } from "./idempotency-header.ts";
 import { receiptJson } from "./receipt-json.ts";
 import { batchDoc, handshakeDoc, publishDoc, validateDoc } from "./route-docs.ts";
 
@@ -45,7 +45,8 @@ export function createEventRoutes({
     throwIfInvalid(batchSizeViolations({ bytes: call.body.byteLength }, limits, ""));
     const arrivals = decodeBatch(call, limits.batchEvents);
     throwIfInvalid(batchSizeViolations({ events: arrivals.length }, limits, ""));
-    return batchResponse(await admission.admitAll(arrivals.map(submissionsOf(call)), call.signal));
+    const admitted = await admission.admitAll(arrivals.map(submissionsOf(call)), call.signal);
+    return batchResponse(admitted, warnOfHeaderKey(call.headers));
   }
   return [
     {
@@ -108,7 +109,7 @@ function headerOf({ headers }: HttpCall, name: string): string | undefined {
   return values.length === 0 ? undefined : values.join(",");
 }
 
-function batchResponse(admitted: readonly Admitted[]): HttpResponse {
+function batchResponse(admitted: readonly Admitted[], warnings: readonly string[]): HttpResponse {
   const failures = admitted.filter((each) => !each.ok).map(({ failure }) => failure);
   const primary = primaryFailure(failures);
   const body = {
@@ -117,6 +118,7 @@ function batchResponse(admitted: readonly Admitted[]): HttpResponse {
         ? { receipt: receiptJson(each.acceptance) }
         : toMessageJson(EventResultSchema, toEventResult(each)),
     ),
+    ...(warnings.length > 0 && { warnings }),
   };
   if (primary === undefined) return jsonResponse(200, body);
   // The violations belong to one event and appear in its result.

@@ -23,6 +23,21 @@ export function withHeaderKey(arrival: Arrival, headers: HttpHeaders): Arrival {
   };
 }
 
+/** Returns an RPC's Idempotency-Key header, if it has one, in the form of an HTTP request's headers. */
+export function keyHeaderOf(headers: Headers): HttpHeaders {
+  const value = headers.get(HEADER);
+  return value === null ? [] : [[HEADER, value]];
+}
+
+/**
+ * Returns the warnings for a batch or a stream, to which the header does not apply. Keys made of it and each event's index
+ * would name other events when a part is sent again, and an error would stop clients that add it to every request.
+ */
+export function warnOfHeaderKey(headers: HttpHeaders): string[] {
+  const warning = `The header Idempotency-Key has no effect on a batch or a stream. Give each event its own key in the extension ${IDEMPOTENCY_KEY_EXTENSION}.`;
+  return headers.some(([name]) => name === HEADER) ? [warning] : [];
+}
+
 function readKey([value = "", ...others]: readonly string[]): Result<string> {
   const fail = (problem: string): Result<never> =>
     reject(IDEMPOTENCY_KEY_EXTENSION, "INVALID_ATTRIBUTES", `The header Idempotency-Key ${problem}.`);

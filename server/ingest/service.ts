@@ -12,6 +12,7 @@ import { type Admission, type Admitted, type Submission } from "./admit.ts";
 import { callerOf } from "../auth/auth.ts";
 import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
 import { type BatchLimits, batchSizeViolations, toBatchResponse } from "./event-results.ts";
+import { keyHeaderOf, warnOfHeaderKey, withHeaderKey } from "./idempotency-header.ts";
 import { type FromBytes } from "../rpc/fast-path.ts";
 import { messageSize } from "../rpc/message-size.ts";
 import { waitTime } from "./receipts.ts";
@@ -84,7 +85,8 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
     const sender = senderOf(context);
     const submissions = events.map((decoded) => ({ ...sender, decoded }));
     const admitted = await admission.admitAll(submissions, context.signal);
-    const response = toBatchResponse(await waitForStage(admitted, waitFor, context));
+    const warnings = warnOfHeaderKey(keyHeaderOf(context.requestHeader));
+    const response = toBatchResponse(await waitForStage(admitted, waitFor, context), warnings);
     if (waitFor === Stage.FANNED_OUT)
       for (const { outcome } of response.results)
         if (outcome.case === "receipt") markFannedOut(outcome.value);
@@ -93,12 +95,12 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
 
   const service: ServiceImpl<typeof IngestService> = {
     async createEvent({ event, waitFor }, context) {
-      const submission = { ...senderOf(context), decoded: fromCloudEventMessage(event) };
+      const submission = submissionOf(fromCloudEventMessage(event), context);
       const unsupported = stageViolations(waitFor);
       if (unsupported.length > 0) {
         const violations = admission.check(submission.decoded);
         throwIfInvalid([
-          ...violations.map((violation) => ({ ...violation, field: requestPath(violation.field) })),
+          ...violations.map((violation) => ({ ...violation, field: submission.path(violation.field) })),
           ...unsupported,
         ]);
       }
@@ -116,13 +118,14 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
       return streamResponses(requests, {
         admission,
         sender: senderOf(context),
+        warnings: warnOfHeaderKey(keyHeaderOf(context.requestHeader)),
         signal: context.signal,
         stopping,
       });
     },
 
-    validateEvent: ({ event }, { signal }) =>
-      validate({ decoded: fromCloudEventMessage(event), path: requestPath }, signal),
+    validateEvent: ({ event }, context) =>
+      validate(submissionOf(fromCloudEventMessage(event), context), context.signal),
   };
 
   return {
@@ -132,7 +135,7 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
         IngestService.method.createEvent,
         (body, context) => {
           const [decoded] = readValidEvents(body, 1) ?? [];
-          return decoded && createOne({ ...senderOf(context), decoded }, Stage.UNSPECIFIED, context);
+          return decoded && createOne(submissionOf(decoded, context), Stage.UNSPECIFIED, context);
         },
       ],
       [
@@ -147,6 +150,12 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
       ],
     ]),
   };
+}
+
+/** The only event of a call, to which its Idempotency-Key header applies. */
+function submissionOf(decoded: Decoded, context: HandlerContext): Submission {
+  const arrival = withHeaderKey({ decoded, path: requestPath }, keyHeaderOf(context.requestHeader));
+  return { ...senderOf(context), ...arrival };
 }
 
 function senderOf(context: HandlerContext): Omit<Submission, "decoded"> {

@@ -15,6 +15,8 @@ export interface EventStreamOptions {
   readonly admission: Admission;
   /** What all events of the stream have in common. */
   readonly sender: Omit<Submission, "decoded">;
+  /** Sent in the first response. */
+  readonly warnings: string[];
   /** Aborted when the call ends for any reason. */
   readonly signal: AbortSignal;
   /** Aborted with a SHUTTING_DOWN error when no more events may be accepted. */
@@ -30,7 +32,7 @@ export interface EventStreamOptions {
  */
 export async function* streamResponses(
   requests: AsyncIterable<StreamEventsRequest>,
-  { admission, sender, signal, stopping }: EventStreamOptions,
+  { admission, sender, warnings, signal, stopping }: EventStreamOptions,
 ): AsyncGenerator<MessageInitShape<typeof StreamEventsResponseSchema>> {
   const responses: MessageInitShape<typeof StreamEventsResponseSchema>[] = [];
   let credit = STREAM_WINDOW;
@@ -71,7 +73,7 @@ export async function* streamResponses(
       changed();
     });
 
-  yield { credit };
+  yield { credit, warnings };
   while (isReading || pending > 0 || responses.length > 0) {
     const response = responses.shift();
     if (response === undefined) {

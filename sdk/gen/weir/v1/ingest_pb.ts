@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/v1/ingest.proto.
  */
 export const file_weir_v1_ingest: GenFile = /*@__PURE__*/
-  fileDesc("ChR3ZWlyL3YxL2luZ2VzdC5wcm90bxIHd2Vpci52MSJkChJDcmVhdGVFdmVudFJlcXVlc3QSLAoFZXZlbnQYASABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50EiAKCHdhaXRfZm9yGAIgASgOMg4ud2Vpci52MS5TdGFnZSI4ChNDcmVhdGVFdmVudFJlc3BvbnNlEiEKB3JlY2VpcHQYASABKAsyEC53ZWlyLnYxLlJlY2VpcHQiawoYQmF0Y2hDcmVhdGVFdmVudHNSZXF1ZXN0Ei0KBmV2ZW50cxgBIAMoCzIdLmlvLmNsb3VkZXZlbnRzLnYxLkNsb3VkRXZlbnQSIAoId2FpdF9mb3IYAiABKA4yDi53ZWlyLnYxLlN0YWdlIkIKGUJhdGNoQ3JlYXRlRXZlbnRzUmVzcG9uc2USJQoHcmVzdWx0cxgBIAMoCzIULndlaXIudjEuRXZlbnRSZXN1bHQiYgoLRXZlbnRSZXN1bHQSIwoHcmVjZWlwdBgBIAEoCzIQLndlaXIudjEuUmVjZWlwdEgAEiMKBWVycm9yGAIgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXNIAEIJCgdvdXRjb21lIlUKE1N0cmVhbUV2ZW50c1JlcXVlc3QSEAoIc2VxdWVuY2UYASABKAMSLAoFZXZlbnQYAiABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50Io0BChRTdHJlYW1FdmVudHNSZXNwb25zZRIQCghzZXF1ZW5jZRgBIAEoAxIjCgdyZWNlaXB0GAIgASgLMhAud2Vpci52MS5SZWNlaXB0SAASIwoFZXJyb3IYAyABKAsyEi5nb29nbGUucnBjLlN0YXR1c0gAEg4KBmNyZWRpdBgEIAEoBUIJCgdvdXRjb21lIkQKFFZhbGlkYXRlRXZlbnRSZXF1ZXN0EiwKBWV2ZW50GAEgASgLMh0uaW8uY2xvdWRldmVudHMudjEuQ2xvdWRFdmVudCJ0ChVWYWxpZGF0ZUV2ZW50UmVzcG9uc2USDQoFdmFsaWQYASABKAgSJgoKdmlvbGF0aW9ucxgCIAMoCzISLndlaXIudjEuVmlvbGF0aW9uEiQKCHdhcm5pbmdzGAMgAygLMhIud2Vpci52MS5WaW9sYXRpb24iPwoJVmlvbGF0aW9uEg0KBWZpZWxkGAEgASgJEhMKC2Rlc2NyaXB0aW9uGAIgASgJEg4KBnJlYXNvbhgDIAEoCTKeAwoNSW5nZXN0U2VydmljZRJaCgtDcmVhdGVFdmVudBIbLndlaXIudjEuQ3JlYXRlRXZlbnRSZXF1ZXN0Ghwud2Vpci52MS5DcmVhdGVFdmVudFJlc3BvbnNlIhCK5xgMZXZlbnRzLndyaXRlEmwKEUJhdGNoQ3JlYXRlRXZlbnRzEiEud2Vpci52MS5CYXRjaENyZWF0ZUV2ZW50c1JlcXVlc3QaIi53ZWlyLnYxLkJhdGNoQ3JlYXRlRXZlbnRzUmVzcG9uc2UiEIrnGAxldmVudHMud3JpdGUSYQoMU3RyZWFtRXZlbnRzEhwud2Vpci52MS5TdHJlYW1FdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5TdHJlYW1FdmVudHNSZXNwb25zZSIQiucYDGV2ZW50cy53cml0ZSgBMAESYAoNVmFsaWRhdGVFdmVudBIdLndlaXIudjEuVmFsaWRhdGVFdmVudFJlcXVlc3QaHi53ZWlyLnYxLlZhbGlkYXRlRXZlbnRSZXNwb25zZSIQiucYDGV2ZW50cy53cml0ZWIGcHJvdG8z", [file_google_rpc_status, file_io_cloudevents_v1_cloudevents, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChR3ZWlyL3YxL2luZ2VzdC5wcm90bxIHd2Vpci52MSJkChJDcmVhdGVFdmVudFJlcXVlc3QSLAoFZXZlbnQYASABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50EiAKCHdhaXRfZm9yGAIgASgOMg4ud2Vpci52MS5TdGFnZSI4ChNDcmVhdGVFdmVudFJlc3BvbnNlEiEKB3JlY2VpcHQYASABKAsyEC53ZWlyLnYxLlJlY2VpcHQiawoYQmF0Y2hDcmVhdGVFdmVudHNSZXF1ZXN0Ei0KBmV2ZW50cxgBIAMoCzIdLmlvLmNsb3VkZXZlbnRzLnYxLkNsb3VkRXZlbnQSIAoId2FpdF9mb3IYAiABKA4yDi53ZWlyLnYxLlN0YWdlIlQKGUJhdGNoQ3JlYXRlRXZlbnRzUmVzcG9uc2USJQoHcmVzdWx0cxgBIAMoCzIULndlaXIudjEuRXZlbnRSZXN1bHQSEAoId2FybmluZ3MYAiADKAkiYgoLRXZlbnRSZXN1bHQSIwoHcmVjZWlwdBgBIAEoCzIQLndlaXIudjEuUmVjZWlwdEgAEiMKBWVycm9yGAIgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXNIAEIJCgdvdXRjb21lIlUKE1N0cmVhbUV2ZW50c1JlcXVlc3QSEAoIc2VxdWVuY2UYASABKAMSLAoFZXZlbnQYAiABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50Ip8BChRTdHJlYW1FdmVudHNSZXNwb25zZRIQCghzZXF1ZW5jZRgBIAEoAxIjCgdyZWNlaXB0GAIgASgLMhAud2Vpci52MS5SZWNlaXB0SAASIwoFZXJyb3IYAyABKAsyEi5nb29nbGUucnBjLlN0YXR1c0gAEg4KBmNyZWRpdBgEIAEoBRIQCgh3YXJuaW5ncxgFIAMoCUIJCgdvdXRjb21lIkQKFFZhbGlkYXRlRXZlbnRSZXF1ZXN0EiwKBWV2ZW50GAEgASgLMh0uaW8uY2xvdWRldmVudHMudjEuQ2xvdWRFdmVudCJ0ChVWYWxpZGF0ZUV2ZW50UmVzcG9uc2USDQoFdmFsaWQYASABKAgSJgoKdmlvbGF0aW9ucxgCIAMoCzISLndlaXIudjEuVmlvbGF0aW9uEiQKCHdhcm5pbmdzGAMgAygLMhIud2Vpci52MS5WaW9sYXRpb24iPwoJVmlvbGF0aW9uEg0KBWZpZWxkGAEgASgJEhMKC2Rlc2NyaXB0aW9uGAIgASgJEg4KBnJlYXNvbhgDIAEoCTKeAwoNSW5nZXN0U2VydmljZRJaCgtDcmVhdGVFdmVudBIbLndlaXIudjEuQ3JlYXRlRXZlbnRSZXF1ZXN0Ghwud2Vpci52MS5DcmVhdGVFdmVudFJlc3BvbnNlIhCK5xgMZXZlbnRzLndyaXRlEmwKEUJhdGNoQ3JlYXRlRXZlbnRzEiEud2Vpci52MS5CYXRjaENyZWF0ZUV2ZW50c1JlcXVlc3QaIi53ZWlyLnYxLkJhdGNoQ3JlYXRlRXZlbnRzUmVzcG9uc2UiEIrnGAxldmVudHMud3JpdGUSYQoMU3RyZWFtRXZlbnRzEhwud2Vpci52MS5TdHJlYW1FdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5TdHJlYW1FdmVudHNSZXNwb25zZSIQiucYDGV2ZW50cy53cml0ZSgBMAESYAoNVmFsaWRhdGVFdmVudBIdLndlaXIudjEuVmFsaWRhdGVFdmVudFJlcXVlc3QaHi53ZWlyLnYxLlZhbGlkYXRlRXZlbnRSZXNwb25zZSIQiucYDGV2ZW50cy53cml0ZWIGcHJvdG8z", [file_google_rpc_status, file_io_cloudevents_v1_cloudevents, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * The request of CreateEvent.
@@ -125,6 +125,14 @@ export type BatchCreateEventsResponse = Message<"weir.v1.BatchCreateEventsRespon
    * @generated from field: repeated weir.v1.EventResult results = 1;
    */
   results: EventResult[];
+
+  /**
+   * What the call asked for that has no effect: the header Idempotency-Key. Each event needs its own key, in the
+   * extension weiridempotencykey.
+   *
+   * @generated from field: repeated string warnings = 2;
+   */
+  warnings: string[];
 };
 
 /**
@@ -208,7 +216,7 @@ export const StreamEventsRequestSchema: GenMessage<StreamEventsRequest> = /*@__P
  */
 export type StreamEventsResponse = Message<"weir.v1.StreamEventsResponse"> & {
   /**
-   * The sequence of the event. It is 0 if the message has only credit, as the first one does.
+   * The sequence of the event. It is 0 if the message is about no event, like the first one.
    *
    * @generated from field: int64 sequence = 1;
    */
@@ -243,6 +251,13 @@ export type StreamEventsResponse = Message<"weir.v1.StreamEventsResponse"> & {
    * @generated from field: int32 credit = 4;
    */
   credit: number;
+
+  /**
+   * As in BatchCreateEventsResponse. Only the first message has any.
+   *
+   * @generated from field: repeated string warnings = 5;
+   */
+  warnings: string[];
 };
 
 /**
@@ -364,6 +379,9 @@ export const IngestService: GenService<{
   /**
    * Accepts one event and responds once it is durable: replicated by Kafka (acks=all), or committed in PostgreSQL.
    *
+   * The header Idempotency-Key sets the extension weiridempotencykey, unless the event has it. Events with the same
+   * source, tenant and key are stored once, whatever their id and time.
+   *
    * Errors:
    * - INVALID_ARGUMENT (INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE), with every violation by field.
    * - OUT_OF_RANGE (TIME_OUT_OF_WINDOW) if the time is outside the server's window: by default, 24 hours ahead to 90
@@ -403,7 +421,7 @@ export const IngestService: GenService<{
    * Accepts a stream of events and responds to each when it has an outcome. Responses come in completion order, which
    * may differ from the sending order. It is bidirectional, so it needs HTTP/2 and does not work in browsers.
    *
-   * The server's first message has only credit: the number of events that the client may send. Every response adds
+   * The server's first message grants credit: the number of events that the client may send. Every response adds
    * credit. Sending without credit ends the stream with RESOURCE_EXHAUSTED (CREDIT_EXCEEDED). A sequence that is not
    * positive and increasing ends it with INVALID_ARGUMENT (INVALID_SEQUENCE).
    *
