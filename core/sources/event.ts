@@ -7,7 +7,7 @@ import { type InboundFormat, type Location } from "../signatures/formats.ts";
 import { type HeaderOf } from "../signatures/signed-text.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";
 import { readBody, type ValueAt } from "./body.ts";
-import { keptExtensionsOf, MAX_HEADER_BYTES, parameterOf } from "./kept.ts";
+import { canonicalQuery, keptExtensionsOf, MAX_HEADER_BYTES, parameterOf } from "./kept.ts";
 import { eventSourceOf } from "./name.ts";
 
 /** A request whose signature is valid. */
@@ -35,6 +35,8 @@ export interface InboundSource {
   readonly inbound: InboundFormat;
   /** Returns the id of a request that has none, if the hash of its body will not do. */
   readonly newId?: (() => string) | undefined;
+  /** Whether the hash that replaces a missing id covers the kept query as well as the body. */
+  readonly idCoversQuery?: boolean;
 }
 
 /** Whether a request lacks a usable id or type where its source looks for one. */
@@ -51,7 +53,7 @@ const { idBytes, typeBytes, subjectBytes } = DEFAULT_LIMITS;
  * an id that cannot be an attribute is replaced by its hash, such a type by "unknown", and anything else is left out.
  */
 export function readRequest(
-  { id: sourceId, tenant, inbound, newId }: InboundSource,
+  { id: sourceId, tenant, inbound, newId, idCoversQuery }: InboundSource,
   request: RequestParts,
   sha256: Sha256,
 ): { readonly event: CloudEvent; readonly missing: Missing } {
@@ -59,7 +61,7 @@ export function readRequest(
   const ownType = typeOf(inbound, find);
   const { action, typeSeparator, typePrefix = sourceId, defaultType = "unknown" } = inbound;
   const ownId = toId(find(inbound.id), sha256);
-  const id = ownId ?? newId?.() ?? `sha256:${sha256(request.body)}`;
+  const id = ownId ?? newId?.() ?? hashId(request.body, idCoversQuery ? request.keptQuery : "", sha256);
   const subject = usable(find(inbound.subject), subjectBytes);
   const dotted = typeSeparator === undefined ? ownType : ownType?.replaceAll(typeSeparator, ".");
   const type = extend(typePrefix, dotted);
@@ -142,6 +144,11 @@ export function createFinder({ header, query = "", body }: InboundRequest): Find
 function typeOf({ type, otherType }: InboundFormat, find: Finder): string | undefined {
   const other = otherType && find([otherType.at]);
   return find(type) ?? (other && otherType.prefix + other);
+}
+
+function hashId(body: Uint8Array, query: string, sha256: Sha256): string {
+  const ofBody = sha256(body);
+  return `sha256:${query === "" ? ofBody : sha256(ofBody + canonicalQuery(query))}`;
 }
 
 function toId(own: string | undefined, sha256: Sha256): string | undefined {

@@ -91,6 +91,28 @@ export function parameterOf(query: string, name: string): string | undefined {
   return parameter && decodeFormText(parameter.replace(/^[^=]*=?/, ""));
 }
 
+/**
+ * Returns a text that two kept queries share only if each parameter has the same values in both, or "" if there is no query.
+ * Escapes and the order of different names do not count. Ids derive from it, so it must not change.
+ */
+export function canonicalQuery(keptQuery: string): string {
+  if (keptQuery === "") return "";
+  const parameters = keptQuery.split("&").map((each) => each.split(/=(.*)/s, 2).map(unescapeBytes));
+  return JSON.stringify(parameters.toSorted(([a = ""], [b = ""]) => (a < b ? -1 : Number(a > b))));
+}
+
+/** The {@link canonicalQuery} of a source's event. */
+export function canonicalQueryOf({ extensions }: Pick<CloudEvent, "extensions">): string {
+  return canonicalQuery(extensions.get(QUERY_EXTENSION) ?? "");
+}
+
+/** Makes a character of each byte, because decoding as UTF-8 would make different invalid bytes equal. */
+function unescapeBytes(text: string): string {
+  return text
+    .replaceAll("+", " ")
+    .replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(parseInt(hex, 16)));
+}
+
 function canSend(name: string, value = ""): boolean {
   return value.length <= MAX_HEADER_BYTES && checkCustomHeader(name, value) === undefined;
 }

@@ -25,6 +25,7 @@ const FEATURES = [
   "the newer providers, signature schemes and forwarding", // level 12
   "a maximum age", // level 13
   "a provider's id or subject location, array indexes and GitLab's signing tokens", // level 14
+  "new sources that sign their URL", // level 15
 ] as const;
 
 /** A feature that needs every process to know it. */

@@ -23,7 +23,7 @@ export const MAX_SOURCES = 1_000;
 /** Stores a source, unless its id is taken or there are {@link MAX_SOURCES}. */
 export function createSource(
   db: Database,
-  values: SourceSettings & Pick<SourceRow, "id" | "secrets">,
+  values: SourceSettings & Pick<typeof sources.$inferInsert, "id" | "secrets" | "idCoversQuery">,
 ): Promise<FoundSource | "exists" | "limit"> {
   return transaction(db, async (tx) => {
     await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.source'))" });

@@ -62,6 +62,8 @@ const NEWER_SOURCES: GatedFeature = "the newer providers, signature schemes and 
 /** An older server would give events another id or subject, or reject what GitLab never sends again. */
 const LOCATIONS_AND_SIGNING_TOKENS: GatedFeature =
   "a provider's id or subject location, array indexes and GitLab's signing tokens";
+/** An older server would give a request another id, so that a redelivery could be a second event. */
+const QUERY_IN_IDS: GatedFeature = "new sources that sign their URL";
 
 /** Implements weir.v1.SourceService. */
 export function createSourceService(options: SourceServiceOptions): ServiceImpl<typeof SourceService> {
@@ -127,8 +129,10 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
         await passGate(LOCATIONS_AND_SIGNING_TOKENS, context);
       if (keepsMore(source)) await passGate(NEWER_SOURCES, context);
       await passGate(settings.locations.id === NO_ID ? WITHOUT_IDS : "sources", context);
+      const idCoversQuery = signsUrl(formatOf(settings.scheme));
+      if (idCoversQuery) await passGate(QUERY_IN_IDS, context);
       const result = await change(id, context, async () => {
-        const created = await createSource(database, { ...settings, id, secrets });
+        const created = await createSource(database, { ...settings, id, secrets, idCoversQuery });
         if (created === "exists") {
           const message = `${sourceName(id)} already exists. Choose another id, or update that source.`;
           throw toConnectError({ code: Code.AlreadyExists, reason: "SOURCE_EXISTS", message });

@@ -153,6 +153,8 @@ export type AttributeLocations = Message<"weir.v1.AttributeLocations"> & {
    * a request lacks the id, it is a hash of the body, so equal bodies are one event. With "none", each request is an event
    * of its own, also a redelivery. That fails with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.4 is running.
    *
+   * The hash also covers the query if a release after 0.5.0 created the source with a scheme that signs the URL.
+   *
    * @generated from field: string id = 1;
    */
   id: string;
