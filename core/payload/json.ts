@@ -41,7 +41,7 @@ export function isWithinLimits(json: string): boolean {
 }
 
 /** The index of the quote that closes the string at `start`. */
-function stringEnd(json: string, start: number): number {
+export function stringEnd(json: string, start: number): number {
   let at = start + 1;
   for (; at < json.length; at += 1) {
     const unit = json.charCodeAt(at);
@@ -52,7 +52,7 @@ function stringEnd(json: string, start: number): number {
 }
 
 /** The index of the last character of the number at `start`; -1 if it is not allowed. */
-function numberEnd(json: string, start: number): number {
+export function numberEnd(json: string, start: number): number {
   let exponent = -1;
   let at = start + 1;
   for (; at < json.length; at += 1) {

@@ -37,6 +37,7 @@ function eventOf({ ext = {}, principal = "alice", isErased, ...attributes }: Ske
 const KEYED = { ext: { weiridempotencykey: "k" } };
 const provided = (type: string): Sketch => ({ source: "/sources/in", principal: "sources/in", type });
 const [GITHUB, STRIPE] = [provided("github.push"), provided("stripe.charge.succeeded")];
+const query = (providerquery: string): Sketch => ({ ext: { providerquery } });
 
 test.each<[repeat: string, conflict: boolean, first: Sketch, change: Sketch]>([
   [
@@ -71,6 +72,20 @@ test.each<[repeat: string, conflict: boolean, first: Sketch, change: Sketch]>([
     GITHUB,
     { datacontenttype: "text/json", ext: { githubhookid: "2" } },
   ],
+  ["another kept query", true, { ...GITHUB, ...query("shop=a") }, query("shop=b")],
+  ["a kept query that the first from Stripe lacks", true, STRIPE, query("shop=b")],
+  [
+    "a query in another order and spelling",
+    false,
+    { ...GITHUB, ...query("a=x+y&b=@") },
+    query("b=%40&a=x%20y"),
+  ],
+  ["a parameter's values in another order", true, { ...GITHUB, ...query("a=1&a=2") }, query("a=2&a=1")],
+  ["an escaped separator in the query", true, { ...GITHUB, ...query("a=1&b=2") }, query("a=1%26b=2")],
+  ["other bytes in a query that is not UTF-8", true, { ...GITHUB, ...query("a=%E4") }, query("a=%F6")],
+  ["JSON's default charset", false, {}, { datacontenttype: "application/json; charset=UTF-8" }],
+  ["no media type for JSON", false, {}, { datacontenttype: undefined }],
+  ["another JSON media type", true, {}, { datacontenttype: "application/merge-patch+json" }],
   ["another body from GitHub", true, GITHUB, { payload: "other" }],
   ["another body from Stripe", false, STRIPE, { payload: "other" }],
   ["another body from Paddle", false, provided("paddle.transaction.paid"), { payload: "other" }],

@@ -1,6 +1,8 @@
-import { type EventSummary, type StoredEvent } from "../event.ts";
+import { type CloudEvent, type EventSummary, type StoredEvent } from "../event.ts";
 import { idempotencyKeyOf } from "../idempotency-key.ts";
+import { canonicalJson, canonicalMediaType } from "../payload/canonical.ts";
 import { PROVIDERS } from "../signatures/providers.ts";
+import { canonicalQueryOf } from "../sources/kept.ts";
 import { isFromSource } from "../sources/name.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";
 
@@ -17,7 +19,7 @@ const VARYING_TYPE_PREFIXES = Object.values(PROVIDERS).flatMap(({ inbound }) =>
 /**
  * Whether a record that has a stored event's identity or idempotency key is another event, and no retry of that one.
  *
- * @param isSamePayload both have the same bytes and protobuf type, or no payload.
+ * @param isSamePayload what {@link haveSamePayload} says of the two.
  */
 export function isConflict(
   first: StoredAttributes,
@@ -31,6 +33,7 @@ export function isConflict(
   if (a.type !== b.type) return true;
 
   const isFromProvider = isFromSource(first) && isFromSource(repeat);
+  if (isFromProvider && canonicalQueryOf(a) !== canonicalQueryOf(b)) return true;
   if (isFromProvider && VARYING_TYPE_PREFIXES.some((prefix) => a.type.startsWith(prefix))) return false;
   if (a.subject !== b.subject || !isSamePayload) return true;
   // A source takes the other attributes from the request's headers.
@@ -43,10 +46,24 @@ export function isConflict(
     // An identity has only microseconds. Different spellings of one instant are equal.
     a.time?.seconds !== b.time?.seconds ||
     a.time?.nanos !== b.time?.nanos ||
-    a.datacontenttype !== b.datacontenttype ||
+    canonicalMediaType(a.datacontenttype) !== canonicalMediaType(b.datacontenttype) ||
     a.dataschema !== b.dataschema ||
     [...a.extensions.keys(), ...b.extensions.keys()].some(
       (name) => !TRACE_CONTEXT.has(name) && a.extensions.get(name) !== b.extensions.get(name),
     )
   );
+}
+
+/** Many small repeats of one large event must not each parse it. */
+const jsonOfFirsts = new WeakMap<CloudEvent, string | undefined>();
+
+/** Whether both events have no payload, the same bytes and protobuf type, or JSON with equal values. */
+export function haveSamePayload(first: CloudEvent, repeat: CloudEvent): boolean {
+  const [a, b] = [first.data, repeat.data];
+  if (a === undefined || b === undefined) return a === b;
+  if (a.protoType !== b.protoType) return false;
+  if (a.bytes.length === b.bytes.length && a.bytes.every((byte, at) => byte === b.bytes[at])) return true;
+  if (!jsonOfFirsts.has(first)) jsonOfFirsts.set(first, canonicalJson(first));
+  const json = jsonOfFirsts.get(first);
+  return json !== undefined && json === canonicalJson(repeat);
 }

@@ -65,6 +65,25 @@ export function testIdempotency(subject: StoreUnderTest): void {
     expect(stored.filter((each) => each !== undefined)).toEqual([first]);
   });
 
+  test("JSON is compared by value, whether the key or the identity is repeated, and text is not", async () => {
+    const sent = (key: string | undefined, data: string, more: Sketch = {}) =>
+      keyed(key, { datacontenttype: "application/json", data: Buffer.from(data), ...more });
+    const [json, equal, other] = ['{"a":1,"b":2}', '{"b": 2, "a": 1.0}', '{"a":1.00000000000000001,"b":2}'];
+    const [unkeyed, text] = [sent(undefined, json), { datacontenttype: "text/plain" }];
+    await insert(sent("json", json), sent("text", json, text));
+    const { repeated } = await offer(
+      unkeyed,
+      sent("json", equal),
+      sent(undefined, equal, identityOf(unkeyed)),
+      sent("json", other),
+      sent(undefined, other, identityOf(unkeyed)),
+      sent("json", equal, { type: "other" }),
+      sent("text", equal),
+      sent("text", equal, text),
+    );
+    expect(repeated.map(({ differs }) => differs)).toEqual([false, false, true, true, true, true, true]);
+  });
+
   test("a key counts within its source and tenant, can have any length, and is none if it is empty", async () => {
     const long = Array.from({ length: 200 }, () => randomUUID()).join("é");
     const events = [

@@ -306,6 +306,23 @@ describe("with a default worker", () => {
       { resource: entryOf(4), method: expect.stringContaining("RequeueOutboxEntries") },
     ]);
   });
+
+  it("takes the same event over HTTP for a duplicate, although jsonb has rewritten its data", async () => {
+    const [body, time] = ['{"total":1e2,"id":9007199254740993}', new Date().toISOString()];
+    const sql = "select weir.record_event('paid', '/shop', $1, id => 'both', occurred_at => $2)";
+    await shop.app.query(sql, [body, time]);
+    const attributes = { specversion: "1.0", id: "both", source: "/shop", type: "paid", time };
+    const headers = {
+      ...Object.fromEntries(Object.entries(attributes).map(([name, value]) => [`ce-${name}`, value])),
+      authorization: `Bearer ${token}`,
+      "content-type": "application/json; charset=utf-8",
+    };
+    expect((await fetch(`${weir.baseUrl}/v1/events`, { method: "POST", headers, body })).status).toBe(200);
+    const duplicate = async () =>
+      (await stationsOf(nameOf("both"))).find((each) => each.case === "duplicate");
+    await expect.poll(duplicate, { timeout: 20_000 }).toBeDefined();
+    expect(await duplicate()).toMatchObject({ value: { differs: false } });
+  });
 });
 
 it("installs and uninstalls from the command line", async () => {

@@ -36,7 +36,7 @@ export async function writeEvents(
   const isReread = fromRanges.length > 0 && (await isAnyCommitted(db.pool, ranges));
   if (isReread) await markRestored(db, originals, fromRanges);
 
-  const outcomes = outcomesOf(offered, originals);
+  const outcomes = await outcomesOf(offered, originals);
   const located = offered
     .flat()
     .map(({ index, document: { stored, log } }) => ({ ...stored.position, log, index }));

@@ -1,12 +1,13 @@
-import { type StoredEvent } from "#core/event.ts";
-import { isConflict } from "#core/store/conflict.ts";
+import { type EventSummary, type StoredEvent } from "#core/event.ts";
+import { declaredKind } from "#core/payload/read.ts";
+import { haveSamePayload, isConflict } from "#core/store/conflict.ts";
 import { type Duplicate, type FullKey, fullKeyOf } from "#core/store/writer.ts";
 import { encodeArray } from "#postgres/db/binary-format.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { SUMMARY_COLUMNS, type SummaryRow, toSummary } from "../event-row.ts";
-import { encodeKeys } from "../fetch.ts";
-import { chunkBySize } from "./event-values.ts";
+import { encodeKeys, fetchEvents } from "../fetch.ts";
+import { chunkBy, chunkBySize } from "./event-values.ts";
 
 const KEYS = `unnest($1::timestamptz[], $2::text[], $3::text[]) with ordinality as offered (occurred_at, source, id, ordinal)`;
 const JOIN = `join events.event as stored using (source, id, occurred_at)`;
@@ -22,7 +23,7 @@ ${JOIN}`;
 
 /**
  * Compares events that were not inserted with the rows that hold their keys. A redelivery is recognised by its position
- * alone. Payloads are compared inside the database, to avoid fetching them. A row that retention has
+ * alone. Payloads are compared inside the database, and fetched only to compare JSON by value. A row that retention has
  * removed in the meantime counts as identical. A row stored before `logSince` came from a previous log, so it is never
  * a redelivery, even at the same offset.
  *
@@ -54,12 +55,19 @@ export async function classifyDuplicates(
   });
 }
 
+/** A stored event, and one that repeats its identity or idempotency key. */
+interface Pair {
+  readonly first: EventSummary;
+  readonly event: StoredEvent;
+}
+
 async function findConflicts(
   tx: Tx,
   events: readonly StoredEvent[],
   firsts: ReadonlyMap<StoredEvent, FullKey>,
 ): Promise<ReadonlySet<StoredEvent>> {
   const conflicts = new Set<StoredEvent>();
+  const undecided: Pair[] = [];
   for (const part of chunkBySize(events)) {
     const keys = part.map((event) => firsts.get(event) ?? fullKeyOf(event));
     const types = part.map(({ event }) => event.data?.protoType);
@@ -71,8 +79,27 @@ async function findConflicts(
     });
     for (const row of rows) {
       const event = part[Number(row.ordinal) - 1]!;
-      if (isConflict(toSummary(row), event, row.is_same_payload)) conflicts.add(event);
+      const first = toSummary(row);
+      if (!isConflict(first, event, row.is_same_payload)) continue;
+      conflicts.add(event);
+      if (declaredKind(event.event) === "json" && !isConflict(first, event, true))
+        undecided.push({ first, event });
     }
   }
+  for (const event of await findSamePayloads(tx, undecided)) conflicts.delete(event);
   return conflicts;
+}
+
+/** Returns the events that have the payload of their stored event, each of which is fetched once. */
+async function findSamePayloads(tx: Tx, pairs: readonly Pair[]): Promise<readonly StoredEvent[]> {
+  const byFirst = Map.groupBy(pairs, ({ first }) => Object.values(fullKeyOf(first)).join("\0"));
+  const same: StoredEvent[] = [];
+  for (const groups of chunkBy([...byFirst.values()], ([pair]) => pair!.first.dataSize)) {
+    const keys = groups.map(([pair]) => fullKeyOf(pair!.first));
+    for (const [index, first] of (await fetchEvents(tx, keys)).entries()) {
+      for (const { event } of groups[index]!)
+        if (first !== undefined && haveSamePayload(first.event, event.event)) same.push(event);
+    }
+  }
+  return same;
 }

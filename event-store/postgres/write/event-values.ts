@@ -4,17 +4,22 @@ import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 const STATEMENT_BYTES = 4 * 1024 * 1024;
 
 /** Splits events into chunks that each fit in one statement. */
-export function* chunkBySize(events: readonly StoredEvent[]): Generator<readonly StoredEvent[]> {
+export function chunkBySize(events: readonly StoredEvent[]): Generator<readonly StoredEvent[]> {
+  return chunkBy(events, ({ event }) => event.data?.bytes.byteLength ?? 0);
+}
+
+/** Like {@link chunkBySize}, for anything that stands for a payload of `sizeOf` bytes. */
+export function* chunkBy<T>(items: readonly T[], sizeOf: (item: T) => number): Generator<readonly T[]> {
   let [start, bytes] = [0, 0];
-  for (const [index, { event }] of events.entries()) {
-    const size = event.data?.bytes.byteLength ?? 0;
+  for (const [index, item] of items.entries()) {
+    const size = sizeOf(item);
     if (index > start && bytes + size > STATEMENT_BYTES) {
-      yield events.slice(start, index);
+      yield items.slice(start, index);
       [start, bytes] = [index, 0];
     }
     bytes += size;
   }
-  if (start < events.length) yield events.slice(start);
+  if (start < items.length) yield items.slice(start);
 }
 
 /** The extension attributes as a JSON object. */
