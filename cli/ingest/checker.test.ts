@@ -32,21 +32,43 @@ test.each<[Partial<CloudEventInit>, boolean]>([
 });
 
 test("with an idempotency key, another extension is no conflict, but another tenant is", () => {
-  const isConflict = createConflictDetector(() => {});
+  const findConflict = createConflictDetector(() => {});
   const sent: readonly Record<string, string>[] = [{}, { attempt: "2" }, { tenant: "b" }];
   expect(
-    sent.map((extensions) => isConflict(cloudEvent({ ...BASE, idempotencyKey: "k", extensions }))),
-  ).toEqual([false, false, true]);
+    sent.map((extensions) => findConflict(cloudEvent({ ...BASE, idempotencyKey: "k", extensions }))),
+  ).toEqual([undefined, undefined, "identity"]);
+});
+
+test.each([false, true])("rejects other content under an idempotency key (dry run: %s)", (isDryRun) => {
+  const checker = createChecker(() => {}, isDryRun);
+  const rows: readonly [Partial<CloudEventInit>, shared?: string][] = [
+    [{}],
+    [{ id: "2", data: '{"b": 2, "a": 1.0}' }],
+    [{ data: '{"b": 2, "a": 1.0}' }],
+    [{ id: "3", data: "{}" }, "idempotency key"],
+    [{ id: "4", data: "{}", extensions: { tenant: "b" } }],
+    [{ id: "5", data: "{}", source: "/other" }],
+    // A record that is not stored takes neither its key nor its id.
+    [{ idempotencyKey: "free" }, "id and time"],
+    [{ id: "2", data: "{}", idempotencyKey: "free" }],
+  ];
+  const found = rows.map(([more]) => {
+    const checked = checker.check(recordOf({ idempotencyKey: "k", data: '{"a":1,"b":2}', ...more }));
+    return "rejection" in checked
+      ? /idempotency key|id and time/.exec(checked.rejection.message)![0]
+      : undefined;
+  });
+  expect(found).toEqual(rows.map(([, shared]) => shared));
 });
 
 test("forgets the oldest events when it is full, and says so", () => {
   let forgotten = 0;
-  const isConflict = createConflictDetector(() => (forgotten += 1), 2);
-  for (const id of "abcde") isConflict(cloudEvent({ ...BASE, id }));
+  const findConflict = createConflictDetector(() => (forgotten += 1), 2);
+  for (const id of "abcde") findConflict(cloudEvent({ ...BASE, id }));
   expect(forgotten).toBe(1);
-  expect(["c", "a"].map((id) => isConflict(cloudEvent({ ...BASE, id, data: "other" })))).toEqual([
-    true,
-    false,
+  expect(["c", "a"].map((id) => findConflict(cloudEvent({ ...BASE, id, data: "other" })))).toEqual([
+    "identity",
+    undefined,
   ]);
 });
 

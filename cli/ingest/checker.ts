@@ -1,7 +1,7 @@
 import { attributeOf, type CloudEvent, dataOf } from "../../sdk/index.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { isJsonType, jsonTextOf } from "../output/payload.ts";
-import { createConflictDetector } from "./conflicts.ts";
+import { type Conflict, createConflictDetector } from "./conflicts.ts";
 import { type Rejection } from "./ledger.ts";
 import { type InputRecord } from "./record.ts";
 
@@ -27,11 +27,10 @@ const MAX_MESSAGES = 5;
 const MAX_MESSAGE_LENGTH = 500;
 const OLD_MS = 24 * 60 * 60 * 1_000;
 
-const CONFLICT: Rejection = {
-  reason: "CONFLICT",
-  message:
+const CONFLICTS: Readonly<Record<Conflict, string>> = {
+  identity:
     "An earlier record has the same source, id and time but different content, and Weir stores only the first. Give this event its own id.",
-  violations: [],
+  key: "An earlier record has the same source, tenant and idempotency key but different content, and Weir stores only the first. Give this event its own key.",
 };
 
 /** Creates a checker that passes each message, without a line ending, to `print`. */
@@ -45,7 +44,7 @@ export function createChecker(print: (message: string) => void, isDryRun = false
     else if (count === max + 1 && max > 1) print(`Further ${kind} are not shown.`);
   };
   let hasForgotten = false;
-  const isConflict = createConflictDetector(() => {
+  const findConflict = createConflictDetector(() => {
     if (!hasForgotten)
       print("warning: Conflicts between records more than 500,000 events apart may go unreported.");
     hasForgotten = true;
@@ -86,13 +85,15 @@ export function createChecker(print: (message: string) => void, isDryRun = false
           .join("; ");
         return { rejection: { reason: violations[0]?.reason ?? "MALFORMED", message, violations } };
       }
-      if (isConflict(event)) return { rejection: CONFLICT };
+      const conflict = findConflict(event);
+      if (conflict !== undefined)
+        return { rejection: { reason: "CONFLICT", message: CONFLICTS[conflict], violations: [] } };
       warnAbout(event, record.line);
       return { event };
     },
     remember(record) {
       const { event } = record.parse();
-      if (event !== undefined) isConflict(event);
+      if (event !== undefined) findConflict(event);
     },
     reportRejection(line, { message, violations }) {
       const details = violations

@@ -1,29 +1,46 @@
 import { createHash, hash } from "node:crypto";
 
-import { attributeOf, type CloudEvent, dataOf } from "../../sdk/index.ts";
+import { comparedContentOf } from "../../sdk/cloudevents/content.ts";
+import { attributeOf, type CloudEvent } from "../../sdk/index.ts";
 
-/** Remembers an event, and returns whether an earlier one has the same source, id and time but other content. */
-export type ConflictDetector = (event: CloudEvent) => boolean;
+/** What an event shares with an earlier one that has other content: its source, id and time, or its idempotency key. */
+export type Conflict = "identity" | "key";
+
+/** Returns how an event conflicts with an earlier one, if it does. Remembers the event if Weir would store it. */
+export type ConflictDetector = (event: CloudEvent) => Conflict | undefined;
 
 /**
  * Creates a detector that remembers at least the last `capacity` events, and at most twice as many. It calls `onForget`
  * whenever it drops older ones.
  */
 export function createConflictDetector(onForget: () => void, capacity = 500_000): ConflictDetector {
-  let [recent, older] = [new Map<string, number>(), new Map<string, number>()];
+  let [recent, older, count] = [new Map<string, number>(), new Map<string, number>(), 0];
   return (event) => {
-    const identity = JSON.stringify([event.source, event.id, instantOf(event)]);
-    const key = hash("sha256", identity, "buffer").toString("latin1", 0, 16);
+    const names = namesOf(event);
     const content = contentHash(event);
-    const first = recent.get(key) ?? older.get(key);
-    if (first !== undefined) return first !== content;
-    if (recent.size >= capacity) {
-      if (older.size > 0) onForget();
-      [recent, older] = [new Map(), recent];
+    for (const [conflict, name] of names) {
+      const first = recent.get(name) ?? older.get(name);
+      if (first !== undefined) return first === content ? undefined : conflict;
     }
-    recent.set(key, content);
-    return false;
+    if (count >= capacity) {
+      if (older.size > 0) onForget();
+      [recent, older, count] = [new Map(), recent, 0];
+    }
+    for (const [, name] of names) recent.set(name, content);
+    count += 1;
+    return undefined;
   };
+}
+
+/** Hashes of what identifies an event, in the order in which Weir looks them up. */
+function namesOf(event: CloudEvent): readonly (readonly [Conflict, string])[] {
+  const name = (conflict: Conflict, ...parts: readonly unknown[]): readonly [Conflict, string] => [
+    conflict,
+    hash("sha256", JSON.stringify([conflict, event.source, ...parts]), "buffer").toString("latin1", 0, 16),
+  ];
+  const identity = name("identity", event.id, instantOf(event));
+  const key = attributeOf(event, "weiridempotencykey");
+  return key ? [identity, name("key", attributeOf(event, "tenant"), key)] : [identity];
 }
 
 /** Weir compares times as instants, to the microsecond. */
@@ -39,13 +56,18 @@ const NOT_COMPARED = ["time", "traceparent", "tracestate"];
 const COMPARED_WITH_KEY = ["subject", "tenant", "weiridempotencykey"];
 
 function contentHash(event: CloudEvent): number {
+  const { mediaType, payload } = comparedContentOf(event);
   const names = attributeOf(event, "weiridempotencykey")
     ? COMPARED_WITH_KEY
-    : Object.keys(event.attributes).filter((name) => !NOT_COMPARED.includes(name));
-  const attributes = names.toSorted().map((name) => [name, attributeOf(event, name)]);
+    : [...new Set(["datacontenttype", ...Object.keys(event.attributes)])].filter(
+        (name) => !NOT_COMPARED.includes(name),
+      );
+  const attributes = names
+    .toSorted()
+    .map((name) => [name, name === "datacontenttype" ? mediaType : attributeOf(event, name)]);
   return createHash("sha256")
-    .update(JSON.stringify([event.type, attributes]))
-    .update(dataOf(event) ?? "")
+    .update(JSON.stringify([event.type, attributes, typeof payload]))
+    .update(payload ?? "")
     .digest()
     .readUIntBE(0, 6);
 }
