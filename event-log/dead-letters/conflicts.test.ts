@@ -1,13 +1,14 @@
-import { expect, test } from "vitest";
+import { assert, expect, test } from "vitest";
 
 import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
-import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
+import { type DeadLetter, decodeDeadLetter, encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
+import { toErased } from "#core/erasures/erased.ts";
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 import { idempotencyKeyOf } from "#core/idempotency-key.ts";
 
 import { decodeRecord } from "../record.ts";
-import { asReplayed, withNewIdentity } from "./conflicts.ts";
+import { asReplayed, type FindKeyOwners, withNewId } from "./conflicts.ts";
 
 const text = (value: string) => ({ bytes: new TextEncoder().encode(value), protoType: undefined });
 const keyed = (key: string) => ({ extensions: new Map([["weiridempotencykey", key]]) });
@@ -31,8 +32,40 @@ const CONFLICT: StoredEvent = {
   position: { topic: "events", partition: 0, offset: 7n },
 };
 
+const changed = (changes: Partial<CloudEvent>): StoredEvent => ({
+  ...CONFLICT,
+  event: { ...CONFLICT.event, ...changes },
+});
 const renamed = (changes: Partial<CloudEvent> = {}): CloudEvent =>
-  withNewIdentity({ ...CONFLICT, event: { ...CONFLICT.event, ...changes } }).event;
+  withNewId(changed(changes), { idCoversQuery: true }).event;
+
+function letterOf({ position, acceptTime: timestamp, event, principal }: StoredEvent): DeadLetter {
+  return {
+    reason: "CONFLICT",
+    detail: "",
+    group: "persist",
+    position,
+    timestamp,
+    attempt: 0,
+    key: null,
+    headers: [
+      ["content-type", text(STRUCTURED_JSON).bytes],
+      ["weir-principal", text(principal).bytes],
+    ],
+    value: encodeStructuredJson(event),
+    time: event.time!,
+  };
+}
+
+const allTaken: FindKeyOwners = async () => [changed({ type: "other" })];
+
+async function replayOf(letter: DeadLetter, findOwners = allTaken): Promise<StoredEvent> {
+  const read = decodeDeadLetter(encodeDeadLetter(letter).value);
+  assert(read.ok);
+  const decoded = decodeRecord({ ...(await asReplayed(read.value, letter, findOwners)), ...letter.position });
+  assert(decoded.ok);
+  return decoded.value;
+}
 
 test("different conflicts get different ids, and the derivation does not change", () => {
   const changes: Partial<CloudEvent>[] = [
@@ -50,17 +83,46 @@ test("different conflicts get different ids, and the derivation does not change"
   expect(renamed().id).toMatchInlineSnapshot(`"inv-7-conflict-95cc351159f72c24"`);
 });
 
-test("copies of a conflict by key get one key, whatever their id and time", () => {
-  const keyOf = (changes: Partial<CloudEvent>) => idempotencyKeyOf(renamed({ ...keyed("k"), ...changes }));
-  expect(keyOf({})).toMatch(/^k-conflict-[0-9a-f]{16}$/);
-  expect(keyOf({ id: "other", time: timestampFrom(1_900_000_000, 5) })).toBe(keyOf({}));
-  expect(keyOf({ data: text("{}") })).not.toBe(keyOf({}));
-  expect(idempotencyKeyOf(renamed())).toBeUndefined();
+test("a source's kept query is part of the id, unless 0.5.0 wrote the dead letter", async () => {
+  const fromSource = changed({ source: "/sources/in", extensions: new Map([["providerquery", "shop=b"]]) });
+  const letter = letterOf({ ...fromSource, principal: "sources/in" });
+  expect((await replayOf(letter)).event.id).toBe("inv-7-conflict-95cc351159f72c24");
+  expect((await replayOf({ ...letter, idCoversQuery: true })).event.id).toMatchInlineSnapshot(
+    `"inv-7-conflict-248b0d41ec70e550"`,
+  );
 });
 
-test("a long id or key stays within its limit, in whole characters, and distinct", () => {
-  const [one, other] = ["1", "2"].map((last) =>
-    renamed({ id: "😀".repeat(127) + last, ...keyed("😀".repeat(63) + last) }),
+const NEW_KEY = "k-conflict-11ad87356bc8b421";
+const keyOf = async (changes: Partial<CloudEvent>, findOwners?: FindKeyOwners) =>
+  idempotencyKeyOf((await replayOf(letterOf(changed({ ...keyed("k"), ...changes })), findOwners)).event);
+
+test("copies of a conflict by key get one key, whatever their id and time", async () => {
+  expect(await keyOf({})).toBe(NEW_KEY);
+  expect(await keyOf({ id: "other", time: timestampFrom(1_900_000_000, 5) })).toBe(NEW_KEY);
+  expect(await keyOf({ data: text("{}") })).not.toBe(NEW_KEY);
+  expect(await keyOf({ extensions: new Map() })).toBeUndefined();
+});
+
+test.each<[string, string, Record<string, StoredEvent>]>([
+  [
+    "equal JSON has it",
+    "k",
+    { k: changed({ ...keyed("k"), data: text('{"a":12345678901234567890, "b":1}') }) },
+  ],
+  ["an erased event has it", "k", { k: toErased(CONFLICT, 1) }],
+  ["it is free, but an earlier replay got a new one", NEW_KEY, { [NEW_KEY]: changed(keyed(NEW_KEY)) }],
+])("if %s, the key k is replayed as %s", async (_, expected, owners) => {
+  expect(await keyOf({}, async (events) => events.map(({ event }) => owners[idempotencyKeyOf(event)!]))).toBe(
+    expected,
+  );
+});
+
+test("a long id or key stays within its limit, in whole characters, and distinct", async () => {
+  const conflicts = ["1", "2"].map((last) =>
+    changed({ id: "😀".repeat(127) + last, ...keyed("😀".repeat(63) + last) }),
+  );
+  const [one, other] = await Promise.all(
+    conflicts.map(async (each) => (await replayOf(letterOf(each))).event),
   );
   expect(one!.id).toMatch(/^(😀){121}-conflict-[0-9a-f]{16}$/u);
   expect(idempotencyKeyOf(one!)).toMatch(/^(😀){57}-conflict-[0-9a-f]{16}$/u);
@@ -68,24 +130,8 @@ test("a long id or key stays within its limit, in whole characters, and distinct
   expect(idempotencyKeyOf(one!)).not.toBe(idempotencyKeyOf(other!));
 });
 
-test("a conflict in structured mode is replayed with its exact payload and its principal", () => {
-  const { position, acceptTime: timestamp, event } = CONFLICT;
-  const letter: DeadLetter = {
-    reason: "CONFLICT",
-    detail: "",
-    group: "persist",
-    position,
-    timestamp,
-    attempt: 0,
-    key: null,
-    headers: [
-      ["content-type", text(STRUCTURED_JSON).bytes],
-      ["weir-principal", text("alice").bytes],
-    ],
-    value: encodeStructuredJson(event),
-    time: event.time!,
-  };
-  const decoded = decodeRecord({ ...asReplayed(letter, letter), ...position });
-  expect(decoded).toEqual({ ok: true, value: withNewIdentity(CONFLICT) });
-  expect(asReplayed(letter, { reason: "UNPERSISTABLE" })).toBe(letter);
+test("a conflict in structured mode is replayed with its exact payload and its principal", async () => {
+  const letter = letterOf(CONFLICT);
+  expect(await replayOf(letter)).toEqual(withNewId(CONFLICT, letter));
+  expect(await asReplayed(letter, { reason: "UNPERSISTABLE" }, allTaken)).toBe(letter);
 });

@@ -4,61 +4,91 @@ import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { encodeKafkaBinary, isEventHeader, type KafkaHeader } from "#core/cloudevents/kafka-binary.ts";
 import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
-import { type StoredEvent } from "#core/event.ts";
+import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 import {
   IDEMPOTENCY_KEY_EXTENSION,
   idempotencyKeyOf,
   MAX_IDEMPOTENCY_KEY_BYTES,
 } from "#core/idempotency-key.ts";
-import { SOURCE_PREFIX } from "#core/sources/name.ts";
+import { canonicalQueryOf } from "#core/sources/kept.ts";
+import { isFromSource, SOURCE_PREFIX } from "#core/sources/name.ts";
+import { haveSamePayload, isConflict } from "#core/store/conflict.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { decodeRecord } from "../record.ts";
 
 const HASH_DIGITS = 16;
 
+/** Returns the stored event that has the idempotency key of each event, in order; undefined where the key is free. */
+export type FindKeyOwners = (events: readonly StoredEvent[]) => Promise<readonly (StoredEvent | undefined)[]>;
+
 /**
- * Returns the event that the replay of a conflict stores. Its id, and its idempotency key if it has one, are the old ones with
- * a hash of the content that makes a conflict by each. So copies of one conflict repeat each other, and different ones do not.
- * The list of erased events keeps these ids, so the derivation must not change.
+ * Returns a conflict with the id of its replay, which is the old one with a hash of the content. So copies of one conflict repeat
+ * each other, and different ones do not. The list of erased events keeps these ids, so the derivation must not change.
  */
-export function withNewIdentity(conflict: StoredEvent): StoredEvent {
+export function withNewId(
+  conflict: StoredEvent,
+  { idCoversQuery }: Pick<DeadLetter, "idCoversQuery">,
+): StoredEvent {
   const { event } = conflict;
-  const { type, subject, data, time, datacontenttype, dataschema } = event;
-  const derive = (old: string, maxBytes: number, content: readonly unknown[]): string => {
-    const hash = createHash("sha256").update(
-      JSON.stringify([old, type, subject, data?.bytes.length, ...content]),
-    );
-    const suffix = `-conflict-${hash
-      .update(data?.bytes ?? "")
-      .digest("hex")
-      .slice(0, HASH_DIGITS)}`;
-    return prefixOf(old, maxBytes - suffix.length) + suffix;
-  };
-  const rest = [time?.nanos, datacontenttype, dataschema, data?.protoType, comparedExtensions(conflict)];
-  const key = idempotencyKeyOf(event);
-  const extensions = new Map(event.extensions);
-  if (key !== undefined)
-    extensions.set(IDEMPOTENCY_KEY_EXTENSION, derive(key, MAX_IDEMPOTENCY_KEY_BYTES, []));
-  return { ...conflict, event: { ...event, id: derive(event.id, DEFAULT_LIMITS.idBytes, rest), extensions } };
+  const { data, time, datacontenttype, dataschema } = event;
+  const more = [time?.nanos, datacontenttype, dataschema, data?.protoType, comparedExtensions(conflict)];
+  const query = idCoversQuery && isFromSource(conflict) ? canonicalQueryOf(event) : "";
+  if (query !== "") more.push(query);
+  return { ...conflict, event: { ...event, id: derive(event.id, DEFAULT_LIMITS.idBytes, event, more) } };
 }
 
 /**
  * Returns a dead letter with the record that its replay publishes. Only that of a conflict changes: it carries the event with
- * its new identity, and keeps its key and Weir's headers, such as the principal.
+ * its new identity, and keeps the record's key and Weir's headers, such as the principal.
  *
  * @param indexed its row, whose reason is the one that the operator sees and selects.
  */
-export function asReplayed(letter: DeadLetter, indexed: { readonly reason: string }): DeadLetter {
+export async function asReplayed(
+  letter: DeadLetter,
+  indexed: { readonly reason: string },
+  findOwners: FindKeyOwners,
+): Promise<DeadLetter> {
   const decoded = indexed.reason === "CONFLICT" ? decodeRecord({ ...letter, ...letter.position }) : undefined;
   if (!decoded?.ok) return letter;
-  const { headers, value } = encodeKafkaBinary(withNewIdentity(decoded.value).event);
+  const { event } = await withUsableKey(withNewId(decoded.value, letter), findOwners);
+  const { headers, value } = encodeKafkaBinary(event);
   const ofEvent = headers.map(([name, text]): KafkaHeader => [name, encodeUtf8(text)]);
   return {
     ...letter,
     value,
     headers: [...ofEvent, ...letter.headers.filter(([name]) => !isEventHeader(name))],
   };
+}
+
+/**
+ * The idempotency key stays, so that the replay and the producer's own retry are one event. It is replaced if an event with
+ * other content has it, or if an earlier replay of this content has had it replaced.
+ */
+async function withUsableKey(replay: StoredEvent, findOwners: FindKeyOwners): Promise<StoredEvent> {
+  const { event } = replay;
+  const key = idempotencyKeyOf(event);
+  if (key === undefined) return replay;
+  const newKey = derive(key, MAX_IDEMPOTENCY_KEY_BYTES, event, []);
+  const extensions = new Map(event.extensions).set(IDEMPOTENCY_KEY_EXTENSION, newKey);
+  const withNewKey = { ...replay, event: { ...event, extensions } };
+  const [owner, earlierReplay] = await findOwners([replay, withNewKey]);
+  const isTaken = owner !== undefined && isConflict(owner, replay, haveSamePayload(owner.event, event));
+  return isTaken || earlierReplay !== undefined ? withNewKey : replay;
+}
+
+/** Appends a hash of the type, subject, payload and `more` to an id or key. */
+function derive(
+  old: string,
+  maxBytes: number,
+  { type, subject, data }: CloudEvent,
+  more: readonly unknown[],
+): string {
+  const hash = createHash("sha256")
+    .update(JSON.stringify([old, type, subject, data?.bytes.length, ...more]))
+    .update(data?.bytes ?? "");
+  const suffix = `-conflict-${hash.digest("hex").slice(0, HASH_DIGITS)}`;
+  return prefixOf(old, maxBytes - suffix.length) + suffix;
 }
 
 function comparedExtensions({ event, principal }: StoredEvent): readonly (readonly [string, string])[] {

@@ -15,7 +15,7 @@ import { type InvalidRecord, judgeInvalidRecord } from "#core/erasures/invalid-r
 import { type TextSearch } from "#core/erasures/text-search.ts";
 
 import { type DeadLetterBulkReader } from "./bulk-reader.ts";
-import { withNewIdentity } from "./conflicts.ts";
+import { withNewId } from "./conflicts.ts";
 import { type DeadLetterLookup } from "./reader.ts";
 import { decodeRecord } from "../record.ts";
 
@@ -84,7 +84,7 @@ async function judge(
     // The identity of a conflict belongs to another event, which may not match.
     return [
       deadLetterItem(row),
-      eventItem(row.reason === "CONFLICT" ? withNewIdentity(decoded.value) : decoded.value),
+      eventItem(row.reason === "CONFLICT" ? withNewId(decoded.value, letter!) : decoded.value),
     ];
   }
   const record = {

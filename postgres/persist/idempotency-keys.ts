@@ -3,7 +3,7 @@ import { hash } from "node:crypto";
 import { type StoredEvent } from "#core/event.ts";
 import { idempotencyKeyOf } from "#core/idempotency-key.ts";
 import { type StoredAttributes } from "#core/store/conflict.ts";
-import { type FullKey, fullKeyOf } from "#core/store/writer.ts";
+import { type EventWriter, type FullKey, fullKeyOf } from "#core/store/writer.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
@@ -31,6 +31,10 @@ const MOVE_KEYS = `
 update events.timeless_key set occurred_at = time, event_id = id, claimed_at = now() from ${CLAIMS} where event_hash = hash::uuid`;
 
 const DELETE_KEYS = "delete from events.timeless_key where event_hash = any($1::uuid[])";
+
+const FIND_KEYS = `
+select nth::int, ${microsSql("occurred_at")} as micros, event_id
+from unnest($1::uuid[]) with ordinality as wanted (event_hash, nth) join events.timeless_key using (event_hash)`;
 
 interface KeyRow {
   readonly hash: string;
@@ -125,6 +129,30 @@ export async function claimIdempotencyKeys(
   const unused = [...claims].flatMap(([key, { isNew }]) => (isNew && !owners.has(key) ? key : []));
   if (unused.length > 0) await tx.query({ text: DELETE_KEYS, values: [unused] });
   return firsts;
+}
+
+/** Returns the stored event that has the idempotency key of each event, in order; undefined where the key is free. Locks nothing. */
+export async function findKeyOwners(
+  tx: Pick<Tx, "query">,
+  store: Pick<EventWriter<Tx>, "fetch">,
+  events: readonly StoredEvent[],
+): Promise<readonly (StoredEvent | undefined)[]> {
+  const hashes = events.map(hashOf);
+  const { rows } = await tx.query<Pick<KeyRow, "micros" | "event_id"> & { nth: number }>({
+    text: FIND_KEYS,
+    values: [hashes],
+  });
+  const keys = rows.map((row) => ({
+    source: events[row.nth - 1]!.event.source,
+    occurredAt: BigInt(row.micros),
+    eventId: row.event_id,
+  }));
+  const claimants = keys.length === 0 ? [] : await store.fetch(tx, keys);
+  const byIndex = new Map(rows.map((row, at) => [row.nth - 1, claimants[at]]));
+  return hashes.map((key, index) => {
+    const found = byIndex.get(index);
+    return found && (found.eraseTime !== undefined || hashOf(found) === key) ? found : undefined;
+  });
 }
 
 /** Claims each new key for the first event with it, and returns the claims on all keys. */

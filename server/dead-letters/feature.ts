@@ -8,6 +8,7 @@ export function deadLettersFeature(context: ServerContext): FeatureParts {
   const { partitions, maxMessageBytes, retentionMs } = context.eventsTopic;
   const service = createDeadLetterAdmin({
     database: context.adminDatabase,
+    store: context.storeOn(context.adminDatabase),
     admin: context.eventLog.admin,
     producer: context.producer,
     owner: { ...context.persist, partitions, maxMessageBytes },

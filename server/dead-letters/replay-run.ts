@@ -6,6 +6,7 @@ import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Reason, type Result } from "#core/reason.ts";
 import { planReplay } from "#core/dead-letters/replay.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 import { asReplayed } from "#event-log/dead-letters/conflicts.ts";
 import { replayRecord } from "#event-log/dead-letters/reader.ts";
 import { EventLogError } from "#event-log/errors.ts";
@@ -18,12 +19,14 @@ import {
 } from "#postgres/dead-letters/dead-letters.ts";
 import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
 import { supersedeOthers } from "#postgres/dead-letters/resolution.ts";
-import { transaction } from "#postgres/db/tx.ts";
+import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { findKeyOwners } from "#postgres/persist/idempotency-keys.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { callerOf } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { abortable } from "../http/deadlines.ts";
+import { toReadError } from "../rpc/read-errors.ts";
 import { type PlanOptions, fetchDeadLetter, type Step } from "./replay-plan.ts";
 
 /** Options for {@link runPlan}. */
@@ -32,6 +35,8 @@ export interface RunOptions extends PlanOptions {
   readonly producer: Producer;
   /** The retention of the events topic, in milliseconds. */
   readonly retentionMs: number;
+  /** Shows which event has the idempotency key of a conflict. */
+  readonly store: Pick<EventWriter<Tx>, "fetch">;
   readonly log: Logger;
 }
 
@@ -134,7 +139,7 @@ async function replay(
     return await transaction(options.database, async (tx) => {
       if (!(await lockUnreplayed(tx, [letter])).has(letter)) return superseded;
       isLocked = true;
-      done = await publish(options, letter, attempt, signal);
+      done = await publish(options, tx, letter, attempt, signal);
       const { position } = done;
       if (position === undefined) return done;
       await tx.query(markReplayedStatement([{ deadLetter: letter, attempt, position }], options.by));
@@ -156,6 +161,7 @@ const superseded: StepResult = {
 
 async function publish(
   options: CausedRun,
+  tx: Tx,
   letter: IndexedDeadLetter,
   attempt: number,
   signal: AbortSignal,
@@ -175,7 +181,16 @@ async function publish(
     const why = "why" in plan ? plan.why : "";
     return { message: { action: ACTIONS[plan.action], attempt: 0, outcome: ReplayOutcome.REFUSED, why } };
   }
-  const record = replayRecord(asReplayed(read.value, letter), attempt, options.owner, options.retentionMs);
+  let replayed: DeadLetter;
+  try {
+    replayed = await asReplayed(read.value, letter, (events) => findKeyOwners(tx, options.store, events));
+  } catch (error) {
+    const failure = toReadError(error, undefined, "Retry later.");
+    if (failure === undefined) throw error;
+    const why = `Nothing was published, because its idempotency key could not be looked up: ${failure.rawMessage}`;
+    return { message: { outcome: ReplayOutcome.NOT_REACHED, why }, stop: "DATABASE_UNAVAILABLE" };
+  }
+  const record = replayRecord(replayed, attempt, options.owner, options.retentionMs);
   const result = await options.producer.publish(record, signal);
   switch (result.outcome) {
     case "acknowledged": {

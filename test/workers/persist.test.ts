@@ -6,7 +6,12 @@ import { getEvent } from "#event-store/postgres/lookup.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { eventItem } from "#core/erasures/erasure.ts";
+import { withNewId } from "#event-log/dead-letters/conflicts.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { addItems, createListCheck } from "#postgres/erasures/list.ts";
 
+import { createConflictCheck } from "../../workers/persist/conflicts.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 
 /** Long enough for a member to join and a batch to be stored on a busy machine. */
@@ -119,3 +124,21 @@ function hashed(found: StoredEvent | undefined): unknown {
   };
   return { ...found, event: { ...found.event, data: hash } };
 }
+
+test("a conflict with a query gets no dead letter if its copy was erased under the id that 0.5.0 gave it", async () => {
+  await using bench = await openBench();
+  const conflictOf = (id: string): StoredEvent => ({
+    ...accepted({
+      id,
+      source: "/sources/in",
+      time: undefined,
+      extensions: new Map([["providerquery", "shop=b"]]),
+    }),
+    principal: "sources/in",
+    position: { topic: bench.events, partition: 0, offset: 0n },
+  });
+  const item = { ...eventItem(withNewId(conflictOf("erased"), {})), erasedAt: 1n, erasedBy: "bob" };
+  await transaction(bench.db, (tx) => addItems(tx, 1n, [item]));
+  const needDeadLetters = createConflictCheck(bench.db, createListCheck(bench.db));
+  expect(await needDeadLetters(["erased", "other"].map(conflictOf))).toEqual([false, true]);
+});

@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 
 import { type OutgoingRecord, type Producer } from "#event-log/log.ts";
 import { topicTable } from "#event-log/topics.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
 import { getRedrive, type Redrive, type NewRedrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
@@ -92,6 +93,7 @@ export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Run
   });
   const role = createRedriveRole({
     db: bench.db,
+    store: createEventStore(bench.db),
     admin,
     producer,
     letters: { name: bench.deadLetters, partitions: 1 },

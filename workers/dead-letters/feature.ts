@@ -4,10 +4,11 @@ import { createRedriveRole } from "./redrive-role.ts";
 
 /** The redrive role: publishes selected dead letters to the events topic again. */
 export function redriveFeature(context: WorkerContext): Role {
-  const { config, log, telemetry, workerId, db, eventLog, producer } = context;
+  const { config, log, telemetry, workerId, db, store, eventLog, producer } = context;
   const [events, deadLetters] = eventLog.topics;
   return createRedriveRole({
     db,
+    store,
     admin: eventLog.admin,
     producer: producer(),
     letters: deadLetters,

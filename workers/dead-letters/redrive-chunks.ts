@@ -8,6 +8,7 @@ import {
   planByIndex,
   planReplay,
 } from "#core/dead-letters/replay.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
 import { asReplayed } from "#event-log/dead-letters/conflicts.ts";
 import { replayRecord } from "#event-log/dead-letters/reader.ts";
@@ -20,11 +21,15 @@ import {
   selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { type Tx } from "#postgres/db/tx.ts";
 import { type Redrive } from "#postgres/dead-letters/redrives.ts";
+import { findKeyOwners } from "#postgres/persist/idempotency-keys.ts";
 
 /** Options for {@link chunksOf}. */
 export interface ChunkOptions {
   readonly db: Database;
+  /** Shows which event has the idempotency key of a conflict. */
+  readonly store: Pick<EventWriter<Tx>, "fetch">;
   readonly admin: Pick<Admin, "readFrom" | "readAt" | "findByKey" | "logRanges" | "hasTopic">;
   /** The dead-letter topic. */
   readonly letters: Pick<Topic, "name" | "partitions">;
@@ -70,7 +75,7 @@ const SCAN_MS = 5_000;
  * create a new generator.
  */
 export async function* chunksOf(
-  { db, admin, letters, owner, retentionMs }: ChunkOptions,
+  { db, store, admin, letters, owner, retentionMs }: ChunkOptions,
   redrive: Redrive,
 ): AsyncGenerator<Chunk> {
   const feed = createDeadLetterBulkReader(admin, letters);
@@ -87,7 +92,8 @@ export async function* chunksOf(
         step: { letter, action: replayPlan.action === "REPLAY" ? "UNDECODABLE" : replayPlan.action },
         bytes: 0,
       };
-    const record = replayRecord(asReplayed(read.value, letter), replayPlan.attempt, owner, retentionMs);
+    const replayed = await asReplayed(read.value, letter, (events) => findKeyOwners(db.pool, store, events));
+    const record = replayRecord(replayed, replayPlan.attempt, owner, retentionMs);
     return { step: { letter, action: "REPLAY", attempt: replayPlan.attempt, record }, bytes: sizeOf(record) };
   }
 

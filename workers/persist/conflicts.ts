@@ -1,7 +1,7 @@
 import { formatEventName } from "#core/event-name.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type FullKey } from "#core/store/writer.ts";
-import { withNewIdentity } from "#event-log/dead-letters/conflicts.ts";
+import { withNewId } from "#event-log/dead-letters/conflicts.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findOlderProcesses } from "#postgres/db/version-gate.ts";
 import { type ApplyList } from "#postgres/erasures/list.ts";
@@ -23,9 +23,11 @@ export function createConflictCheck(
     if (performance.now() >= recheckAt && (await findOlderProcesses(db.pool, FEATURE)).length > 0)
       recheckAt = performance.now() + RECHECK_MS;
     if (performance.now() < recheckAt) return conflicts.map(() => false);
-    return (await applyErasures(conflicts.map(withNewIdentity))).map(
-      ({ eraseTime }) => eraseTime === undefined,
-    );
+    // A copy that 0.5.0 made a dead letter of is listed under the id that leaves the query out.
+    const erasedAs = (idCoversQuery: boolean) =>
+      applyErasures(conflicts.map((each) => withNewId(each, { idCoversQuery })));
+    const lists = [await erasedAs(true), await erasedAs(false)];
+    return conflicts.map((_, index) => lists.every((list) => list[index]!.eraseTime === undefined));
   };
 }
 
@@ -39,6 +41,6 @@ export function describeConflict(conflict: StoredEvent, first: FullKey | undefin
   const shared = first === undefined ? "source, id and time" : "idempotency key";
   return (
     `A different event with the same ${shared} is already stored: ${formatEventName(source, first?.eventId ?? id)}. ` +
-    `A replay stores this one with the id ${JSON.stringify(withNewIdentity(conflict).event.id)}.`
+    `A replay stores this one with the id ${JSON.stringify(withNewId(conflict, { idCoversQuery: true }).event.id)}.`
   );
 }

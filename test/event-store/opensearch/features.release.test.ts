@@ -20,7 +20,11 @@ import { startReceiver } from "../../deliveries/receiver.ts";
 import { expectSpellingsErased } from "../../erasures/containing-cases.ts";
 import { erase, rewind, textOf } from "../../erasures/fixture.ts";
 import { type Clients, rejectionOf } from "../../server/clients.ts";
-import { expectConflictReplayed, expectConflictsErased } from "../../server/dead-letters/conflict-cases.ts";
+import {
+  expectConflictReplayed,
+  expectConflictsErased,
+  expectKeysKept,
+} from "../../server/dead-letters/conflict-cases.ts";
 import { publish } from "../../server/dead-letters/poison.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createTenantClients } from "../../support/tenants.ts";
@@ -193,6 +197,7 @@ test("an erased text is in no document, response, tail or dead letter, even afte
 
 test("a conflict becomes a dead letter, which can be replayed and erased", async () => {
   await expectConflictReplayed(fixture);
+  await expectKeysKept(fixture);
   await expectConflictsErased(fixture);
 });
 

@@ -121,3 +121,36 @@ export async function expectConflictsErased({ clients }: DeliveryFixture): Promi
   expect([again!.stage, ofD!.stage]).toEqual([Stage.STORED, Stage.DEAD_LETTERED]);
   expect(textOf(await clients.deadLetters.getDeadLetter({ name: ofD!.deadLetter }))).toContain("dan");
 }
+
+/** The replay of a conflict keeps its idempotency key, unless an event with other content has it. */
+export async function expectKeysKept({ clients }: DeliveryFixture): Promise<void> {
+  const source = "/kept-keys";
+  const filter = `source = "${source}"`;
+  const of = (tenant: string, more: Attributes = {}) => ({
+    tenant,
+    weiridempotencykey: `key-${tenant}`,
+    data: tenant,
+    ...more,
+  });
+  const [, ...conflicts] = await send(clients, source, of("a"), of("b"), of("c"), of("d"));
+  await send(clients, source, of("b", { id: "b-again" }), of("d", { id: "d-other", data: "other" }));
+  const { redrive } = await clients.deadLetters.startRedrive({ filter, reason: "CONFLICT", dryRun: false });
+  const get = async () => (await clients.deadLetters.getRedrive({ name: redrive!.name })).redrive;
+  await expect.poll(get, { timeout: 20_000 }).toMatchObject({ counts: { replayed: 3n } });
+  const names = conflicts.map(({ deadLetter }) => deadLetter);
+  expect((await clients.deadLetters.replayDeadLetters({ names, dryRun: false })).published).toBe(3);
+  // This follows the replays in their partition.
+  const [late] = await send(clients, source, of("c", { id: "c-again" }));
+
+  expect(late!.name).toContain("inv-7-conflict-");
+  const counts = () =>
+    Promise.all(
+      ["b", "c", "d"].map(
+        async (tenant) =>
+          (await clients.search.searchEvents({ filter: `${filter} AND ext.tenant = ${tenant}` })).events
+            .length,
+      ),
+    );
+  await expect.poll(counts, { timeout: 20_000 }).toEqual([1, 1, 2]);
+  expect((await listed(clients, source)).filter((name) => !names.includes(name))).toEqual([]);
+}

@@ -1,13 +1,23 @@
+import { createHmac, hash } from "node:crypto";
+import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { Provider } from "#gen/weir/v1/signature_pb.ts";
 
 import { runInProcess } from "../../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
 import { erase, rewind } from "../../erasures/fixture.ts";
-import { expectConflictReplayed, expectConflictsErased, send } from "./conflict-cases.ts";
+import { createSource, PATIENT, SECRET, statusOf, storedEvent, WITH_KEY } from "../../sources/inbound.ts";
+import { rejectionOf } from "../clients.ts";
+import { expectConflictReplayed, expectConflictsErased, expectKeysKept, send } from "./conflict-cases.ts";
+
+const PUBLIC_URL = "https://weir.example";
 
 let fixture: DeliveryFixture;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture({ env: { WEIR_TIME_REQUIRED: "false" } });
+  fixture = await startDeliveryFixture({
+    env: { ...WITH_KEY, WEIR_PUBLIC_URL: PUBLIC_URL, WEIR_TIME_REQUIRED: "false" },
+  });
 });
 afterAll(() => fixture[Symbol.asyncDispose]());
 
@@ -16,6 +26,9 @@ const run = async (...args: readonly string[]) =>
 
 test("of two tenants' events with one id and time, the second is a dead letter whose replay reaches its tenant once", () =>
   expectConflictReplayed(fixture));
+
+test("a replayed conflict keeps its idempotency key, unless an event with other content has it", () =>
+  expectKeysKept(fixture));
 
 test("an erasure clears the conflicts of an event's tenant, and another's only if it matches itself", () =>
   expectConflictsErased(fixture));
@@ -92,4 +105,79 @@ test("a redrive without the reason sends no conflict, and the CLI says so", asyn
   expect(await warns("redrive", "--filter", filter)).toBe(true);
   expect(await warns("redrive", "--filter", "source = /other")).toBe(false);
   expect(await warns("redrive", "--reason", "CONFLICT")).toBe(false);
+});
+
+const lettersOf = async (filter: string) =>
+  (await fixture.clients.deadLetters.listDeadLetters({ filter })).deadLetters;
+const healthOf = async (id: string) =>
+  (await fixture.clients.sources.getSource({ name: `sources/${id}` })).source!.health;
+
+test("requests that differ only in a kept query parameter are conflicts, which are replayed and erased separately", async () => {
+  const { clients, weir } = fixture;
+  const filter = 'source = "/sources/shops"';
+  await createSource(clients, "shops", {
+    scheme: { provider: Provider.TOKEN, header: "X-Token" },
+    locations: { id: "body:id" },
+    keptQueryParameters: ["shop"],
+  });
+  const request = { headers: { "x-token": SECRET, "content-type": "application/json" }, body: '{"id":1001}' };
+  const post = async (...shops: readonly string[]) => {
+    for (const shop of shops)
+      expect(await statusOf({ url: `${weir.baseUrl}/v1/inbound/shops?shop=${shop}` }, request)).toBe(200);
+  };
+  await post("a", "a&attempt=2", "b", "erased");
+  await expect.poll(() => lettersOf(filter), { timeout: 20_000 }).toHaveLength(2);
+  expect((await erase(clients, 'ext.providerquery = "shop=erased"')).counts).toMatchObject({
+    deadLetters: 1n,
+  });
+  await post("erased", "c");
+  await expect
+    .poll(() => healthOf("shops"), PATIENT)
+    .toMatchObject({ duplicateCount: 1n, conflictCount: 4n });
+
+  const ids = (await lettersOf(filter)).map(({ detail }) => /1001-conflict-\w+/.exec(detail)![0]);
+  await clients.deadLetters.replayDeadLetters({ filter, reason: "CONFLICT", dryRun: false });
+  const replays = await Promise.all(ids.map((id) => storedEvent(clients, "shops", id)));
+  expect(replays.map(({ attributes }) => String(attributes["providerquery"])).toSorted()).toEqual([
+    "shop=b",
+    "shop=c",
+  ]);
+});
+
+test("a signed query is part of the ids of a new source, which waits for 0.5.0 to stop, and a conflict on an older one", async () => {
+  const { clients, weir } = fixture;
+  const create = (id: string) => createSource(clients, id, { scheme: { provider: Provider.HUBSPOT } });
+  {
+    const older = new pg.Client({ connectionString: weir.databaseUrl });
+    await older.connect();
+    await using _ = { [Symbol.asyncDispose]: () => older.end() };
+    await create("old");
+    await older.query(
+      "select pg_advisory_lock_shared(hashtext('weir.feature_level'), 13); set application_name = 'weir server'",
+    );
+    expect(await rejectionOf(create("new"))).toMatchObject({ reason: "OLDER_VERSION_RUNNING" });
+    await older.query("update admin.source set id_covers_query = default where id = 'old'");
+  }
+  await create("new");
+  await clients.sources.updateSource({
+    source: { name: "sources/old", description: "An update keeps its ids" },
+  });
+  const body = '{"email":"a@example.com"}';
+  for (const id of ["old", "new"]) {
+    for (const query of ["?action=subscribe", "?action=unsubscribe", "?action=subscribe", ""]) {
+      const [path, time] = [`/v1/inbound/${id}${query}`, String(Date.now())];
+      const signature = createHmac("sha256", SECRET)
+        .update(`POST${PUBLIC_URL}${path}${body}${time}`)
+        .digest("base64");
+      const headers = { "x-hubspot-signature-v3": signature, "x-hubspot-request-timestamp": time };
+      expect(await statusOf({ url: weir.baseUrl + path }, { headers, body })).toBe(200);
+    }
+  }
+  const queryOf = async (source: string, hashed: string) =>
+    (await storedEvent(clients, source, `sha256:${hash("sha256", hashed)}`)).attributes["providerquery"];
+  expect([await queryOf("old", body), await queryOf("new", body)]).toEqual(["action=subscribe", undefined]);
+  for (const action of ["subscribe", "unsubscribe"])
+    expect(await queryOf("new", `${hash("sha256", body)}[["action","${action}"]]`)).toBe(`action=${action}`);
+  await expect.poll(() => healthOf("old"), PATIENT).toMatchObject({ duplicateCount: 1n, conflictCount: 2n });
+  await expect.poll(() => healthOf("new"), PATIENT).toMatchObject({ duplicateCount: 1n, conflictCount: 0n });
 });

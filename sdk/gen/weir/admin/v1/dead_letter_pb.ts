@@ -1741,8 +1741,9 @@ export const DeadLetterAdminService: GenService<{
    * to continue. A record that fails again becomes a new dead letter with a higher attempt. If its event has been
    * stored in the meantime, it counts as a duplicate.
    *
-   * A conflict is replayed only by name or with the reason CONFLICT. It becomes a new event, whose id, and idempotency key
-   * if it has one, derive from the old ones and a hash of its content. So copies of it are stored and delivered once.
+   * A conflict is replayed only by name or with the reason CONFLICT. It becomes a new event, whose id derives from the old
+   * one and a hash of its content. So copies of it are stored and delivered once. It keeps its idempotency key, unless
+   * an event with other content has that. The key then changes like the id.
    *
    * Concurrent calls and redrives publish each dead letter only once. A named dead letter that had already been
    * replayed when the call arrived is replayed again.
