@@ -4,13 +4,24 @@ import { decodeUtf8 } from "./encoding/utf8.ts";
 
 /** The record header that holds the time at which the event was accepted. */
 export const ACCEPT_TIME = "weir-accept-time";
+/** The record header that holds `AcceptedEvent.ageFrom`. */
+export const AGE_FROM = "weir-age-from";
 
 /**
  * Returns the accept time in milliseconds since 1970. If the header is missing or invalid, returns undefined, and
  * callers use the record's timestamp.
  */
 export function acceptTimeOf(headers: readonly KafkaHeader[]): number | undefined {
-  const value = headers.find(([name]) => name === ACCEPT_TIME)?.[1];
+  return timeOf(headers, ACCEPT_TIME);
+}
+
+/** Like {@link acceptTimeOf}, for the start of the age. */
+export function ageFromOf(headers: readonly KafkaHeader[]): number | undefined {
+  return timeOf(headers, AGE_FROM);
+}
+
+function timeOf(headers: readonly KafkaHeader[], header: string): number | undefined {
+  const value = headers.find(([name]) => name === header)?.[1];
   const time = value && parseTimestamp(decodeUtf8(value) ?? "");
   return time ? time.seconds * 1_000 + Math.floor(time.nanos / 1_000_000) : undefined;
 }

@@ -45,6 +45,11 @@ export interface AcceptedEvent {
   readonly event: CloudEvent;
   /** When the server accepted it, in milliseconds since 1970. */
   readonly acceptTime: number;
+  /**
+   * When the age of its deliveries starts, if not at `acceptTime`: when an outbox recorded it, or its dead letter was replayed.
+   * In milliseconds since 1970. The deliveries keep it, so a store need not return it.
+   */
+  readonly ageFrom?: number;
   /** The subject of the sender's token. */
   readonly principal: string;
   /** The request's W3C `traceparent` and `tracestate`, if present. */

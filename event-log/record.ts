@@ -1,4 +1,4 @@
-import { ACCEPT_TIME, acceptTimeOf, formatAcceptTime } from "#core/accept-time.ts";
+import { ACCEPT_TIME, acceptTimeOf, AGE_FROM, ageFromOf, formatAcceptTime } from "#core/accept-time.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
 import { reject } from "#core/violations.ts";
 import { decodeKafkaRecord, encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
@@ -18,10 +18,11 @@ const TRACE_STATE = "tracestate";
  * core/partition-key.ts, the timestamp is the accept time, and Weir's metadata goes in extra headers.
  */
 export function encodeRecord(accepted: AcceptedEvent, topic: string, partitions: number): OutgoingRecord {
-  const { event, acceptTime, principal, traceParent, traceState } = accepted;
+  const { event, acceptTime, ageFrom, principal, traceParent, traceState } = accepted;
   const key = encodeUtf8(partitionKey(event));
   const { headers, value } = encodeKafkaBinary(event);
   headers.push([PRINCIPAL, principal], [ACCEPT_TIME, formatAcceptTime(acceptTime)]);
+  if (ageFrom !== undefined) headers.push([AGE_FROM, new Date(ageFrom).toISOString()]);
   if (traceParent !== undefined) headers.push([TRACE_PARENT, traceParent]);
   if (traceState !== undefined) headers.push([TRACE_STATE, traceState]);
   return { topic, partition: partitionForKey(key, partitions), key, value, headers, timestamp: acceptTime };
@@ -46,7 +47,8 @@ export function decodeRecord(record: ReceivedRecord): Result<StoredEvent> {
       traceState,
       position: { topic, partition, offset },
     };
-    return { ok: true, value };
+    const ageFrom = ageFromOf(headers);
+    return { ok: true, value: ageFrom === undefined ? value : { ...value, ageFrom } };
   } catch (error) {
     // A throw is a codec bug, and it must not block the partition.
     return reject(

@@ -8,6 +8,7 @@ import {
   prepareCancellation,
   UNDO_SKIPS,
   undoFilterOf,
+  WHY_PAUSE,
 } from "../../sdk/deliveries/backlog.ts";
 import { shellQuote } from "../../sdk/shell.ts";
 import { timestamp } from "../command/arguments.ts";
@@ -112,7 +113,9 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
     return 0;
   }
   const planned = formatCount(Number(countOf(plan.recovery)));
-  process.stderr.write(`Deliveries to cancel: ${plan.truncated ? "at least " : ""}${planned}.\n`);
+  process.stderr.write(
+    `Deliveries to cancel: ${plan.truncated || plan.recovery!.hasUnstoredEvents ? "at least " : ""}${planned}.\n`,
+  );
   const started = await client.deliveries.cancelDeliveries({ ...request, dryRun: false }, PLAN_CALL);
   await printRecovery(context, started);
   process.stderr.write(describeUndo(started.recovery!));
@@ -155,8 +158,7 @@ async function agreeOnSteps(
 function listOffers(chosen: Steps, state: SubscriptionState, running: Recovery | undefined): Offer[] {
   const offers: Offer[] = [];
   if (state === SubscriptionState.ACTIVE && !chosen.pause) {
-    const reason = "The subscription goes on sending while its deliveries are cancelled.";
-    offers.push({ step: "pause", flag: "--pause", reason, action: "pause it first" });
+    offers.push({ step: "pause", flag: "--pause", reason: WHY_PAUSE, action: "pause it first" });
   }
   if (running && !chosen.stopRecovery) {
     const reason = `${running.name} (${nameOf(RecoveryMode, running.mode)}) is running, and only one can at a time.`;

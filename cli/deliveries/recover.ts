@@ -93,10 +93,15 @@ export async function printRecovery({ print }: Context, response: RecoveryRespon
   const recovery = response.recovery!;
   await print([response], describeRecovery(recovery));
   if (response.truncated) process.stderr.write("Counting timed out, so the real numbers are higher.\n");
+  printWarnings(response);
   if (!recovery.dryRun)
     process.stderr.write(
       `To follow its progress, run: weir deliveries recoveries ${recovery.subscription}\n`,
     );
+}
+
+function printWarnings({ recovery }: RecoveryResponse): void {
+  for (const warning of recovery!.warnings) process.stderr.write(`${warning}\n`);
 }
 
 /** Says which options turn a plan into the action. */
@@ -120,15 +125,18 @@ async function recover(context: Context<RecoverOptions>, subscription: string): 
     failedSince,
     until,
     mode: MODES[mode],
-    dryRun,
   };
   // Servers of 0.4 have only StartRecovery.
-  const response = await (filter === undefined && mode !== "undo-cancel"
-    ? client.deliveries.startRecovery(request, PLAN_CALL)
-    : client.deliveries
-        .recoverDeliveries({ ...request, filter: filter ?? "" }, PLAN_CALL)
-        .catch(explainOlderServer));
-  await printRecovery(context, response);
+  const call = (isPlan: boolean): Promise<RecoveryResponse> =>
+    filter === undefined && mode !== "undo-cancel"
+      ? client.deliveries.startRecovery({ ...request, dryRun: isPlan }, PLAN_CALL)
+      : client.deliveries
+          .recoverDeliveries({ ...request, dryRun: isPlan, filter: filter ?? "" }, PLAN_CALL)
+          .catch(explainOlderServer);
+  // Only a plan finds the deliveries that will arrive out of order, or expire.
+  const plan = mode === "undo-cancel" && !dryRun ? await call(true) : undefined;
+  await printRecovery(context, await call(dryRun));
+  if (plan) printWarnings(plan);
   if (mode === "undo-cancel") process.stderr.write(`${UNDO_SKIPS}\n`);
   if (mode === "all")
     process.stderr.write(

@@ -39,9 +39,9 @@ const LETTER: DeadLetter = {
   time: timestampFrom(1_700_000_001, 0),
 };
 const READ = { ok: true, value: LETTER } as const;
-/** The record's size without its value: batch header, key, replay headers and length fields. */
-const RECORD_OVERHEAD =
-  61 + 2 + 3 + 6 + 2 + 1 + (1 + 16 + 1 + 20) + (1 + 19 + 1 + 1) + (1 + 14 + 1 + "deadLetters/g:t:2:7".length);
+const REPLAY_HEADERS = 1 + 19 + 1 + 1 + (1 + 14 + 1 + "deadLetters/g:t:2:7".length) + (1 + 13 + 1 + 24);
+/** The record's size without its value: batch header, key, accept time, replay headers and length fields. */
+const RECORD_OVERHEAD = 61 + 2 + 3 + 6 + 2 + 1 + (1 + 16 + 1 + 20) + REPLAY_HEADERS;
 const withValue = (size: number) =>
   ({ ok: true, value: { ...LETTER, value: new Uint8Array(size) } }) as const;
 const at = (position: Partial<DeadLetter["position"]>, group = "g") =>
@@ -122,11 +122,12 @@ describe("the record to replay", () => {
     const headers = [
       ["ce_id", encodeUtf8("1")],
       ["twice", null],
+      ["weir-age-from", encodeUtf8("2023-11-14T22:13:20.000Z")],
       ["weir-replay-attempt", encodeUtf8("1")],
       ["twice", bytes],
       ["weir-replay-of", encodeUtf8("deadLetters/g:t:2:1")],
     ] as const;
-    expect(toReplayRecord({ ...LETTER, headers, value: bytes }, 2, OWNER)).toEqual({
+    expect(toReplayRecord({ ...LETTER, headers, value: bytes }, 2, OWNER, Date.UTC(2024, 0))).toEqual({
       partition: partitionFor("/shop", 12),
       key: LETTER.key,
       value: bytes,
@@ -137,6 +138,7 @@ describe("the record to replay", () => {
         ["twice", bytes],
         ["weir-replay-attempt", encodeUtf8("2")],
         ["weir-replay-of", encodeUtf8("deadLetters/g:t:2:7")],
+        ["weir-age-from", encodeUtf8("2024-01-01T00:00:00.000Z")],
       ],
     });
   });
@@ -151,8 +153,9 @@ describe("the record to replay", () => {
         },
         1,
         OWNER,
+        0,
       )
-        .headers.slice(0, -2)
+        .headers.slice(0, -3)
         .map(([, value]) => decodeUtf8(value!));
     expect(acceptTimeOf(1_700_000_000_007)).toEqual(["2023-11-14T22:13:20.007Z"]);
     expect(acceptTimeOf(7, "2023-11-14T22:13:20.000Z")).toEqual(["2023-11-14T22:13:20.000Z"]);
@@ -161,7 +164,7 @@ describe("the record to replay", () => {
   });
 
   test("keeps its partition if it has no key, and keeps a null value", () => {
-    expect(toReplayRecord({ ...LETTER, key: null, value: null }, 1, OWNER)).toMatchObject({
+    expect(toReplayRecord({ ...LETTER, key: null, value: null }, 1, OWNER, 0)).toMatchObject({
       partition: 2,
       key: null,
       value: null,

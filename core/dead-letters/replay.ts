@@ -1,4 +1,4 @@
-import { ACCEPT_TIME, acceptTimeOf } from "../accept-time.ts";
+import { ACCEPT_TIME, acceptTimeOf, AGE_FROM } from "../accept-time.ts";
 import { type DeadLetterIdentity, formatDeadLetterName, parseDeadLetterName } from "./name.ts";
 import { type DeadLetter } from "./dead-letter.ts";
 import { type KafkaHeader } from "../cloudevents/kafka-binary.ts";
@@ -127,7 +127,7 @@ export function planReplay(
     return { action: "UNDECODABLE", why };
   }
   const attempt = nextAttempt(candidate);
-  const size = recordSize(toReplayRecord(letter.value, attempt, owner)) + BATCH_OVERHEAD;
+  const size = recordSize(toReplayRecord(letter.value, attempt, owner, 0)) + BATCH_OVERHEAD;
   if (size > owner.maxMessageBytes) {
     const why = `With replay headers the record is ${size} bytes, but the limit of topic ${owner.topic} is ${owner.maxMessageBytes}.`;
     return { action: "TOO_LARGE", why };
@@ -173,10 +173,17 @@ export interface ReplayRecord {
  * Builds the record to republish: the original key, value and headers, with new replay headers. If it has no
  * accept-time header, one is added from its original timestamp; otherwise an event without a time would get a new
  * identity from the replay's timestamp. The partition is chosen by key, or is the original one if there is no key.
+ *
+ * @param now in milliseconds since 1970. It does not affect the record's size.
  */
-export function toReplayRecord(letter: DeadLetter, attempt: number, owner: ReplayOwner): ReplayRecord {
+export function toReplayRecord(
+  letter: DeadLetter,
+  attempt: number,
+  owner: ReplayOwner,
+  now: number,
+): ReplayRecord {
   const { group, position, key, value, headers, timestamp } = letter;
-  const own = headers.filter(([name]) => name !== REPLAY_ATTEMPT && name !== REPLAY_OF);
+  const own = headers.filter(([name]) => ![REPLAY_ATTEMPT, REPLAY_OF, AGE_FROM].includes(name));
   return {
     partition: key === null ? position.partition % owner.partitions : partitionForKey(key, owner.partitions),
     key,
@@ -187,6 +194,7 @@ export function toReplayRecord(letter: DeadLetter, attempt: number, owner: Repla
       ...own,
       [REPLAY_ATTEMPT, encodeUtf8(String(attempt))],
       [REPLAY_OF, encodeUtf8(formatDeadLetterName({ group, ...position }))],
+      [AGE_FROM, encodeUtf8(new Date(now).toISOString())],
     ],
   };
 }

@@ -25,6 +25,9 @@ export type FailureReason =
 /** How a delivery ends when its event is erased. */
 export const EVENT_ERASED = { state: "CANCELLED", failureReason: "EVENT_ERASED" } as const;
 
+/** How a tenant's delivery ends when its event's type is no longer public. */
+export const TYPE_NOT_PUBLIC = { state: "CANCELLED", failureReason: "TYPE_NOT_PUBLIC" } as const;
+
 /** How a delivery ends when a caller cancels it. */
 export const CANCELLED = { state: "CANCELLED", failureReason: "CANCELLED" } as const;
 
@@ -68,6 +71,11 @@ export interface Transition {
   readonly delayMs?: number | undefined;
 }
 
+/** How a delivery ends without an attempt. */
+export type Ending = Pick<Transition, "failureReason"> & {
+  readonly state: "FAILED" | "CANCELLED" | "COALESCED";
+};
+
 const JITTER = 0.1;
 
 /**
@@ -94,15 +102,6 @@ export function afterAttempt(
   if (scheduled === undefined) return { state: "FAILED", attemptCount, failureReason: "RETRIES_EXHAUSTED" };
   const jittered = Math.round(scheduled * (1 + JITTER * (2 * random() - 1)));
   return { state: "RETRYING", attemptCount, delayMs: Math.max(jittered, retryAfterMs) };
-}
-
-/** Whether a delivery has passed the maximum age. `now` returns milliseconds since 1970, and is not called if there is none. */
-export function isTooOld(
-  { ageFrom }: { readonly ageFrom: number },
-  { maxAgeMs }: Pick<RetryPolicy, "maxAgeMs">,
-  now: () => number = Date.now,
-): boolean {
-  return maxAgeMs !== undefined && now() - ageFrom > maxAgeMs;
 }
 
 /** Replaces the delay of a transition, as a nack may. A finished delivery stays finished. */

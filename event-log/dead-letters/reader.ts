@@ -124,7 +124,7 @@ export function replayRecord(
 ): OutgoingRecord {
   return {
     topic: owner.topic,
-    ...toReplayRecord(deadLetter, attempt, owner),
+    ...toReplayRecord(deadLetter, attempt, owner, Date.now()),
     timestamp: Math.max(deadLetter.timestamp, Math.ceil(Date.now() - retentionMs / 2)),
   };
 }

@@ -42,6 +42,8 @@ interface Attributes {
   readonly protoType: string | undefined;
   readonly dataSize: number;
   readonly acceptTime: number;
+  /** For the worker that adopts the document, and creates its deliveries. */
+  readonly ageFrom: number | undefined;
   readonly principal: string;
   readonly traceParent: string | undefined;
   readonly traceState: string | undefined;
@@ -87,6 +89,7 @@ export function encodeDocument({ stored, storedAt, log }: Document): string {
     protoType: data?.protoType,
     dataSize: data?.bytes.byteLength ?? 0,
     acceptTime,
+    ageFrom: stored.ageFrom,
     principal: stored.principal,
     traceParent: stored.traceParent,
     traceState: stored.traceState,
@@ -173,6 +176,7 @@ function withoutPayload(attributes: Attributes): Omit<EventSummary, "dataSize" |
       extensions: new Map(attributes.extensions),
     },
     acceptTime: attributes.acceptTime,
+    ...(attributes.ageFrom !== undefined && { ageFrom: attributes.ageFrom }),
     principal: attributes.principal,
     traceParent: attributes.traceParent,
     traceState: attributes.traceState,

@@ -26,6 +26,7 @@ const FEATURES = [
   "a maximum age", // level 13
   "a provider's id or subject location, array indexes and GitLab's signing tokens", // level 14
   "new sources that sign their URL", // level 15
+  "an undo that keeps places and ages", // level 16
 ] as const;
 
 /** A feature that needs every process to know it. */

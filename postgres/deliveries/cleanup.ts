@@ -1,4 +1,4 @@
-import { type DeliveryState } from "#core/deliveries/delivery.ts";
+import { type DeliveryState, TYPE_NOT_PUBLIC } from "#core/deliveries/delivery.ts";
 
 import {
   and,
@@ -30,7 +30,7 @@ import { extendByHolds, findHold } from "../restores/hold.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
 import { expire } from "./expiry.ts";
-import { queuesWithPrivateTypes, TYPE_NOT_PUBLIC } from "./private-types.ts";
+import { queuesWithPrivateTypes } from "./private-types.ts";
 import { expireLeases, IS_LEASE_EXPIRED } from "./pull.ts";
 import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY } from "./transitions.ts";

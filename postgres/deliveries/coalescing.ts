@@ -1,15 +1,15 @@
 import { alias, and, eq, inArray, isNull, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
-import { type DueDelivery } from "./due.ts";
+import { type DueDelivery, type EventSource, readAsDue } from "./due.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
-import { finish, QUEUED_DELIVERY } from "./transitions.ts";
+import { applyUpdates, finish, QUEUED_DELIVERY } from "./transitions.ts";
 
 const MAX_COALESCED_AT_ONCE = 2_000;
 
 const LATEST = `
-select latest.id from unnest($2::uuid[]) as key, lateral (
-  select id from delivery.delivery
+select latest.* from unnest($2::uuid[]) as key, lateral (
+  select id, attempt_count > 0 or leased_at is not null as was_handed_out from delivery.delivery
   where subscription = $1 and coalesce_key = key and (finished_at is null or attempt_count > 0)
   order by stored_at desc, id desc limit 1
 ) as latest`;
@@ -20,18 +20,29 @@ update delivery.delivery set due_at = least(due_at, (select min(due_at) from del
 where id = any($1::int8[]) and state = 'PENDING' and due_at is not null and leased_at is null`;
 
 /**
- * Ends the waiting deliveries that a later one with the same source and subject replaces, for the subjects in `due`.
- * The later one may wait too, or may have been handed out. A leased delivery is never ended. Returns those of `due` that are not replaced.
+ * Ends the waiting deliveries that a later one with the same source and subject replaces, for the subjects in `due`. The later
+ * one must have been handed out, or be eligible for that. A leased delivery is never ended. Returns those of `due` that have
+ * no later one, and how many deliveries it ended.
  */
 export async function coalesce(
   locked: LockedQueue,
+  store: EventSource,
   due: readonly DueDelivery[],
-): Promise<readonly DueDelivery[]> {
+): Promise<{ readonly ready: readonly DueDelivery[]; readonly ended: number }> {
   const { tx, subscription } = locked;
   const keys = [...new Set(due.map(({ coalesceKey }) => coalesceKey))].filter((key) => key !== null);
-  if (keys.length === 0) return due;
-  const { rows } = await tx.query<{ id: string }>({ text: LATEST, values: [subscription.key, keys] });
-  const latest = rows.map(({ id }) => BigInt(id));
+  if (keys.length === 0) return { ready: due, ended: 0 };
+  const { rows } = await tx.query<{ id: string; was_handed_out: boolean }>({
+    text: LATEST,
+    values: [subscription.key, keys],
+  });
+  const dueIds = new Set(due.map(({ id }) => id));
+  const latest: bigint[] = [];
+  const unchecked: bigint[] = [];
+  for (const row of rows)
+    (row.was_handed_out || dueIds.has(BigInt(row.id)) ? latest : unchecked).push(BigInt(row.id));
+  const checked = await readAsDue(tx, store, subscription.key, unchecked);
+  latest.push(...checked.ready.map(({ id }) => id));
   const later = alias(deliveries, "later");
   const replaced = await orm(tx)
     .select(QUEUED_DELIVERY)
@@ -47,7 +58,8 @@ export async function coalesce(
       ),
     )
     .limit(MAX_COALESCED_AT_ONCE);
-  if (replaced.length > 0) await tx.query({ text: MOVE_UP, values: [latest, due.map(({ id }) => id)] });
-  await finish(locked, replaced, { state: "COALESCED" });
-  return due.filter(({ id, coalesceKey }) => coalesceKey === null || latest.includes(id));
+  if (replaced.length > 0) await tx.query({ text: MOVE_UP, values: [latest, [...dueIds]] });
+  const ended =
+    (await finish(locked, replaced, { state: "COALESCED" })) + (await applyUpdates(locked, checked.orphans));
+  return { ready: due.filter(({ id, coalesceKey }) => coalesceKey === null || latest.includes(id)), ended };
 }

@@ -7,6 +7,7 @@ import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
+import { AWAITED_RECOVERY } from "../subscriptions/cancellations.ts";
 import { type Recipient } from "../subscriptions/recipients.ts";
 import { type DueDelivery } from "./due.ts";
 import { coalesceKey, eventHash, orderKey } from "../schema/keys.ts";
@@ -31,23 +32,24 @@ const INSERT = `
 insert into delivery.delivery
   (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type, age_from)
 select subscription, source, event_id, occurred_at, coalesce(stored_at, now()), event_hash::uuid, order_key, coalesce_key::uuid,
-  data_size, event_type, case when stored_at is null then accepted_at else now() end
+  data_size, event_type, case when stored_at is null then age_from else now() end
 from unnest((select $1::int4[]), (select $2::text[]), (select $3::text[]), (select $4::timestamptz[]),
     (select $5::timestamptz[]), (select $6::text[]), (select $7::int8[]), (select $8::text[]), (select $9::int4[]),
     (select $10::text[]), (select $11::timestamptz[]))
   as new (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size, event_type,
-    accepted_at)
+    age_from)
 on conflict (occurred_at, event_hash, subscription) do nothing`;
 
 const INSERT_RETURNING = `${INSERT}
 returning id, position, ${microsSql("queued_at")} as queued_at,
-  (select revision from delivery.subscription where key = delivery.subscription)`;
+  (select revision from delivery.subscription where key = delivery.subscription and ${AWAITED_RECOVERY} is null)`;
 
 interface InsertedRow {
   readonly id: string;
   readonly position: string;
   readonly queued_at: string;
-  readonly revision: number;
+  /** Null if the delivery may have to wait for a recovery, which only a read can tell. */
+  readonly revision: number | null;
 }
 
 /** A delivery that was just created. */
@@ -62,7 +64,7 @@ export interface CreatedDelivery {
 export interface PendingInsert {
   /** Empty if there is nothing to insert. */
   readonly statements: readonly Statement[];
-  /** Returns all the deliveries, given the results of the statements. None if they are too many, or not all new. */
+  /** Returns the deliveries that need no read, given the results of the statements. None if they are too many, or not all new. */
   created(results: readonly pg.QueryResult[]): readonly CreatedDelivery[];
 }
 
@@ -97,12 +99,15 @@ export async function beginCreating(
     statements: rows.length === 0 ? [] : [inserting(rows, total <= maxReturned)],
     created(results) {
       const inserted: readonly InsertedRow[] = results[0]?.rows ?? [];
-      return inserted.length === total ? inserted.map((each, index) => toCreated(rows[index]!, each)) : [];
+      return inserted.length === total
+        ? inserted.flatMap((each, index) => toCreated(rows[index]!, each) ?? [])
+        : [];
     },
   };
 }
 
-function toCreated({ stored, recipient }: Row, inserted: InsertedRow): CreatedDelivery {
+function toCreated({ stored, recipient }: Row, inserted: InsertedRow): CreatedDelivery | undefined {
+  if (inserted.revision === null) return undefined;
   return {
     key: recipient.key,
     revision: inserted.revision,
@@ -117,7 +122,7 @@ function toCreated({ stored, recipient }: Row, inserted: InsertedRow): CreatedDe
       scheduleStart: 0,
       coalesceKey: coalesces(recipient) ? (coalesceKey(stored.event) ?? null) : null,
       queuedAt: BigInt(inserted.queued_at),
-      ageFrom: stored.acceptTime,
+      ageFrom: stored.ageFrom ?? stored.acceptTime,
       stored,
     },
   };
@@ -145,8 +150,11 @@ function inserting(rows: readonly Row[], isReturning: boolean): Statement {
   const types = column(({ stored, recipient }) =>
     recipient.tenant === null ? undefined : stored.event.type,
   );
-  const acceptTimes = column(({ stored, recipient }) =>
-    recipient.retry.maxAgeMs === undefined ? undefined : BigInt(stored.acceptTime) * 1_000n,
+  // Each value costs an index entry, and without one a read takes the accept time from the event.
+  const ageStarts = column(({ stored: { ageFrom, acceptTime }, recipient }) =>
+    ageFrom === undefined && recipient.retry.maxAgeMs === undefined
+      ? undefined
+      : BigInt(ageFrom ?? acceptTime) * 1_000n,
   );
   return {
     name: isReturning ? "deliveries.create-returning" : "deliveries.create",
@@ -162,7 +170,7 @@ function inserting(rows: readonly Row[], isReturning: boolean): Statement {
       encodeArray("text", coalesceKeys),
       encodeArray("int4", sizes),
       encodeArray("text", types),
-      encodeArray("timestamptz", acceptTimes),
+      encodeArray("timestamptz", ageStarts),
     ],
   };
 }

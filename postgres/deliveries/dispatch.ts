@@ -1,5 +1,6 @@
 import { type Circuit } from "#core/deliveries/circuit.ts";
 import { withDelay } from "#core/deliveries/delivery.ts";
+import { expireLateRetry } from "#core/deliveries/eligibility.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 
@@ -53,6 +54,9 @@ interface Locked {
   readonly id: string;
   readonly revision: number;
   readonly circuit: Circuit | null;
+  readonly maxAgeMs: number | null;
+  /** When the lock was taken, in milliseconds since 1970. */
+  readonly now: number;
 }
 
 /** A report that was recorded. */
@@ -67,7 +71,8 @@ const LOCK = `select subscription as key from delivery.queue where ${IS_LEASED} 
 
 // A separate statement, because a join would return the subscriptions as they were before the locks were taken.
 const READ_LOCKED = `
-select key, id, revision, (select circuit from delivery.queue where subscription = key)
+select key, id, revision, (select circuit from delivery.queue where subscription = key),
+  (retry ->> 'maxAgeMs')::float8 as "maxAgeMs", date_part('epoch', statement_timestamp()) * 1000 as now
 from delivery.subscription where key = any($1::int4[])`;
 
 const UPDATE_QUEUES = `
@@ -96,7 +101,14 @@ export async function recordDispatches(
   });
   if (leased.length === 0) return [];
 
-  await applyToQueues(tx, await paceRetries(tx, leased, tenantLimits));
+  const paced = await paceRetries(tx, leased, tenantLimits);
+  await applyToQueues(
+    tx,
+    paced.map(({ subscription, updates }) => ({
+      subscription,
+      updates: withinMaxAge(updates, subscription),
+    })),
+  );
   await parkBlocked(
     tx,
     leased.flatMap(({ lease, parkFrom }) => (parkFrom ? { key: lease.id, from: parkFrom } : [])),
@@ -118,6 +130,20 @@ export async function recordDispatches(
 function dueIfOutdated(update: SentUpdate, current: number): DeliveryUpdate {
   const { revision = current, transition } = update;
   return revision === current ? update : { ...update, transition: withDelay(transition, 0) };
+}
+
+function withinMaxAge(
+  updates: readonly DeliveryUpdate[],
+  { maxAgeMs, now }: Locked,
+): readonly DeliveryUpdate[] {
+  if (maxAgeMs === null) return updates;
+  return updates.map((update) => {
+    const { ageFrom = now, orderKey } = update.delivery;
+    return {
+      ...update,
+      transition: expireLateRetry({ ageFrom, orderKey }, update.transition, { maxAgeMs, now }),
+    };
+  });
 }
 
 async function lockLeased(

@@ -1,17 +1,17 @@
-import { type DeliveryState, EVENT_ERASED } from "#core/deliveries/delivery.ts";
+import { type DeliveryState } from "#core/deliveries/delivery.ts";
+import { checkEligibility, type MustWait } from "#core/deliveries/eligibility.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { isOwnEvent } from "#core/own-events.ts";
 import { type EventJoin, type EventWriter } from "#core/store/writer.ts";
-import { tenantOf } from "#core/tenants/tenant.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { fetchOrHeld } from "../retention/held-events.ts";
+import { AWAITED_RECOVERY, readMustWait } from "../subscriptions/cancellations.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { IS_BLOCKED } from "./ordering.ts";
-import { earlier, type QueuePosition } from "./position.ts";
-import { TYPE_NOT_PUBLIC } from "./private-types.ts";
+import { earlier, FRONT, type QueuePosition } from "./position.ts";
 import { endWithoutAttempt } from "./transitions.ts";
 import { type DeliveryUpdate, type QueuedDelivery } from "./updates.ts";
 
@@ -20,7 +20,7 @@ export interface DueDelivery extends QueuedDelivery {
   readonly coalesceKey: string | null;
   /** It is never due before then. */
   readonly queuedAt: bigint;
-  /** When its event was accepted or it was recovered, in milliseconds since 1970. */
+  /** When its age starts, in milliseconds since 1970. */
   readonly ageFrom: number;
   readonly stored: StoredEvent;
 }
@@ -43,7 +43,7 @@ export interface DueBatch {
   readonly ready: readonly DueDelivery[];
   /** The first delivery that waits for its order key. It stays in the way until it is parked. */
   readonly blockedFrom: QueuePosition | undefined;
-  /** Updates that end the due deliveries whose event is gone, erased or hidden from their tenant. They stay in the way until these are applied. */
+  /** Updates that end the due deliveries that may never be attempted. They stay in the way until these are applied. */
   readonly orphans: readonly DeliveryUpdate[];
   /** The time until more may be due: 0 if the batch was cut off, undefined if nothing else is scheduled. */
   readonly nextDueMs: number | undefined;
@@ -58,18 +58,24 @@ const MAX_READ_BYTES = 4 * 1024 * 1024;
 /** A new delivery is due from the start of its transaction, so the next read starts this long before the present. */
 const COMMIT_MARGIN_MICROS = 1_000_000n;
 
+/** How often a queue is read while its deliveries wait for a cancellation or an undo. */
+export const RECHECK_MS = 250;
+
 interface Row {
   readonly key: number;
   readonly revision: number | null;
   /** The subscription's tenant, and the type for which its delivery was created. Both are null for the operator. */
   readonly owner: string | null;
   readonly event_type: string | null;
+  readonly max_age_ms: number | null;
+  readonly recovery: string | null;
   readonly next_due_ms: number | null;
   readonly read_at: string;
   readonly delivery: string | null;
   readonly position: string;
   readonly due_at: string;
   readonly queued_at: string;
+  readonly delivery_stored_at: string;
   readonly age_from: string | null;
   readonly order_key: string | null;
   readonly coalesce_key: string | null;
@@ -92,34 +98,41 @@ const EVENT_KEY = {
   when: "fits and not is_blocked",
 };
 
+const COLUMNS = `id, position, due_at, queued_at, stored_at, order_key, coalesce_key, occurred_at, source, event_id, state,
+  attempt_count, schedule_start, data_size, event_type, age_from, ${IS_PRIVATE} as is_private`;
+
+/** The deliveries of the row `queue` to read. $5 has the ids to leave out, or to read. */
+const SELECTIONS = {
+  due: `select ${COLUMNS}, ${IS_BLOCKED} as is_blocked from delivery.delivery
+    where subscription = key and (due_at, position) >= (queue.time, queue.place) and due_at <= statement_timestamp()
+      and leased_at is null and id not in (select unnest((select $5::int8[])))
+    order by due_at, position limit queue.size`,
+  listed: `select ${COLUMNS}, false as is_blocked from delivery.delivery where id = any($5::int8[])`,
+};
+
 // The subqueries around the parameters hide the lengths of the arrays, so that PostgreSQL keeps one plan for all calls.
-const dueSql = (join: EventJoin | undefined): string => `
-select key, revision, owner, event_type, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
-  due.id as delivery, position, ${microsSql("due_at")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
-  ${microsSql("due.occurred_at")} as event_time, ${microsSql("age_from")} as age_from,
+const dueSql = (selection: string, join: EventJoin | undefined): string => `
+select key, revision, owner, max_age_ms, recovery, event_type, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
+  due.id as delivery, position, ${microsSql("coalesce(due_at, queued_at)")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
+  ${microsSql("due.occurred_at")} as event_time, ${microsSql("age_from")} as age_from, ${microsSql("due.stored_at")} as delivery_stored_at,
   due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, fits
   ${join ? ", event.*" : ""}
 from (
-  select key, revision, owner, next_due_ms, front.*,
+  select key, revision, owner, max_age_ms, recovery, next_due_ms, front.*,
     sum(case when is_blocked then 0 else data_size end) over (rows unbounded preceding) - data_size < ${MAX_READ_BYTES} as fits
   from (
     select *,
-      (select revision from delivery.subscription where key = wanted.key),
-      (select tenant from delivery.subscription where key = wanted.key) as owner,
       (select date_part('epoch', due_at - statement_timestamp()) * 1000 from delivery.delivery
         where subscription = key and due_at > statement_timestamp() order by due_at limit 1) as next_due_ms
     from unnest((select $1::int4[]), (select $2::int4[]), (select $3::timestamptz[]), (select $4::int8[]))
       as wanted (key, size, time, place)
+    left join lateral (
+      select revision, tenant as owner, (retry ->> 'maxAgeMs')::float8 as max_age_ms, ${AWAITED_RECOVERY} as recovery
+      from delivery.subscription where key = wanted.key offset 0
+    ) as settings on true
     offset 0
   ) as queue
-  left join lateral (
-    select id, position, due_at, queued_at, order_key, coalesce_key, occurred_at, source, event_id, state, attempt_count,
-      schedule_start, data_size, event_type, age_from, ${IS_BLOCKED} as is_blocked, ${IS_PRIVATE} as is_private
-    from delivery.delivery
-    where subscription = key and (due_at, position) >= (queue.time, queue.place) and due_at <= statement_timestamp()
-      and leased_at is null and id not in (select unnest((select $5::int8[])))
-    order by due_at, position limit queue.size
-  ) as front on true
+  left join lateral (${selection}) as front on true
 ) as due
 ${join ? `left join lateral (${join.byKey(EVENT_KEY)}) as event on true` : ""}`;
 
@@ -127,28 +140,56 @@ ${join ? `left join lateral (${join.byKey(EVENT_KEY)}) as event on true` : ""}`;
  * Reads the due deliveries of several subscriptions in one statement, longest due first, and returns a batch for each
  * request. Large payloads cut off the later requests first. It changes nothing.
  */
-export async function readDue(
+export function readDue(
   db: Pick<Tx, "query">,
   store: EventSource,
   requests: readonly DueRequest[],
 ): Promise<readonly DueBatch[]> {
+  const skipped = requests.flatMap(({ skip }) => skip);
+  return read(db, store, requests, "due", skipped);
+}
+
+/** Like {@link readDue} for some unfinished deliveries of one subscription, as if their turn had come. */
+export async function readAsDue(
+  db: Pick<Tx, "query">,
+  store: EventSource,
+  key: number,
+  ids: readonly bigint[],
+): Promise<Pick<DueBatch, "ready" | "orphans">> {
+  if (ids.length === 0) return { ready: [], orphans: [] };
+  return (await read(db, store, [{ key, limit: ids.length, from: FRONT, skip: [] }], "listed", ids))[0]!;
+}
+
+async function read(
+  db: Pick<Tx, "query">,
+  store: EventSource,
+  requests: readonly DueRequest[],
+  selection: keyof typeof SELECTIONS,
+  ids: readonly bigint[],
+): Promise<readonly DueBatch[]> {
   const column = <T>(valueOf: (request: DueRequest) => T): T[] => requests.map(valueOf);
   const times = column(({ from }) => from.time);
-  const skipped = requests.flatMap(({ skip }) => skip);
   const { rows } = await db.query<Row>({
-    name: store.join ? "deliveries.due" : "deliveries.due-unjoined",
-    text: dueSql(store.join),
+    name: `deliveries.${selection}${store.join ? "" : "-unjoined"}`,
+    text: dueSql(SELECTIONS[selection], store.join),
     values: [
       column(({ key }) => key),
       column(({ limit }) => limit),
       encodeArray("timestamptz", times),
       column(({ from }) => from.position),
-      encodeArray("int8", skipped),
+      encodeArray("int8", ids),
     ],
   });
   const rowsOfQueue = Map.groupBy(rows, ({ key }) => key);
   const events = await readEvents(db, store, rows);
-  return column((request) => toBatch(request, rowsOfQueue.get(request.key)!, events));
+  const batches: DueBatch[] = [];
+  for (const request of requests) {
+    const own = rowsOfQueue.get(request.key)!;
+    const { recovery, delivery } = own[0]!;
+    const mustWait = recovery === null || delivery === null ? undefined : await readMustWait(db, recovery);
+    batches.push(toBatch(request, own, events, mustWait));
+  }
+  return batches;
 }
 
 /** Returns each row's event. Those that no join found are fetched, each once: from the store, or else from the held events. */
@@ -178,11 +219,14 @@ function toBatch(
   { limit }: DueRequest,
   rows: readonly Row[],
   events: ReadonlyMap<Row, StoredEvent | undefined>,
+  mustWait: MustWait | undefined,
 ): DueBatch {
   const { revision, next_due_ms: nextDueMs, read_at: readAt, delivery: first } = rows[0]!;
   const found = first === null ? [] : rows;
   const ready: DueDelivery[] = [];
   const orphans: DeliveryUpdate[] = [];
+  const ageLimit = { maxAgeMs: rows[0]!.max_age_ms ?? undefined, now: Number(readAt) / 1_000 };
+  let waiting: Row | undefined;
   for (const row of found) {
     if (row.is_blocked || !row.fits) continue;
     const delivery = {
@@ -197,35 +241,40 @@ function toBatch(
       queuedAt: BigInt(row.queued_at),
     };
     const stored = events.get(row);
-    if (row.is_private) orphans.push(endWithoutAttempt(delivery, TYPE_NOT_PUBLIC));
-    else if (stored === undefined || isReplaced(row, stored))
+    const ageFrom = row.age_from === null ? (stored?.acceptTime ?? 0) : Number(row.age_from) / 1_000;
+    const owner =
+      row.owner === null ? undefined : { tenant: row.owner, type: row.event_type, isPublic: !row.is_private };
+    const candidate = {
+      stored,
+      ageFrom,
+      owner,
+      queuedAt: delivery.queuedAt,
+      storedAt: BigInt(row.delivery_stored_at),
+    };
+    const verdict = checkEligibility(candidate, ageLimit, mustWait);
+    if (verdict === "attempt")
+      ready.push({ ...delivery, coalesceKey: row.coalesce_key, ageFrom, stored: stored! });
+    else if (verdict === "wait") waiting ??= row;
+    else
       orphans.push({
-        ...endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EVENT_REMOVED" }),
+        ...endWithoutAttempt(delivery, verdict),
         isUserEvent: stored !== undefined && !isOwnEvent(stored),
       });
-    else if (stored.eraseTime !== undefined) orphans.push(endWithoutAttempt(delivery, EVENT_ERASED));
-    else {
-      const ageFrom = row.age_from === null ? stored.acceptTime : Number(row.age_from) / 1_000;
-      ready.push({ ...delivery, coalesceKey: row.coalesce_key, ageFrom, stored });
-    }
   }
   const blocked = found.find((row) => row.is_blocked);
   const [unread, last] = [found.find(({ fits }) => !fits), found[limit - 1]];
-  const cutOff = unread ? positionOf(unread) : last && positionOf(last, 1n);
+  const left = waiting ?? unread;
+  const cutOff = left ? positionOf(left) : last && positionOf(last, 1n);
   const committed = { time: BigInt(readAt) - COMMIT_MARGIN_MICROS, position: 0n };
   return {
     ready,
     orphans,
     blockedFrom: blocked && positionOf(blocked),
-    nextDueMs: cutOff === undefined ? (nextDueMs ?? undefined) : 0,
+    nextDueMs:
+      cutOff === undefined ? (nextDueMs ?? undefined) : waiting && ready.length === 0 ? RECHECK_MS : 0,
     next: cutOff === undefined ? committed : earlier(cutOff, committed),
     revision: revision ?? undefined,
   };
-}
-
-/** Once an event has expired, its source, id and time can be stored again, for another tenant or with a private type. */
-function isReplaced({ owner, event_type: type }: Row, { event }: StoredEvent): boolean {
-  return owner !== null && (tenantOf(event) !== owner || event.type !== type);
 }
 
 function positionOf(row: Row, offset = 0n): QueuePosition {

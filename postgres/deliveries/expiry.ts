@@ -12,7 +12,7 @@ import { HAS_MAX_AGE, QUEUE_FRONTS } from "./leases.ts";
 import { applyUpdates, endWithoutAttempt, QUEUED_DELIVERY } from "./transitions.ts";
 import { type QueuedDelivery } from "./updates.ts";
 
-// Whoever sends or hands out a delivery checks its age at that moment. This file fails those that nobody reaches.
+// core/deliveries/eligibility.ts decides about a delivery whose turn has come. This file fails those that nobody reaches.
 
 const BATCH = 1_000;
 /** Leaves time to poll within the minute in which a delivery must fail. */
@@ -25,14 +25,17 @@ const OVERLAP_MS = 120_000;
 //
 // A delivery from before its subscription had a maximum age has no age_from, and is found by created_at. Recovered
 // deliveries are among those in that index, so only the part that has aged since the last pass is read, unless the
-// subscription has changed.
+// subscription has changed or an undo may have brought some back. Only a change can also leave an ordered delivery with a
+// retry beyond its age.
 const tooOld = (key: string, sinceLastPassMs: number): string => `
 select old.id from (
-  select key, cutoff, case when updated_at > now() - span then '-infinity' else cutoff - span end as earliest
+  select key, ordered, max_age, span, updated_at > now() - span or exists (
+      select from delivery.recovery where recovery.subscription = key and recovery.updated_at > now() - span) as has_changed,
+    statement_timestamp() - max_age - interval '1 ms' * case when lease_until > now()
+      then least((destination ->> 'timeoutMs')::float8, ${MAX_REQUEST_MS}) + ${RECORDING_MS} else 0 end as cutoff
   from delivery.subscription join delivery.queue on queue.subscription = key, lateral (
     select (${Math.ceil(sinceLastPassMs)} + ${OVERLAP_MS}) * interval '1 ms' as span,
-      statement_timestamp() - interval '1 ms' * ((retry ->> 'maxAgeMs')::float8 + case when lease_until > now()
-        then least((destination ->> 'timeoutMs')::float8, ${MAX_REQUEST_MS}) + ${RECORDING_MS} else 0 end) as cutoff
+      (retry ->> 'maxAgeMs')::float8 * interval '1 ms' as max_age
   ) as times
   where key = ${key} and ${HAS_MAX_AGE} offset 0
 ) as limits, lateral (
@@ -40,8 +43,12 @@ select old.id from (
     where subscription = key and finished_at is null and age_from < cutoff and leased_at is null order by age_from)
   union all
   (select id from delivery.delivery
-    where subscription = key and state in ('PENDING', 'RETRYING') and created_at >= earliest and created_at < cutoff
-      and age_from is null and leased_at is null)
+    where subscription = key and state in ('PENDING', 'RETRYING') and age_from is null and leased_at is null
+      and created_at >= case when has_changed then '-infinity' else cutoff - span end and created_at < cutoff)
+  union all
+  (select id from delivery.delivery
+    where ordered and has_changed and subscription = key and due_at > statement_timestamp() and leased_at is null
+      and coalesce(age_from, created_at) between cutoff and due_at - max_age)
   limit ${BATCH}
 ) as old`;
 

@@ -1,11 +1,7 @@
 import { type Database } from "../db/pool.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
-import { type Ending } from "./transitions.ts";
 
 // A tenant's delivery has its event's type, and may be sent only while that type is public.
-
-/** How such a delivery ends. */
-export const TYPE_NOT_PUBLIC: Ending = { state: "CANCELLED", failureReason: "TYPE_NOT_PUBLIC" };
 
 // Each step of the recursion jumps to the next type in delivery_type_idx, so a backlog of public types costs nothing.
 const QUEUES = `

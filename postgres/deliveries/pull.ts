@@ -3,18 +3,18 @@ import {
   type Attempt,
   CANCELLED,
   EXPIRED,
-  isTooOld,
   LEASE_EXPIRED,
   withDelay,
 } from "#core/deliveries/delivery.ts";
+import { expireLateRetry } from "#core/deliveries/eligibility.ts";
 
 import { and, eq, inArray, isNotNull, lte, type SQL, sql } from "../db/drizzle.ts";
 import { fromNow } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { coalesce } from "./coalescing.ts";
-import { type DueDelivery, type EventSource, readDue } from "./due.ts";
-import { expire, expireTooOld } from "./expiry.ts";
+import { type DueDelivery, type EventSource, readDue, RECHECK_MS } from "./due.ts";
+import { expireTooOld } from "./expiry.ts";
 import { parkBlocked } from "./ordering.ts";
 import { markUserEvents } from "./failures.ts";
 import { FRONT } from "./position.ts";
@@ -46,32 +46,31 @@ export async function pull(
   leaseMs: number,
 ): Promise<Pulled> {
   const { tx } = locked;
-  const { key, retry } = locked.subscription;
+  const { key } = locked.subscription;
   await expireLeases(locked, store);
   for (let round = 1; ; round += 1) {
     const batch = (await readDue(tx, store, [{ key, limit: maxCount, from: FRONT, skip: [] }]))[0]!;
     const { orphans, blockedFrom } = batch;
     await applyUpdates(locked, orphans);
     if (blockedFrom !== undefined) await parkBlocked(tx, [{ key, from: blockedFrom }]);
-    const { late = [], timely = [] } = Object.groupBy(batch.ready, (each) =>
-      isTooOld(each, retry) ? "late" : "timely",
-    );
-    await expire(locked, store, late);
-    const ready = await coalesce(locked, timely);
-    const hasChanged = orphans.length > 0 || blockedFrom !== undefined || ready.length < batch.ready.length;
+    const { ready, ended } = await coalesce(locked, store, batch.ready);
+    const hasChanged = orphans.length > 0 || blockedFrom !== undefined || ended > 0;
+    // Those that are left out may yet be replaced, by a delivery that waits for a cancellation.
+    const nextDueMs = hasChanged ? 0 : ready.length < batch.ready.length ? RECHECK_MS : batch.nextDueMs;
     if (hasChanged && round < MAX_ROUNDS) {
       // Otherwise a client that pulls a few at a time might never get past those that keep expiring.
-      if (late.length > 0) await expireTooOld(locked, store);
+      if (orphans.some(({ transition }) => transition.failureReason === EXPIRED.failureReason))
+        await expireTooOld(locked, store);
       continue;
     }
-    if (ready.length === 0) return { leased: [], nextDueMs: hasChanged ? 0 : batch.nextDueMs };
+    if (ready.length === 0) return { leased: [], nextDueMs };
     const [row] = await orm(tx)
       .update(deliveries)
       .set({ leasedAt: sql`statement_timestamp()`, dueAt: fromNow(leaseMs) })
       .where(withIds(ready))
       .returning({ leasedAt: deliveries.leasedAt });
     const leasedAt = row!.leasedAt!;
-    return { leased: ready.map((delivery) => ({ ...delivery, leasedAt })), nextDueMs: batch.nextDueMs };
+    return { leased: ready.map((delivery) => ({ ...delivery, leasedAt })), nextDueMs };
   }
 }
 
@@ -137,6 +136,7 @@ function selectLeased({ tx, subscription }: LockedQueue, condition: SQL) {
       failureReason: deliveries.failureReason,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
       ageFrom: sql<number>`date_part('epoch', coalesce(${ageFrom}, ${createdAt})) * 1000`,
+      now: sql<number>`date_part('epoch', statement_timestamp()) * 1000`,
       durationMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
     })
     .from(deliveries)
@@ -168,9 +168,8 @@ async function endLeases(
       delivery.failureReason === CANCELLED.failureReason && outcome !== "SUCCEEDED"
         ? { ...CANCELLED, attemptCount: delivery.attemptCount + 1 }
         : withDelay(afterAttempt(delivery, attempt, retry), delayMs);
-    // The search for old deliveries left it out while it was leased, and may not come back to it.
-    const isOver = next.state === "RETRYING" && isTooOld(delivery, retry);
-    return { delivery, attempt, transition: isOver ? { ...EXPIRED, attemptCount: next.attemptCount } : next };
+    const limit = { maxAgeMs: retry.maxAgeMs, now: delivery.now };
+    return { delivery, attempt, transition: expireLateRetry(delivery, next, limit) };
   });
   await applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
 }

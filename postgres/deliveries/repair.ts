@@ -37,17 +37,17 @@ export async function cancelDelivery(locked: LockedQueue, id: bigint): Promise<v
 }
 
 /**
- * Cancels those of these deliveries that are unfinished and were queued by a time, and returns how many. A leased one only
+ * Cancels those of these deliveries that are unfinished and were not retried after a time, and returns how many. A leased one only
  * gets the reason, and is cancelled when its lease ends without an acknowledgement.
  */
-export async function cancelQueuedBy(
+export async function cancelUnlessRetried(
   locked: LockedQueue,
   ids: readonly bigint[],
   time: bigint,
 ): Promise<number> {
-  const { queuedAt, leasedAt, finishedAt } = deliveries;
+  const { queuedAt, storedAt, leasedAt, finishedAt } = deliveries;
   // The CASE leaves the planner no index but the primary key.
-  const mayCancel = sql`case when ${finishedAt} is null then ${queuedAt} end <= ${sql.param(time, queuedAt)}`;
+  const mayCancel = sql`case when ${finishedAt} is null then ${queuedAt} end <= greatest(${sql.param(time, queuedAt)}, ${storedAt})`;
   const db = orm(locked.tx);
   const rows = await db
     .select({ ...QUEUED_DELIVERY, isLeased: sql<boolean>`${leasedAt} is not null` })

@@ -1,5 +1,5 @@
 import { type DeliveryChange } from "#core/deliveries/change.ts";
-import { type Attempt, type Transition, withoutReceiverText } from "#core/deliveries/delivery.ts";
+import { type Attempt, type Ending, withoutReceiverText } from "#core/deliveries/delivery.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
@@ -59,7 +59,8 @@ where subscription = new.key`;
 
 /**
  * Records attempts and moves deliveries to their next states, with the same few statements for any number of queues.
- * `tx` must hold their locks. Every state change except {@link requeue} goes through here. A delivery that was finished
+ * `tx` must hold their locks. Every state change except {@link requeue} and {@link reinstate} goes through here.
+ * A delivery that was finished
  * or requeued since it was read keeps its state, but its attempt is still recorded. So the same updates can be applied
  * again after a lost commit. The exception is a success after a caller's cancellation or an expiry, which makes it delivered.
  *
@@ -114,11 +115,6 @@ export function applyUpdates(
   return applyToQueues(tx, [{ subscription, isPull: subscription.destination.kind === "pull", updates }]);
 }
 
-/** How a delivery ends without an attempt. */
-export type Ending = Pick<Transition, "failureReason"> & {
-  readonly state: "FAILED" | "CANCELLED" | "COALESCED";
-};
-
 /** The update that ends an unfinished delivery without an attempt. */
 export function endWithoutAttempt(delivery: QueuedDelivery, end: Ending): DeliveryUpdate {
   return { delivery, transition: { ...end, attemptCount: delivery.attemptCount } };
@@ -136,13 +132,17 @@ export function finish(
   );
 }
 
+const REOPEN =
+  "state = 'PENDING', failure_reason = null, schedule_start = attempt_count, due_at = now(), finished_at = null";
+const MAY_REOPEN = `subscription = $1 and finished_at is not null and not is_erased and not ${IS_PRIVATE}`;
+
 // An update visits rows in any order, so the positions are drawn first.
 const REQUEUE = `
 with new as materialized (select id, nextval('delivery.position') as position from unnest($2::int8[]) as id)
-update delivery.delivery
-set position = new.position, state = 'PENDING', failure_reason = null, schedule_start = attempt_count, queued_at = now(),
-  age_from = now(), due_at = now(), finished_at = null
-from new where delivery.id = new.id and subscription = $1 and finished_at is not null and not is_erased and not ${IS_PRIVATE}`;
+update delivery.delivery set ${REOPEN}, position = new.position, queued_at = now(), age_from = now()
+from new where delivery.id = new.id and ${MAY_REOPEN}`;
+
+const REINSTATE = `update delivery.delivery set ${REOPEN} from unnest($2::int8[]) as old (id) where delivery.id = old.id and ${MAY_REOPEN}`;
 
 /**
  * Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule and age. It leaves out deliveries
@@ -150,6 +150,12 @@ from new where delivery.id = new.id and subscription = $1 and finished_at is not
  */
 export async function requeue({ tx, subscription }: LockedQueue, ids: readonly bigint[]): Promise<number> {
   const { rowCount } = await tx.query({ text: REQUEUE, values: [subscription.key, ids] });
+  return rowCount ?? 0;
+}
+
+/** Like {@link requeue}, but each delivery keeps its age, and its place among those of its order key. */
+export async function reinstate({ tx, subscription }: LockedQueue, ids: readonly bigint[]): Promise<number> {
+  const { rowCount } = await tx.query({ text: REINSTATE, values: [subscription.key, ids] });
   return rowCount ?? 0;
 }
 

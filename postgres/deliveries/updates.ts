@@ -13,6 +13,8 @@ export interface QueuedDelivery extends DeliveryProgress {
    * because after a failover or a restore its id and position can be given to another.
    */
   readonly queuedAt?: bigint;
+  /** When its age starts, in milliseconds since 1970. A delivery that may be retried needs this. */
+  readonly ageFrom?: number;
 }
 
 /** A delivery's next state, and the attempt that led to it. */

@@ -18,6 +18,8 @@ export interface ClaimedEntry {
   readonly failures: number;
   /** The size of its attributes and payload in bytes. */
   readonly size: number;
+  /** When it was recorded, in milliseconds since 1970 by this process's clock, whatever the outbox's clock says. */
+  readonly recordTime: number;
   /** Undefined if it is too large to read. */
   readonly event: RecordedEvent | undefined;
 }
@@ -59,6 +61,11 @@ const CLAIM = `
   from (select *, sum(size) over (order by seq) - size as bytes_before from weir.claim($1, $2)) claimed
   where bytes_before < ${MAX_CLAIM_BYTES} order by seq, bucket`;
 
+// A statement of its own, because weir.claim does not return the time, and finds entries that its caller's snapshot lacks.
+const AGES = `
+  select ctid as "rowId", greatest(date_part('epoch', clock_timestamp() - recorded_at), 0) * 1000 as "ageMs"
+  from weir.outbox where ctid = any ($1::tid[]) and isfinite(recorded_at)`;
+
 /**
  * The SQL for the number under which an entry of `moved` is kept in `table`. After the sequence has fallen behind, its
  * own number can be in use. The new one is above all others, and no relay of another bucket chooses the same.
@@ -79,13 +86,21 @@ export async function claimEntries(
 ): Promise<ClaimedEntry[]> {
   if (positions !== undefined)
     await tx.query({ text: `set local ${POSITIONS_SETTING} = '{${positions.join()}}'` });
-  const { rows } = await tx.query<Omit<ClaimedEntry, "event"> & RecordedEvent>({
+  const { rows } = await tx.query<Omit<ClaimedEntry, "event" | "recordTime"> & RecordedEvent>({
     text: CLAIM,
     values: [firstBucket, limit],
   });
+  if (rows.length === 0) return [];
+  const ages = await tx.query<{ rowId: string; ageMs: number }>({
+    text: AGES,
+    values: [rows.map(({ rowId }) => rowId)],
+  });
+  const now = Date.now();
+  const recordTimes = new Map(ages.rows.map(({ rowId, ageMs }) => [rowId, Math.floor(now - ageMs)]));
   return rows.map((row) => {
     const { rowId, seq, bucket, keyHash, failures, size } = row;
-    return { rowId, seq, bucket, keyHash, failures, size, event: size <= MAX_READ_BYTES ? row : undefined };
+    const event = size <= MAX_READ_BYTES ? row : undefined;
+    return { rowId, seq, bucket, keyHash, failures, size, recordTime: recordTimes.get(rowId) ?? now, event };
   });
 }
 

@@ -1,14 +1,16 @@
 import { type DeliveryState } from "#core/deliveries/delivery.ts";
+import { type QueueTimes } from "#core/deliveries/eligibility.ts";
 import { type EventRef, withinStep } from "#core/store/steps.ts";
 
 import { encodeTimestamptz } from "../db/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
+import { contains } from "../subscriptions/cancellations.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
 import { type PlanCursor } from "./listing.ts";
-import { contains, type RecoveryRange } from "./store.ts";
+import { type RecoveryRange } from "./store.ts";
 
 /** The states of the deliveries that a mode changes. The other modes start from the events. */
 export const STATES_OF_MODE: Readonly<Partial<Record<RecoveryRange["mode"], readonly DeliveryState[]>>> = {
@@ -18,8 +20,7 @@ export const STATES_OF_MODE: Readonly<Partial<Record<RecoveryRange["mode"], read
 };
 
 /** A delivery, with the key of its event. */
-export interface ListedDelivery extends EventRef {
-  readonly storedAt: bigint;
+export interface ListedDelivery extends EventRef, QueueTimes {
   readonly existing: { readonly id: bigint; readonly state: DeliveryState };
 }
 
@@ -28,6 +29,7 @@ interface Row {
   readonly state: DeliveryState;
   readonly created: string;
   readonly stored: string;
+  readonly queued: string;
   readonly occurred: string;
   readonly finished: string | null;
   readonly source: string;
@@ -39,7 +41,7 @@ interface Row {
 // The states share one cursor, so a delivery that changes from pending to retrying between two pages is read once. An
 // unfinished delivery has a reason only if it is cancelled already, and waits for its lease to end.
 const PAGE = `
-select id, state, ${microsSql("created_at")} as created, ${microsSql("stored_at")} as stored,
+select id, state, ${microsSql("created_at")} as created, ${microsSql("stored_at")} as stored, ${microsSql("queued_at")} as queued,
   ${microsSql("occurred_at")} as occurred, ${microsSql("finished_at")} as finished, source, event_id, data_size,
   not is_erased and not ${IS_PRIVATE} and (finished_at is not null or failure_reason is null) as is_eligible
 from (
@@ -51,22 +53,32 @@ from (
   ) as found order by created_at, id limit $6
 ) as delivery order by created_at, id`;
 
+/** Whether a recovery must read a delivery's event to know if it applies. */
+export function needsEvent(
+  { mode, filter, startedAt = INFINITE_MICROS }: RecoveryRange,
+  queuedAt = 0n,
+): boolean {
+  // A delivery is often cancelled because the subscription's filter no longer matches, so an undo always checks that.
+  return filter !== "" || mode === "UNDO_CANCEL" || (mode === "CANCEL" && queuedAt > startedAt);
+}
+
 /**
- * Lists the next deliveries in a recovery's range that its mode can change. There may be none although more follow.
- *
- * @param readsEvents the caller will read their events, which must therefore fit into one step.
+ * Lists the next deliveries in a recovery's range that its mode can change. There may be none although more follow. If their
+ * events are needed, those fit into one step.
  */
 export async function listDeliveries(
   tx: Tx,
   { key, tenant }: SubscriptionRow,
   range: RecoveryRange,
   cursor: PlanCursor,
-  readsEvents: boolean,
 ): Promise<{ readonly found: readonly ListedDelivery[]; readonly next: PlanCursor | undefined }> {
   const isCancel = range.mode === "CANCEL";
-  const limit = isCancel || (readsEvents && tenant !== null) ? SMALL_STEP_ROWS : STEP_ROWS;
+  const limit = isCancel || (needsEvent(range) && tenant !== null) ? SMALL_STEP_ROWS : STEP_ROWS;
   const [time = -INFINITE_MICROS, id = "0"] = cursor ?? [];
-  const times = [BigInt(time), (isCancel ? range.startedAt : undefined) ?? INFINITE_MICROS];
+  const times = [
+    BigInt(time),
+    (isCancel ? (range.passStartedAt ?? range.startedAt) : undefined) ?? INFINITE_MICROS,
+  ];
   const [after, latest] = times.map(encodeTimestamptz);
   const { rows } = await tx.query<Row>({
     text: PAGE,
@@ -77,7 +89,7 @@ export async function listDeliveries(
     (row) => row.is_eligible && contains(range, BigInt(range.byFailureTime ? row.finished! : row.occurred)),
   );
   const listed = inRange.map(toListed);
-  const found = readsEvents ? withinStep(listed) : listed;
+  const found = listed.some(({ queuedAt }) => needsEvent(range, queuedAt)) ? withinStep(listed) : listed;
   const last = found.length < listed.length ? inRange[found.length - 1] : rows[limit - 1];
   return { found, next: last && [last.created, last.id] };
 }
@@ -89,6 +101,7 @@ function toListed(row: Row): ListedDelivery {
     eventId: row.event_id,
     dataSize: row.data_size,
     storedAt: BigInt(row.stored),
+    queuedAt: BigInt(row.queued),
     existing: { id: BigInt(row.id), state: row.state },
   };
 }

@@ -3,10 +3,11 @@ import { type EventStore } from "#core/store/store.ts";
 
 import { orm } from "../db/orm.ts";
 import { type Tx } from "../db/tx.ts";
+import { readCutoff } from "../subscriptions/cancellations.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { fetchOrHeld } from "../retention/held-events.ts";
-import { listDeliveries, type ListedDelivery, STATES_OF_MODE } from "./deliveries.ts";
+import { listDeliveries, type ListedDelivery, needsEvent, STATES_OF_MODE } from "./deliveries.ts";
 import { isReadable, loadRecoverable, type Recoverable } from "./events.ts";
 import { listAllEvents, listTenantEvents, type PlanCursor } from "./listing.ts";
 import { keepMatching } from "./matching.ts";
@@ -66,18 +67,35 @@ async function planDeliveries(
   range: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<PlanPage> {
-  // A delivery is often cancelled because the subscription's filter no longer matches, so an undo always checks that.
-  const readsEvents = range.filter !== "" || range.mode === "UNDO_CANCEL";
-  const { found, next } = await listDeliveries(tx, subscription, range, cursor, readsEvents);
-  const toItem = (each: ListedDelivery) => ({ ...each, sequence: each.existing.id, mayRepeat: false });
-  if (!readsEvents) return { items: found.map(toItem), next, read: { events: 0, payloadBytes: 0 } };
-  const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
-  const readable = (await fetchOrHeld(tx, store, found)).flatMap((stored, index) =>
-    isReadable(stored, visibility) ? { delivery: found[index]!, stored } : [],
+  const { found, next } = await listDeliveries(tx, subscription, range, cursor);
+  const { toRead = [], certain = [] } = Object.groupBy(found, ({ queuedAt }) =>
+    needsEvent(range, queuedAt) ? "toRead" : "certain",
   );
-  const matching = await keepMatching(readable, subscription, range);
-  const read = { events: found.length, payloadBytes: payloadBytesOf(found) };
-  return { items: matching.map(({ delivery }) => toItem(delivery)), next, read };
+  const selected = [...certain, ...(await selectByEvent(tx, store, subscription, range, toRead))];
+  return {
+    items: selected.map((each) => ({ ...each, sequence: each.existing.id, mayRepeat: false })),
+    next,
+    read: { events: toRead.length, payloadBytes: payloadBytesOf(toRead) },
+  };
+}
+
+async function selectByEvent(
+  tx: Tx,
+  store: EventStore<Tx>,
+  subscription: SubscriptionRow,
+  range: RecoveryRange,
+  found: readonly ListedDelivery[],
+): Promise<readonly ListedDelivery[]> {
+  if (found.length === 0) return [];
+  const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
+  const cutoff = range.mode === "CANCEL" ? await readCutoff(tx, range) : undefined;
+  const candidates = (await fetchOrHeld(tx, store, found)).flatMap((stored, index) => {
+    const delivery = found[index]!;
+    return isReadable(stored, visibility) && cutoff?.includes(delivery, stored) !== false
+      ? { delivery, stored }
+      : [];
+  });
+  return (await keepMatching(candidates, subscription, range)).map(({ delivery }) => delivery);
 }
 
 async function planEvents(

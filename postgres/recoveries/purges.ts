@@ -3,7 +3,7 @@ import { type Orm } from "../db/orm.ts";
 import { queues } from "../schema/tables/deliveries.ts";
 import { recoveries } from "../schema/tables/recoveries.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
-import { contains } from "./store.ts";
+import { contains } from "../subscriptions/cancellations.ts";
 
 /**
  * Returns a test of whether an event may have had a delivery that retention has removed. An event older than the

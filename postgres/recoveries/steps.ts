@@ -3,14 +3,16 @@ import { withinStep } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 import { BYTES_PER_REQUEST, type TenantLimits } from "#core/tenants/limits.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
+import { microsSql } from "../db/columns.ts";
 import { and, eq, inArray, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { createDeliveries } from "../deliveries/create.ts";
+import { readCutoff } from "../subscriptions/cancellations.ts";
 import { type LockedQueue, lockQueue, type SubscriptionRow } from "../subscriptions/queue.ts";
-import { cancelQueuedBy } from "../deliveries/repair.ts";
-import { requeue } from "../deliveries/transitions.ts";
+import { cancelUnlessRetried } from "../deliveries/repair.ts";
+import { reinstate, requeue } from "../deliveries/transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
@@ -22,8 +24,9 @@ import { addToCounts, type PlanItem, planPage } from "./plan.ts";
 import { IS_RUNNING, type RecoveryRow } from "./store.ts";
 
 // A recovery first writes its whole plan to recovery_item and then queues it. The range is searched by event time, but
-// deliveries must be queued in log order, and only a complete plan can be sorted. A cancellation needs no order and
-// races the dispatcher, so it cancels each page as it finds it. Its start time fixes which deliveries it may touch.
+// deliveries must be queued in log order, and only a complete plan can be sorted. A cancellation needs no order, so it
+// cancels each page as it finds it. Storing can add deliveries behind its cursor (invariant 8), so it makes pass after pass,
+// until one has begun with everything stored that it covers.
 //
 // Each step is one transaction that locks the recovery's row and commits its work together with its progress. So any
 // worker can take the next step, and a crash neither loses nor repeats anything.
@@ -49,6 +52,9 @@ const CANCELLED_BYTES = 2 * WRITTEN_BYTES.delivery;
 
 /** A cancellation completes this long after its last page, when no worker still holds one of its deliveries ready to send. */
 const SETTLE_MS = 2 * MAX_STALE_MS;
+
+/** How often a cancellation looks whether storing has moved on. */
+const STORING_POLL_MS = 500;
 
 /** Reading writes nothing, but takes time. As for a tenant's calls, a millisecond counts as one request's bytes. */
 const READ_BYTES = { perEvent: BYTES_PER_REQUEST / 10, perPayloadByte: BYTES_PER_REQUEST / 10_000 };
@@ -81,7 +87,7 @@ export async function takeStep(
     const { found } = row;
     if (found.planned && found.cancelled > 0n && row.idleMs < SETTLE_MS) return SETTLE_MS - row.idleMs;
     const step = await advance(tx, store, found, tenantLimits);
-    if (step === undefined) return Infinity;
+    if (typeof step === "number") return step;
     await orm(tx)
       .update(recoveries)
       .set({
@@ -117,25 +123,37 @@ export async function discardCancelledItems(db: Database): Promise<boolean> {
   return rowCount !== 0;
 }
 
+/** Returns what the step did, or how long to wait. */
 async function advance(
   tx: Tx,
   store: EventStore<Tx>,
   recovery: RecoveryRow,
   tenantLimits: TenantLimits,
-): Promise<Step | undefined> {
+): Promise<Step | number> {
   const [row] = await orm(tx)
     .select({ subscription: subscriptions, mustWait: isOverBudget(sql`subscription.tenant`) })
     .from(subscriptions)
     .where(eq(subscriptions.key, recovery.subscription));
   if (row?.subscription.deletedAt !== null) return CANCELLED;
   const { subscription, mustWait } = row;
-  if (mustWait) return undefined;
-  const step = await (recovery.planned
-    ? queue(tx, store, recovery)
-    : plan(tx, store, subscription, recovery));
+  if (mustWait) return Infinity;
+  const current = await beginPass(tx, recovery);
+  if (current === undefined) return STORING_POLL_MS;
+  const step = await (current.planned ? queue(tx, store, current) : plan(tx, store, subscription, current));
   if (subscription.tenant !== null)
     await spendBudgets(tx, new Map([[subscription.tenant, WRITTEN_BYTES.row + step.bytes]]), tenantLimits);
   return step;
+}
+
+/** Begins a cancellation's next pass, if it is between two. Returns undefined if nothing was stored since the last. */
+async function beginPass(tx: Tx, recovery: RecoveryRow): Promise<RecoveryRow | undefined> {
+  if (recovery.logEnds === null || recovery.planned || recovery.cursor !== null) return recovery;
+  const { unstored } = await readCutoff(tx, recovery);
+  if (recovery.passStartedAt !== null && unstored === recovery.unstored) return undefined;
+  const { rows } = await tx.query<{ now: string }>({
+    text: `select ${microsSql("statement_timestamp()")} as now`,
+  });
+  return { ...recovery, unstored, passStartedAt: BigInt(rows[0]!.now) };
 }
 
 async function plan(
@@ -146,9 +164,11 @@ async function plan(
 ): Promise<Step> {
   const { items, next, read } = await planPage(tx, store, subscription, recovery, recovery.cursor);
   const step = await (recovery.mode === "CANCEL" ? cancel : save)(tx, recovery, items);
+  const { unstored, passStartedAt } = recovery;
+  const planned = next === undefined && unstored === 0n;
   return {
     ...step,
-    progress: { cursor: next ?? null, planned: next === undefined, ...step.progress },
+    progress: { cursor: next ?? null, planned, unstored, passStartedAt, ...step.progress },
     bytes: step.bytes + read.events * READ_BYTES.perEvent + read.payloadBytes * READ_BYTES.perPayloadByte,
   };
 }
@@ -166,11 +186,11 @@ async function cancel(tx: Tx, recovery: RecoveryRow, items: readonly PlanItem[])
   const locked = await lockQueue(tx, recovery.subscription);
   if (locked?.subscription.deletedAt !== null) return CANCELLED;
   const ids = items.map(({ sequence }) => sequence);
-  const count = await cancelQueuedBy(locked, ids, recovery.startedAt);
+  const count = await cancelUnlessRetried(locked, ids, recovery.startedAt);
   return {
     progress: { cancelled: recovery.cancelled + BigInt(count) },
     bytes: count * CANCELLED_BYTES,
-    hasDue: locked.subscription.ordered,
+    hasDue: true,
   };
 }
 
@@ -209,7 +229,7 @@ async function retry(
   const unchanged = new Set(
     current.flatMap(({ id, state }) => (STATES_OF_MODE[mode]!.includes(state) ? id : [])),
   );
-  const count = await requeue(
+  const count = await (mode === "UNDO_CANCEL" ? reinstate : requeue)(
     locked,
     ids.filter((id) => unchanged.has(id)),
   );

@@ -13,7 +13,7 @@ export type RecoveryRow = typeof recoveries.$inferSelect;
 
 /** What to recover or cancel. The range is of event times or times of failure, and a null `until` means no limit. */
 export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until" | "byFailureTime" | "filter"> &
-  Partial<Pick<RecoveryRow, "startedAt">>;
+  Partial<Pick<RecoveryRow, "startedAt" | "logEnds" | "passStartedAt">>;
 
 /** See RecoveryCounts in proto/weir/v1/delivery.proto. */
 export type RecoveryCounts = Pick<
@@ -127,9 +127,4 @@ async function selectViews(
     .orderBy(desc(recoveries.id))
     .limit(limit);
   return rows.map(({ recovery, ...rest }) => ({ ...recovery, ...rest }));
-}
-
-/** Whether a time is in a recovery's range. */
-export function contains({ since, until }: Pick<RecoveryRange, "since" | "until">, time: bigint): boolean {
-  return time >= since && (until === null || time < until);
 }

@@ -16,11 +16,14 @@ export interface RecoveryPlan {
 
 /** What the failure reason EXPIRED means. */
 export const WHY_EXPIRED =
-  "It waited longer than its subscription's maximum age, or than Weir keeps any delivery waiting.";
+  "It could not be delivered within its subscription's maximum age, or within the time that Weir keeps any delivery waiting.";
 
 /** Comes before {@link cancelUnmatchedCommand}. */
 export const BACKLOG_STAYS =
   "The backlog stays, because a filter applies only to new events. If the new filter excludes some of its deliveries and you want to cancel those, run:";
+
+/** Why to pause a subscription before a cancellation. */
+export const WHY_PAUSE = "The subscription goes on sending what is not cancelled, including new events.";
 
 /** Why an undo can queue fewer deliveries than were cancelled. */
 export const UNDO_SKIPS =
@@ -49,7 +52,7 @@ export function countOf(recovery: Recovery | undefined): bigint {
 
 /** Whether a plan is certain to change nothing. */
 export function isEmpty({ recovery, truncated }: RecoveryPlan): boolean {
-  return !truncated && countOf(recovery) === 0n;
+  return !truncated && !recovery?.hasUnstoredEvents && countOf(recovery) === 0n;
 }
 
 /** A subscription's running recovery, if it has one. No cancellation can start beside it. */

@@ -4,6 +4,7 @@ import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { describeStall } from "#core/stalled-job.ts";
 import { formatChildName, formatSubscriptionName, ownerOf } from "#core/subscriptions/name.ts";
 import { type EventStore } from "#core/store/store.ts";
+import { EventLogError } from "#event-log/errors.ts";
 import {
   type DeliveryService,
   type Recovery,
@@ -12,6 +13,7 @@ import {
   RecoveryState,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { findOlderProcesses } from "#postgres/db/version-gate.ts";
 import { type PlanCursor } from "#postgres/recoveries/listing.ts";
 import { addToCounts, planPage, type PlanPage } from "#postgres/recoveries/plan.ts";
 import {
@@ -22,6 +24,9 @@ import {
   type RecoveryView,
   startRecovery,
 } from "#postgres/recoveries/store.ts";
+import { findUndoEffects } from "#postgres/recoveries/undo-effects.ts";
+import { type LogEnds } from "#postgres/schema/tables/recoveries.ts";
+import { readCutoff } from "#postgres/subscriptions/cancellations.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
 import {
   type ChildRef,
@@ -29,16 +34,19 @@ import {
   type SubscriptionRef,
 } from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
+import { weirCommand } from "#runtime/installation.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/page-size.ts";
+import { requireFeature } from "../rpc/version-gate.ts";
 import { failedPrecondition, found } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
 import { EARLIEST, readCancel, readRecover, type RecoveryRequest } from "./requests.ts";
+import { warnOfCancellation, warnOfUndo } from "./warnings.ts";
 
 type Methods =
   | "recoverDeliveries"
@@ -53,13 +61,33 @@ const MAX_DRY_RUN_MS = 10_000;
 /** It holds one of the few permits that all admin calls share. */
 const MAX_TENANT_DRY_RUN_MS = 2_000;
 
+/** The versions that lack it also know nothing of a cancellation's log ends. */
+const FEATURE = "an undo that keeps places and ages";
+
 const PACED = "It is slowed down by the limit requests_per_second, and continues by itself.";
 
 /** The methods of DeliveryService for recoveries. */
 export function createRecoveryMethods(
-  { adminDatabase: database, adminLimiter: withPermit, tenantLimits, viewerOf }: ServerContext,
+  server: ServerContext,
   store: EventStore<Tx>,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
+  const { adminDatabase: database, adminLimiter: withPermit, tenantLimits, viewerOf, persist } = server;
+
+  /** A cancellation is urgent, so without these it goes ahead for what is stored, and says so. */
+  async function readLogEnds(): Promise<LogEnds | null> {
+    if ((await findOlderProcesses(database.pool, FEATURE)).length > 0) return null;
+    try {
+      const ranges = [...(await server.eventLog.admin.logRanges(persist.topic))];
+      const offsets = ranges.flatMap(([partition, log]) =>
+        log.start < log.end ? [[partition, String(log.end)] as const] : [],
+      );
+      return { ...persist, offsets: Object.fromEntries(offsets) };
+    } catch (error) {
+      if (error instanceof EventLogError) return null;
+      throw error;
+    }
+  }
+
   async function find(name: ChildRef, signal?: AbortSignal): Promise<RecoveryView> {
     const recovery = await getRecovery(database, name, signal);
     if (recovery !== undefined) return recovery;
@@ -75,6 +103,7 @@ export function createRecoveryMethods(
     const subscription = found(await findSubscription(database, ref, signal), ref);
     let counts = { retried: 0n, replayed: 0n, created: 0n, mayRepeat: 0n, cancelled: 0n };
     let cursor: PlanCursor | undefined = null;
+    const undone: bigint[] = [];
     do {
       signal.throwIfAborted();
       const from: PlanCursor = cursor;
@@ -82,17 +111,20 @@ export function createRecoveryMethods(
         planPage(tx, store, subscription, range, from),
       );
       counts = addToCounts(counts, page.items);
+      if (range.mode === "UNDO_CANCEL") undone.push(...page.items.map(({ sequence }) => sequence));
       cursor = page.next;
     } while (cursor !== undefined && performance.now() < endsAt);
     const startedBy = isOperator ? callerOf(context).principal : "";
     return {
-      recovery: {
+      recovery: create(RecoverySchema, {
         ...toRangeFields(ref.id, range),
         state: RecoveryState.COMPLETED,
         dryRun: true,
         counts,
         startedBy,
-      },
+        warnings:
+          undone.length === 0 ? [] : warnOfUndo(await findUndoEffects(database.pool, subscription, undone)),
+      }),
       truncated: cursor !== undefined,
     };
   }
@@ -102,6 +134,10 @@ export function createRecoveryMethods(
     range: RecoveryRange,
     context: HandlerContext,
   ): Promise<Recovery> {
+    if (range.mode === "UNDO_CANCEL") {
+      const { ordered, retry } = found(await findSubscription(database, ref, context.signal), ref);
+      if (ordered || retry.maxAgeMs !== undefined) await requireFeature(server, FEATURE, context);
+    }
     const tenant = ownerOf(ref.id);
     const limit = tenant === undefined ? Infinity : (await tenantLimits(tenant, context.signal)).recoveries;
     const started = await transaction(database, async (tx) =>
@@ -125,9 +161,17 @@ export function createRecoveryMethods(
   ) {
     requireScope(context, "events.read");
     const { ref, range } = read(request, context);
-    return withPermit(context, async () =>
-      request.dryRun === false ? { recovery: await start(ref, range, context) } : dryRun(ref, range, context),
-    );
+    const planOrStart = async (of: RecoveryRange) =>
+      request.dryRun === false ? { recovery: await start(ref, of, context) } : dryRun(ref, of, context);
+    return withPermit(context, async () => {
+      if (range.mode !== "CANCEL") return planOrStart(range);
+      const cancellation = { ...range, logEnds: await readLogEnds() };
+      // Before counting, so that an event that is stored meanwhile is in one of the two.
+      const { unstored } = await readCutoff(database.pool, cancellation);
+      const response = await planOrStart(cancellation);
+      const warnings = warnOfCancellation(cancellation, unstored, ref.restriction.tenant === undefined);
+      return { ...response, recovery: { ...response.recovery, warnings, hasUnstoredEvents: unstored > 0n } };
+    });
   }
 
   return {
@@ -195,7 +239,12 @@ function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Rec
   const { id, subscriptionId, retried, replayed, created, mayRepeat, cancelled, startedBy, error } = recovery;
   const job = { ...recovery, role: "deliver", isLeased: undefined, hasError: Boolean(error) };
   const isRunning = recovery.state === "RUNNING";
-  const stall = isRunning ? describeStall(job, Date.now()) : "";
+  const hasUnstoredEvents = isRunning && recovery.unstored > 0n;
+  const stall = hasUnstoredEvents
+    ? `Earlier events that are not stored yet: ${recovery.unstored}. If that number does not fall, see ${weirCommand("status")}.`
+    : isRunning
+      ? describeStall(job, Date.now())
+      : "";
   const shownStall = tenant === undefined ? stall : stall && "The service is busy, and will continue it.";
   return create(RecoverySchema, {
     ...toRangeFields(subscriptionId, recovery),
@@ -208,6 +257,7 @@ function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Rec
     endTime: fromOptionalMicros(recovery.endedAt),
     // The text can come from the database or the event store.
     error: (tenant === undefined ? error : error && "A step failed, and will be retried.") ?? "",
+    hasUnstoredEvents,
     waitingFor: isRunning && recovery.mustWait ? PACED : shownStall,
   });
 }

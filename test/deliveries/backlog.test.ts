@@ -13,8 +13,10 @@ import {
   RecoveryState,
 } from "#gen/weir/v1/delivery_pb.ts";
 
+import { runCli } from "../cli/status.ts";
 import { rejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
+import { sketch, toMessage } from "../server/events.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
 import { startReceiver } from "./receiver.ts";
 import { untilCompleted } from "./recovery.ts";
@@ -169,6 +171,29 @@ describe.concurrent("a cancellation", () => {
     });
   });
 
+  it("can be undone with a warning for what has been overtaken, or has become too old", async ({
+    expect,
+  }) => {
+    await using receiver = await startReceiver(({ eventId }) => (eventId === "later" ? 200 : 500));
+    const retry = { delays: [millis(600_000)], maxAge: millis(3_600_000) };
+    const hook = await fixture.webhook({ url: receiver.url }, { ordered: true, retry });
+    await hook.publish(
+      { id: "overtaken", subject: "x" },
+      { id: "old", subject: "x" },
+      { id: "fine", subject: "y" },
+    );
+    await completed(await cancel(hook, { all: true, ...REAL }));
+    const undo = { mode: RecoveryMode.UNDO_CANCEL, since: at(0) };
+    expect((await recover(hook, undo)).warnings).toEqual([]);
+    await hook.publish({ id: "later", subject: "x" });
+    await expect.poll(() => idsIn(hook, "DELIVERED")).toEqual(["later"]);
+    await sql(fixture.weir, "update delivery.delivery set age_from = 'epoch' where event_id = 'old'");
+    expect((await recover(hook, undo)).warnings).toEqual([
+      expect.stringMatching(/^1 of these will arrive out of order/),
+      expect.stringMatching(/^1 of these will fail as EXPIRED/),
+    ]);
+  });
+
   it("must be told what to cancel", async ({ expect }) => {
     const queue = await fixture.pull();
     const fieldsOf = async (request: Cancel) =>
@@ -202,4 +227,38 @@ it.concurrent("a recovery's filter narrows it, and never widens the subscription
     await hook.until("hit", "DELIVERED");
   }
   expect(receiver.eventIds().slice(3)).toEqual(["hit", "hit"]);
+});
+
+it("a cancellation covers accepted events although none is stored, and says what it waits for", async ({
+  expect,
+}) => {
+  const { consumers, deliveries, ingest } = fixture.clients;
+  const answer = Promise.withResolvers<number>();
+  await using receiver = await startReceiver(() => answer.promise);
+  const hook = await fixture.webhook({ url: receiver.url });
+  // A request in flight keeps the webhook leased, so that storing would hand it new deliveries directly.
+  await hook.publish("first");
+  await expect.poll(() => receiver.eventIds()).toEqual(["first"]);
+  const consumer = { name: (await consumers.listConsumers({})).consumers[0]!.name, wait: millis(30_000) };
+  await consumers.pauseConsumer(consumer);
+  const events = ["bad1", "bad2", "good"].map((id) => toMessage(sketch({ source: hook.source, id })));
+  await ingest.batchCreateEvents({ events });
+
+  const { stderr } = await runCli(
+    fixture.weir,
+    "deliveries",
+    "cancel",
+    hook.name,
+    "--filter",
+    'id = "bad*"',
+    "--yes",
+  );
+  expect(stderr).toMatch(/not stored yet: \d+\..*outbox are not covered/s);
+  const latest = async () => (await deliveries.listRecoveries({ parent: hook.name })).recoveries[0]!;
+  await expect.poll(async () => (await latest()).waitingFor).toContain("not stored yet");
+  await consumers.resumeConsumer(consumer);
+  expect(await completed(await latest())).toMatchObject({ counts: { cancelled: 2n }, waitingFor: "" });
+  answer.resolve(200);
+  await hook.until("good", "DELIVERED");
+  expect(receiver.eventIds()).toEqual(["first", "good"]);
 });

@@ -4,16 +4,38 @@ import { CircuitState } from "#gen/weir/v1/subscription_pb.ts";
 
 import { describeDelivery } from "../../cli/journey/deliveries.ts";
 import { runCli } from "../cli/status.ts";
+import { type Application, createApplication } from "../outbox/application.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
 import { startReceiver } from "./receiver.ts";
 
 // test/postgres/deliveries/max-age.test.ts has the rules. These cases need a worker.
 
+const stack = new AsyncDisposableStack();
+let shop: Application;
 let fixture: DeliveryFixture;
 beforeAll(async () => {
-  fixture = await startDeliveryFixture();
+  shop = stack.use(await createApplication());
+  fixture = stack.use(await startDeliveryFixture({ env: { WEIR_OUTBOXES: `shop=${shop.relayUrl}` } }));
 });
-afterAll(() => fixture[Symbol.asyncDispose]());
+afterAll(() => stack.disposeAsync());
+
+test("the age starts when an outbox records the event, and again when its dead letter is replayed", async () => {
+  await using receiver = await startReceiver();
+  const hook = await fixture.webhook({ url: receiver.url }, { retry: { maxAge: millis(3_600_000) } });
+  const record = (data: string) =>
+    `select weir.record_event(source => '${hook.source}', type => 'code', id => 'a', occurred_at => now(), data => '${data}');`;
+  // The second conflicts with the first.
+  await shop.owner.query(
+    `${record("1")} ${record("2")} update weir.outbox set recorded_at = now() - interval '2 h'`,
+  );
+  expect(await hook.until("a", "FAILED")).toMatchObject({ failureReason: "EXPIRED", attempts: [] });
+
+  const { deadLetters } = fixture.clients;
+  const listed = async () => (await deadLetters.listDeadLetters({})).deadLetters.map(({ name }) => name);
+  await expect.poll(listed).toHaveLength(1);
+  await deadLetters.replayDeadLetters({ names: await listed(), dryRun: false });
+  await expect.poll(() => receiver.requests).toHaveLength(1);
+});
 
 test("what waits for a rate limit expires instead of being sent late", async () => {
   await using receiver = await startReceiver();

@@ -215,6 +215,16 @@ describe("reading", () => {
     expect(read([]).from).toMatchObject(positionOf(1n));
   });
 
+  it("grows while it finds only expired deliveries", () => {
+    const { read, record } = start();
+    const orphans = Array.from({ length: 8 }, (_, id) =>
+      endWithoutAttempt(due(BigInt(id)), { state: "FAILED" }),
+    );
+    read([], { orphans, nextDueMs: 0 });
+    record();
+    expect(read([]).limit).toBe(16);
+  });
+
   it("waits until what was in the way is recorded, which an earlier record does not do", () => {
     const { dispatcher, read, record } = start();
     const earlier = dispatcher.beginRecord(100)!;

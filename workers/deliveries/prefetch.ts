@@ -54,6 +54,8 @@ export function createPrefetch(budget: MemoryBudget): Prefetch {
   let hasProbe = false;
   /** A read can return a delivery before the response to its commit arrives, but then its id is not above this. */
   let highestRead = 0n;
+  /** How many deliveries the last read ended. Reads grow with it, so that they get past an expired backlog. */
+  let ended = 0;
 
   function schedule(at: number, from?: QueuePosition): void {
     next.at = Math.min(next.at, at);
@@ -94,7 +96,8 @@ export function createPrefetch(budget: MemoryBudget): Prefetch {
       reading = { from: next.from!, offered: new Set() };
       next = { at: Infinity };
       hasProbe = isProbe;
-      return { limit: Math.min(limit, ready.batchSize), from: reading.from, skip: [...outstanding.keys()] };
+      const size = Math.max(ready.batchSize, 2 * ended);
+      return { limit: Math.min(limit, size), from: reading.from, skip: [...outstanding.keys()] };
     },
     endRead(batch) {
       const { from, offered } = reading!;
@@ -102,6 +105,7 @@ export function createPrefetch(budget: MemoryBudget): Prefetch {
       if (batch === undefined) return schedule(0, from);
       schedule(performance.now() + (batch.nextDueMs ?? Infinity), batch.next);
       hasBacklog = batch.nextDueMs === 0;
+      ended = batch.orphans.length;
       // The database lets a key go on when its delivery is cancelled, but that delivery's request may still be in flight.
       const busyKeys = new Set(Array.from(outstanding.values(), ({ orderKey }) => orderKey));
       busyKeys.delete(null);

@@ -1,5 +1,6 @@
 import { occurredAt } from "#core/event-time.ts";
-import { afterAttempt, EXPIRED, isTooOld } from "#core/deliveries/delivery.ts";
+import { afterAttempt, EXPIRED } from "#core/deliveries/delivery.ts";
+import { isTooOld } from "#core/deliveries/eligibility.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
 import { isOwnEvent } from "#core/own-events.ts";
@@ -103,7 +104,8 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     // Without the event, so that its payload is not kept until the update is recorded.
     const { stored, ...queued } = delivery;
     const isUserEvent = !isOwnEvent(stored);
-    if (isTooOld(delivery, subscription.retry, options.clock.now))
+    // It has waited in memory since it was read, or comes straight from storing.
+    if (isTooOld(delivery, { maxAgeMs: subscription.retry.maxAgeMs, now: options.clock.now() }))
       return events.onUpdate({ ...endWithoutAttempt(queued, EXPIRED), isUserEvent });
     const now = performance.now();
     const lane = tracker.lane(now);

@@ -106,6 +106,7 @@ function toRecord(outbox: string, entry: ClaimedEntry, target: PublishTarget): O
   }
   const event = admitted.value;
   const trace = traceContextOf((name) => event.extensions.get(name));
-  const accepted = { event, acceptTime: Date.now(), principal: formatOutboxName(outbox), ...trace };
+  const principal = formatOutboxName(outbox);
+  const accepted = { event, acceptTime: Date.now(), ageFrom: entry.recordTime, principal, ...trace };
   return encodeRecord(accepted, topic, partitions);
 }

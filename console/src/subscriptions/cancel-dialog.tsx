@@ -2,7 +2,7 @@ import { useState } from "react";
 
 import { type Recovery } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { findRunningRecovery, isEmpty, prepareCancellation } from "#sdk/deliveries/backlog.ts";
+import { findRunningRecovery, isEmpty, prepareCancellation, WHY_PAUSE } from "#sdk/deliveries/backlog.ts";
 import { api } from "../admin/clients.ts";
 import { setListParams } from "../admin/navigation.tsx";
 import { OptionsDialog } from "../admin/plan.tsx";
@@ -54,7 +54,7 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
   return (
     <ConfirmDialog
       title={title}
-      description="A worker cancels these deliveries, and none that are queued later. You can undo it for those that match the subscription's filter."
+      description="A worker cancels these deliveries, and none of events that arrive later. You can undo it for those that match the subscription's filter."
       plan={plan}
       blocked={({ counted, running }) => {
         if (running) return stops ? undefined : "Stop the running recovery, or wait for it.";
@@ -71,7 +71,7 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
           <PlanSummary plan={counted} />
           {isActive && (running || !isEmpty(counted)) && (
             <Notice tone="neutral">
-              <p>The subscription goes on sending while its deliveries are cancelled.</p>
+              <p>{WHY_PAUSE}</p>
               <Checkbox label="Pause it first, until I resume it" checked={pauses} onChange={setPauses} />
             </Notice>
           )}

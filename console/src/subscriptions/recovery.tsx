@@ -80,8 +80,18 @@ export function PlanSummary({ plan }: { readonly plan: RecoveryPlan }) {
       {plan.truncated && (
         <Notice tone="warning">Counting reached its time limit. The real number is higher.</Notice>
       )}
+      <PlanWarnings recovery={plan.recovery} />
     </>
   );
+}
+
+/** What the server says about a plan. */
+export function PlanWarnings({ recovery }: Pick<RecoveryPlan, "recovery">) {
+  return recovery?.warnings.map((warning) => (
+    <Notice key={warning} tone="warning">
+      {warning}
+    </Notice>
+  ));
 }
 
 /** A recovery's time range, and which time it refers to. */

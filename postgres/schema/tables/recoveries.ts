@@ -21,6 +21,13 @@ const mode = customType<{ data: Mode; driverData: string }>({
   fromDriver: (stored) => stored.replace(FILTERED, "") as Mode,
 });
 
+/** The end offset of each partition of the events topic that has records, and the group that stores them. */
+export interface LogEnds {
+  readonly group: string;
+  readonly topic: string;
+  readonly offsets: Readonly<Record<number, string>>;
+}
+
 export const recoveries = schema.table("recovery", {
   id: int8().primaryKey().generatedAlwaysAsIdentity(),
   subscription: integer().notNull(),
@@ -39,6 +46,9 @@ export const recoveries = schema.table("recovery", {
   created: int8().notNull().default(0n),
   mayRepeat: int8("may_repeat").notNull().default(0n),
   cancelled: int8().notNull().default(0n),
+  logEnds: jsonb("log_ends").$type<LogEnds>(),
+  passStartedAt: timestampMicros("pass_started_at"),
+  unstored: int8().notNull().default(0n),
   error: text(),
   startedBy: text("started_by").notNull(),
   startedAt: defaultNow("started_at"),

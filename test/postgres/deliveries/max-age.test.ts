@@ -1,88 +1,35 @@
-import { randomUUID } from "node:crypto";
 import { expect, it } from "vitest";
 
 import { type Destination } from "#core/subscriptions/subscription.ts";
+import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
-import { takeOver } from "#postgres/consumers/claims.ts";
+import { transaction } from "#postgres/db/tx.ts";
 import { createDeliveries } from "#postgres/deliveries/create.ts";
+import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { readDue } from "#postgres/deliveries/due.ts";
 import { applyMaxAges } from "#postgres/deliveries/expiry.ts";
 import { claimQueues, sweepQueues } from "#postgres/deliveries/leases.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
-import { acknowledge, pull } from "#postgres/deliveries/pull.ts";
-import { retryDelivery } from "#postgres/deliveries/repair.ts";
 import { applyUpdates } from "#postgres/deliveries/transitions.ts";
-import { type LockedQueue, withQueue } from "#postgres/subscriptions/queue.ts";
-import { createSubscription, pauseSubscription, updateSubscription } from "#postgres/subscriptions/store.ts";
+import { pauseSubscription } from "#postgres/subscriptions/store.ts";
 
-import { persistBatch } from "../../support/persist.ts";
-import { sketchEvent, useDatabase } from "../fixture.ts";
+import { useDatabase } from "../fixture.ts";
+import { createQueue, MINUTE, PULL, type QueueOptions } from "./queue.ts";
 
 const suite = useDatabase();
-const MINUTE = 60_000;
 const MAX_AGE = 15 * MINUTE;
 const WORKER = { workerId: "a", leaseMs: MINUTE };
-const PULL: Destination = { kind: "pull", leaseMs: MINUTE, coalesce: false };
+const WEBHOOK = { kind: "webhook", timeoutMs: 60_000 } as Destination;
 
 const pass = (sinceLastPassMs = 0) =>
   applyMaxAges(suite.db, createEventStore(suite.db), sinceLastPassMs, new AbortController().signal);
 
-async function subscribe(maxAgeMs: number | undefined, { ordered = false, destination = PULL } = {}) {
-  const id = randomUUID();
-  const claim = await takeOver(suite.db, { group: "persist", topic: id, partition: 0, owner: "a" });
-  const retry = { delaysMs: [60 * MINUTE], statuses: [], maxAgeMs };
-  const values = { description: "", filter: `source = "/${id}"`, ordered, retry, destination, secrets: null };
-  const created = await createSubscription(suite.db, { id, restriction: { tenant: undefined } }, values, 100);
-  if (typeof created === "string") throw new Error(created);
-  const { key } = created.subscription;
-  const store = createEventStore(suite.db);
-  const locked = async <T>(work: (queue: LockedQueue) => Promise<T>) =>
-    (await withQueue(suite.db, key, work))!;
-  let offset = 0n;
-  const event = (name: string, ageMs: number) =>
-    sketchEvent({
-      topic: id,
-      source: `/${id}`,
-      id: name,
-      subject: "key",
-      offset: offset++,
-      acceptTime: Date.now() - ageMs,
-    });
-  const rows = async () =>
-    (
-      await suite.db.pool.query<{ id: string; text: string }>(
-        `select id, event_id || ' ' || coalesce(failure_reason, state) as text from delivery.delivery
-        where subscription = $1 order by id`,
-        [key],
-      )
-    ).rows;
-  return {
-    key,
-    locked,
-    event,
-    /** Stores events that were accepted so long ago. */
-    async store(ages: Readonly<Record<string, number>>) {
-      const events = Object.entries(ages).map(([name, ageMs]) => event(name, ageMs));
-      await persistBatch(suite.db, claim, { events, deadLetters: [], skips: [], nextOffset: offset });
-    },
-    /** Moves its past back, as if that much time had passed. */
-    async wait(ms: number) {
-      const back = (column: string) => `${column} = ${column} - interval '${ms} ms'`;
-      await suite.db.pool.query(`
-        update delivery.delivery set ${back("created_at")}, ${back("age_from")} where subscription = ${key};
-        update delivery.subscription set ${back("updated_at")} where key = ${key}`);
-    },
-    setMaxAge: (ms: number) =>
-      locked((queue) => updateSubscription(queue, { retry: { ...retry, maxAgeMs: ms } })),
-    pull: async () => (await locked((queue) => pull(queue, store, 10, MINUTE))).leased,
-    end: (leases: Parameters<typeof acknowledge>[2], outcome: "SUCCEEDED" | "RETRYABLE") =>
-      locked((queue) => acknowledge(queue, store, leases, { outcome })),
-    async retryAll() {
-      for (const row of await rows()) await locked((queue) => retryDelivery(queue, BigInt(row.id)));
-    },
-    states: async () => (await rows()).map(({ text }) => text),
-  };
-}
+const subscribe = (maxAgeMs: number | undefined, options: QueueOptions = {}) =>
+  createQueue(suite.db, { ...options, maxAgeMs });
+
+const readFirst = async (key: number) =>
+  (await readDue(suite.db.pool, createEventStore(suite.db), [{ key, limit: 1, from: FRONT, skip: [] }]))[0]!
+    .ready[0]!;
 
 // It comes first, because it needs a database without a maximum age.
 it("a worker has nothing to look for until a subscription has one, which then applies to its backlog", async () => {
@@ -140,24 +87,85 @@ it("a lease that began in time can be acknowledged, but is not retried", async (
   expect(await queue.states()).toEqual(["a DELIVERED", "b EXPIRED"]);
 });
 
-it("an ordered key goes on once its far-off retry has expired", async () => {
+it("an ordered delivery fails at once if its retry would come too late, and its key goes on", async () => {
   const queue = await subscribe(MAX_AGE, { ordered: true });
-  await queue.store({ a: MAX_AGE - MINUTE, b: 0 });
+  await queue.store({ a: 0, b: 0 });
+  await queue.end(await queue.pull(), "RETRYABLE", 0);
+  expect(await queue.states()).toEqual(["a RETRYING", "b PENDING"]);
+  await queue.end(await queue.pull(), "SUCCEEDED");
+  await queue.store({ c: 0 });
   await queue.end(await queue.pull(), "RETRYABLE");
-  expect(await queue.pull()).toEqual([]);
-  await queue.wait(2 * MINUTE);
+  expect(await queue.drain()).toEqual(["c"]);
+  expect(await queue.states()).toContain("b EXPIRED");
+});
+
+it.each([
+  [true, "a EXPIRED"],
+  [false, "a RETRYING"],
+])("a webhook whose retry would come too late, with ordered = %s, has %s", async (ordered, state) => {
+  const queue = await subscribe(MAX_AGE, { ordered, destination: WEBHOOK });
+  await queue.store({ a: MAX_AGE - MINUTE });
+  const { lease } = (await claimQueues(suite.db, WORKER, [queue.key]))[0]!;
+  const transition = { state: "RETRYING", attemptCount: 1, delayMs: 2 * MINUTE } as const;
+  const report = { lease, release: true, updates: [{ delivery: await readFirst(queue.key), transition }] };
+  await transaction(suite.db, (tx) =>
+    recordDispatches(tx, [report], { ...WORKER, wait: true, tenantLimits: DEFAULT_TENANT_LIMITS }),
+  );
+  expect(await queue.states()).toEqual([state]);
+});
+
+it("an ordered key goes on when a new maximum age ends before its scheduled retry", async () => {
+  const queue = await subscribe(undefined, { ordered: true });
+  await queue.store({ a: 0, b: 0 });
+  await queue.end(await queue.pull(), "RETRYABLE");
+  await queue.setMaxAge(120 * MINUTE);
   await pass();
-  expect((await queue.pull()).map(({ eventId }) => eventId)).toEqual(["b"]);
+  expect(await queue.drain()).toEqual([]);
+  await queue.setMaxAge(MAX_AGE);
+  await pass();
+  expect(await queue.drain()).toEqual(["b"]);
+});
+
+it.each([MAX_AGE, undefined])(
+  "an event can bring the start of its age, stored under the limit %s",
+  async (maxAge) => {
+    const queue = await subscribe(maxAge);
+    await queue.persist(
+      { ...queue.event("recorded"), ageFrom: Date.now() - 2 * MAX_AGE },
+      { ...queue.event("replayed", 2 * MAX_AGE), ageFrom: Date.now() },
+    );
+    await queue.setMaxAge(MAX_AGE);
+    expect(await queue.drain()).toEqual(["replayed"]);
+  },
+);
+
+it.each([MAX_AGE, undefined])(
+  "an undo keeps the age of a delivery stored under the limit %s",
+  async (maxAge) => {
+    const queue = await subscribe(maxAge);
+    await queue.store({ a: 0 });
+    await (await queue.cancel()).run();
+    await queue.setMaxAge(MAX_AGE);
+    await queue.wait(2 * MAX_AGE);
+    await (await queue.undo()).run();
+    await pass();
+    expect(await queue.states()).toEqual(["a EXPIRED"]);
+  },
+);
+
+it("an event that is too old replaces no earlier one", async () => {
+  const queue = await subscribe(MAX_AGE, { ordered: true, destination: { ...PULL, coalesce: true } });
+  await queue.store({ a: 0, b: 0, c: 2 * MAX_AGE });
+  await queue.drain();
+  expect(await queue.states()).toEqual(["a COALESCED", "b DELIVERED", "c EXPIRED"]);
 });
 
 it("a request that may be in flight gets time to end, and expiring leaves the endpoint healthy", async () => {
-  const queue = await subscribe(MAX_AGE, {
-    destination: { kind: "webhook", timeoutMs: 60_000 } as Destination,
-  });
-  await queue.store({ a: MAX_AGE + 50_000, b: MAX_AGE + 1_000 });
+  const queue = await subscribe(MAX_AGE, { destination: WEBHOOK });
+  await queue.store({ a: 50_000, b: 1_000 });
   await claimQueues(suite.db, WORKER, [queue.key]);
-  const request = { key: queue.key, limit: 1, from: FRONT, skip: [] };
-  const sent = (await readDue(suite.db.pool, createEventStore(suite.db), [request]))[0]!.ready[0]!;
+  const sent = await readFirst(queue.key);
+  await queue.wait(MAX_AGE);
   await pass();
   expect(await queue.states()).toEqual(["a EXPIRED", "b PENDING"]);
   const { rows } = await suite.db.pool.query(

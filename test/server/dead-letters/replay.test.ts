@@ -176,6 +176,7 @@ describe("a replay", () => {
       ["weir-accept-time", new Date(POISON[0]!.timestamp!).toISOString().replace(".000Z", "Z")],
       ["weir-replay-attempt", "3"],
       ["weir-replay-of", expect.stringContaining(`deadLetters/${suite.group}:${suite.weir.topic}:`)],
+      ["weir-age-from", expect.any(String)],
     ]);
     expect(original.value).toEqual(POISON[0]!.value);
     expect(original.timestamp).toBe(POISON[0]!.timestamp);

@@ -1,7 +1,7 @@
 import { Ban } from "lucide-react";
 import { useState } from "react";
 
-import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { countOf, isEmpty } from "#sdk/deliveries/backlog.ts";
 import { OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
@@ -78,8 +78,8 @@ function DiscardDialog({
               <>
                 We will discard {plan.truncated && "at least "}
                 {plural(countOf(plan.recovery), "waiting delivery", "waiting deliveries")}.{" "}
-                {endpoint.state === SubscriptionState.ACTIVE &&
-                  "Some may still be sent meanwhile, unless you pause the endpoint first."}
+                {plan.recovery?.hasUnstoredEvents &&
+                  "We also discard matching events that we are still processing."}
               </>
             )}
           </Notice>

@@ -7,7 +7,7 @@ import { countOf } from "#sdk/deliveries/backlog.ts";
 import { api } from "../../admin/clients.ts";
 import { Choices, OptionsDialog } from "../../admin/plan.tsx";
 import { plural } from "../../lib/format.ts";
-import { recover, startingAt } from "../../subscriptions/recovery.tsx";
+import { PlanWarnings, recover, startingAt } from "../../subscriptions/recovery.tsx";
 import { Button } from "../../ui/button.tsx";
 import { Notice } from "../../ui/feedback.tsx";
 import { FormDialog } from "../../ui/form-dialog.tsx";
@@ -180,6 +180,7 @@ function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, on
                   "Deliveries that wait for a retry keep their schedule."}
                 {hasWork && !isActive && "Nothing is sent until you resume the endpoint."}
               </Notice>
+              <PlanWarnings recovery={recovery} />
               {Boolean(recovery?.counts?.mayRepeat) && (
                 <Notice tone="warning">
                   The endpoint may already have {plural(recovery?.counts?.mayRepeat ?? 0, "event")} of these,

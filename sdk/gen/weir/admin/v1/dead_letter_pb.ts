@@ -1731,9 +1731,9 @@ export const DeadLetterAdminService: GenService<{
   },
   /**
    * Republishes the records of dead letters to the events topic with their original key, value and headers. It adds the
-   * headers weir-replay-attempt (the replay's number), weir-replay-of (the dead letter's name) and, if missing,
-   * weir-accept-time. By default this is a dry run, which publishes nothing and returns the plan. Set dry_run to false
-   * to execute it.
+   * headers weir-replay-attempt (the replay's number), weir-replay-of (the dead letter's name), weir-age-from (the time
+   * from which a maximum age counts) and, if missing, weir-accept-time. By default this is a dry run, which publishes
+   * nothing and returns the plan. Set dry_run to false to execute it.
    *
    * It replays either the named dead letters (all or none), or the unresolved ones that match filter and
    * reason, oldest first. Records are published one at a time, in offset order within each partition. A record that

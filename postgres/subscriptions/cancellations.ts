@@ -1,0 +1,92 @@
+import { type MustWait, type QueueTimes } from "#core/deliveries/eligibility.ts";
+import { occurredAt } from "#core/event-time.ts";
+import { type StoredEvent } from "#core/event.ts";
+import { createEvaluator } from "#core/filter/evaluate.ts";
+import { examine } from "#core/filter/examine.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
+
+import { encodeTimestamptz } from "../db/binary-format.ts";
+import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
+import { type Tx } from "../db/tx.ts";
+import { FILTERED, type LogEnds } from "../schema/tables/recoveries.ts";
+
+// Only a cancellation's own steps change deliveries. Until they reach one that it covers, readers of the queue pass over
+// that delivery and write nothing. So stopping the cancellation frees the rest.
+
+/** SQL: the id of the running recovery for which deliveries of the row `subscription` may have to wait, or null. */
+export const AWAITED_RECOVERY: string = `(
+  select id from delivery.recovery where recovery.subscription = subscription.key and recovery.state = 'RUNNING'
+    and (mode in ('CANCEL', 'CANCEL${FILTERED}') or ordered and mode in ('UNDO_CANCEL', 'UNDO_CANCEL${FILTERED}')))`;
+
+/** What came before a cancellation. */
+export interface Cutoff {
+  /** How many records of the log came before it and are not stored yet. */
+  readonly unstored: bigint;
+  /** Whether a delivery was queued before it, or by the storing of an event that was accepted before it. */
+  includes(delivery: QueueTimes, stored: StoredEvent): boolean;
+}
+
+// The offsets of a topic that was recreated since belong to other events.
+const ENDS = `
+select key::int4 as partition, value as end, greatest(value::int8 - coalesce(next_offset, 0), 0) as unstored
+from jsonb_each_text($3) left join consumer.checkpoint on group_id = $1 and topic = $2 and partition = key::int4
+where (log_since > $4::timestamptz) is not true`;
+
+/** Reads the cutoff of a cancellation. One without a start time is only planned, and comes after every delivery. */
+export async function readCutoff(
+  db: Pick<Tx, "query">,
+  {
+    startedAt = INFINITE_MICROS,
+    logEnds,
+  }: { readonly startedAt?: bigint; readonly logEnds?: LogEnds | null },
+): Promise<Cutoff> {
+  const { rows } = await db.query<{ partition: number; end: string; unstored: string }>({
+    text: ENDS,
+    values: [logEnds?.group, logEnds?.topic, logEnds?.offsets, encodeTimestamptz(startedAt)],
+  });
+  const ends = new Map(rows.map(({ partition, end }) => [partition, BigInt(end)]));
+  return {
+    unstored: rows.reduce((sum, { unstored }) => sum + BigInt(unstored), 0n),
+    includes: ({ queuedAt, storedAt }, { position: { topic, partition, offset } }) =>
+      queuedAt <= startedAt ||
+      (queuedAt === storedAt && topic === logEnds?.topic && offset < (ends.get(partition) ?? 0n)),
+  };
+}
+
+const CANCELLATION = `
+select filter, log_ends, ${microsSql("since")} as since, ${microsSql("until")} as until, ${microsSql("started_at")} as started_at
+from delivery.recovery where id = $1 and mode like 'CANCEL%'`;
+
+interface Row {
+  readonly filter: string;
+  readonly log_ends: LogEnds | null;
+  readonly since: string;
+  readonly until: string | null;
+  readonly started_at: string;
+}
+
+/**
+ * Reads which deliveries must wait for an {@link AWAITED_RECOVERY}: those that a cancellation covers. All wait for an undo,
+ * because any of them may have the order key of one that it has yet to bring back.
+ */
+export async function readMustWait(db: Pick<Tx, "query">, recovery: string): Promise<MustWait> {
+  const [row] = (await db.query<Row>({ text: CANCELLATION, values: [recovery] })).rows;
+  const filter = row && parseStoredFilter(row.filter);
+  if (row === undefined || !filter?.ok) return () => true;
+  const startedAt = BigInt(row.started_at);
+  const range = { since: BigInt(row.since), until: row.until === null ? null : BigInt(row.until) };
+  const cutoff = await readCutoff(db, { startedAt, logEnds: row.log_ends });
+  const matches = createEvaluator(filter.value);
+  return (delivery, stored) =>
+    cutoff.includes(delivery, stored) &&
+    contains(range, occurredAt(stored)) &&
+    matches(examine(stored), Number(startedAt / 1_000n));
+}
+
+/** Whether a time is in the range of a recovery or cancellation. */
+export function contains(
+  { since, until }: { readonly since: bigint; readonly until: bigint | null },
+  time: bigint,
+): boolean {
+  return time >= since && (until === null || time < until);
+}

@@ -1,0 +1,35 @@
+import { type RecoveryRange } from "#postgres/recoveries/store.ts";
+import { type UndoEffects } from "#postgres/recoveries/undo-effects.ts";
+
+/** Says what a cancellation leaves out. A tenant learns nothing about the log, which holds everyone's events. */
+export function warnOfCancellation(
+  { logEnds }: RecoveryRange,
+  unstored: bigint,
+  isOperator: boolean,
+): string[] {
+  if (!isOperator) return [];
+  return [
+    !logEnds &&
+      "The event log cannot be reached or an older version of Weir is running, so this covers only stored events, and some may be sent meanwhile. Pause the subscription, and cancel again before you resume it.",
+    unstored > 0n &&
+      `Accepted events that are not stored yet: ${count(unstored)}. They are not counted here, but those that match are cancelled too.`,
+    "Events that still wait in an outbox are not covered. If there are any, pause the subscription, and cancel again once they are published.",
+  ].filter((warning) => warning !== false);
+}
+
+/** Says what an undo cannot put right. */
+export function warnOfUndo({ tooOld, overtaken, isTruncated }: UndoEffects): string[] {
+  return [
+    overtaken > 0 &&
+      `${isTruncated ? "At least " : ""}${count(overtaken)} of these will arrive out of order, because a later event with the same key has already been sent.`,
+    overtaken === 0 &&
+      isTruncated &&
+      "Some of these may arrive out of order, because many later events have already been sent.",
+    tooOld > 0 &&
+      `${count(tooOld)} of these will fail as EXPIRED because of the maximum age. To send them anyway, retry the failed deliveries afterwards.`,
+  ].filter((warning) => warning !== false);
+}
+
+function count(value: number | bigint): string {
+  return value.toLocaleString("en-US");
+}
