@@ -7,10 +7,10 @@ import { silentLogger } from "#runtime/log.ts";
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
 import { certificateRemedy, isOutOfSlots, isPermissionDenied, NO_SLOTS } from "./db/errors.ts";
 import { createDatabase, type Database } from "./db/pool.ts";
-import { maxConnections, type PoolSettings } from "./db/pools.ts";
+import { maxConnections, type PoolSettings } from "./db/budget/pools.ts";
 import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
-import { describeShortage, readSlots, SLOTS_REMEDY, SMALL_BELOW } from "./db/slots.ts";
+import { describeShortage, readSlots, SLOTS_REMEDY, SMALL_BELOW } from "./db/budget/slots.ts";
 import { findOlderProcesses, listProcesses } from "./db/version-gate.ts";
 import { compareHistory, listMigrations } from "./schema/migrate.ts";
 

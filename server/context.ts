@@ -14,8 +14,8 @@ import {
   type DatabaseOptions,
   sharePool,
 } from "#postgres/db/pool.ts";
-import { observePool, type ServerPool, serverPools, sharedPool } from "#postgres/db/pools.ts";
-import { type Profile } from "#postgres/db/profile.ts";
+import { observePool, type ServerPool, serverPools, sharedPool } from "#postgres/db/budget/pools.ts";
+import { type Profile } from "#postgres/db/budget/profile.ts";
 import { createPublicTypes, type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { loadKeys, saveUses } from "#postgres/keys/keys.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";

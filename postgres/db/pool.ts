@@ -9,10 +9,10 @@ import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
 import { conditionOf } from "./errors.ts";
 import { createListener, type Listener } from "./listener.ts";
 import { createNotifier, type Notifier } from "./notifier.ts";
-import { loanOf, type Profile, ProfiledPool, SharedClient, type SmallPlan } from "./profile.ts";
+import { loanOf, type Profile, ProfiledPool, SharedClient, type SmallPlan } from "./budget/profile.ts";
 import { rejectUnreplicatedCommits } from "./replication.ts";
 import { setUpSession } from "./session.ts";
-import { connectAndReadSlots, SMALL_BELOW } from "./slots.ts";
+import { connectAndReadSlots, SMALL_BELOW } from "./budget/slots.ts";
 
 // In local time, pg drops the seconds of the offsets that zones had before standard time, and so sends another instant.
 pg.defaults.parseInputDatesAsUTC = true;

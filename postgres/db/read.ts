@@ -2,7 +2,7 @@ import pg from "pg";
 
 import { isLockTimeout, isQueryTimeout, POOL_TIMEOUT, QueryTimeoutError } from "./errors.ts";
 import { CLIENT_GRACE_MS, type Database, type SessionLimits, type Share } from "./pool.ts";
-import { loanOf } from "./profile.ts";
+import { loanOf } from "./budget/profile.ts";
 import { backendPidOf } from "./session.ts";
 
 /**

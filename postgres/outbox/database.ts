@@ -5,7 +5,7 @@ import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
-import { type Profile } from "../db/profile.ts";
+import { type Profile } from "../db/budget/profile.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
 /** The connections to an application's database that has an outbox. */

@@ -1,5 +1,5 @@
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
-import { serverPools } from "#postgres/db/pools.ts";
+import { serverPools } from "#postgres/db/budget/pools.ts";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { openPool, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";

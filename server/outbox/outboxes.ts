@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { type EventIdentity } from "#core/event-name.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
-import { OUTBOX_POOLS } from "#postgres/db/pools.ts";
+import { OUTBOX_POOLS } from "#postgres/db/budget/pools.ts";
 import {
   openOutboxDatabase,
   type OutboxDatabase,

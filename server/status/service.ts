@@ -6,7 +6,7 @@ import { listFaults } from "#postgres/consumers/worker-faults.ts";
 import { NO_SLOTS } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findReadOnlyCause } from "#postgres/db/read-only.ts";
-import { describeShortage, readSlots, SLOTS_REMEDY } from "#postgres/db/slots.ts";
+import { describeShortage, readSlots, SLOTS_REMEDY } from "#postgres/db/budget/slots.ts";
 import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 import { checkHold } from "../restores/describe.ts";

@@ -1,7 +1,7 @@
 import { createDestinations } from "#destinations/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
-import { workerPools } from "#postgres/db/pools.ts";
+import { workerPools } from "#postgres/db/budget/pools.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";

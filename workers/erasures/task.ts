@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
-import { OUTBOX_POOLS } from "#postgres/db/pools.ts";
+import { OUTBOX_POOLS } from "#postgres/db/budget/pools.ts";
 import { claimErasure, keepClaim, listOpen, saveDelay } from "#postgres/erasures/erasures.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 import { createPeriodicTask, type PeriodicTask, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";

@@ -2,7 +2,7 @@ import { once } from "node:events";
 
 import { traceProducer } from "#event-log/tracing.ts";
 import { createListener } from "#postgres/db/listener.ts";
-import { OUTBOX_POOLS } from "#postgres/db/pools.ts";
+import { OUTBOX_POOLS } from "#postgres/db/budget/pools.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { type WorkerContext } from "../context.ts";

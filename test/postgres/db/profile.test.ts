@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { createProfile, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
-import { connectAndReadSlots } from "#postgres/db/slots.ts";
+import { connectAndReadSlots } from "#postgres/db/budget/slots.ts";
 
 import { silentLogger } from "../../support/logger.ts";
 import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "../compatibility/owned-database.ts";

@@ -3,8 +3,8 @@ import pg from "pg";
 
 import { createSemaphore, type Semaphore } from "#runtime/semaphore.ts";
 
-import { POOL_TIMEOUT } from "./errors.ts";
-import { REQUIRED_SETTINGS } from "./session.ts";
+import { POOL_TIMEOUT } from "../errors.ts";
+import { REQUIRED_SETTINGS } from "../session.ts";
 
 /** Decides for all pools of a process whether they are small. */
 export interface Profile {

@@ -2,7 +2,7 @@ import { type Config } from "#runtime/config.ts";
 import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type Observation, type Telemetry } from "#runtime/telemetry.ts";
 
-import { countConnections, type Database, type DatabaseOptions } from "./pool.ts";
+import { countConnections, type Database, type DatabaseOptions } from "../pool.ts";
 import { type SmallPlan } from "./profile.ts";
 
 // Every pool on Weir's database is declared here. The processes open their pools from these plans, and `weir doctor` adds
