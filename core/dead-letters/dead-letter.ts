@@ -58,8 +58,8 @@ export interface DeadLetter {
   readonly value: Uint8Array | null;
   /** When it was dead-lettered. */
   readonly time: Timestamp;
-  /** The id of this conflict's replay covers a source's kept query. The dead letters of 0.5.0 lack this, and keep their ids. */
-  readonly idCoversQuery?: boolean;
+  /** The id of this conflict's replay covers a source's kept query and headers. The dead letters of 0.5.0 lack this, and keep their ids. */
+  readonly idCoversKept?: boolean;
 }
 
 /** A dead letter as a Kafka record. `id` is both the event id and the record key. */
@@ -95,7 +95,7 @@ export function encodeDeadLetter(letter: DeadLetter): DeadLetterRecord {
     key: base64Json(letter.key),
     headers: JSON.stringify(letter.headers.map(([name, value]) => [name, value && encodeBase64(value)])),
     value: base64Json(letter.value),
-    ...(letter.idCoversQuery && { id_covers_query: "true" }),
+    ...(letter.idCoversKept && { id_covers_kept: "true" }),
   };
   const data = `{${Object.entries(members)
     .map(([name, json]) => `"${name}":${json}`)
@@ -163,7 +163,7 @@ export function decodeDeadLetter(value: Uint8Array): Result<DeadLetter> {
     headers: read("headers", "an array of [name, base64 or null]", toHeaders),
     value: read("value", "base64 or null", toBytes),
     time,
-    ...(members.has("id_covers_query") && { idCoversQuery: true }),
+    ...(members.has("id_covers_kept") && { idCoversKept: true }),
   };
   return violations.result(() => letter);
 }

@@ -20,6 +20,8 @@ export const MAX_QUERY_BYTES = 2_048;
 const QUERY_EXTENSION = "providerquery";
 /** An extension's name cannot spell a header's, so this one lists the names. */
 const NAMES_EXTENSION = "providerheaders";
+/** Header names that describe an attempt. One that is missing here causes a dead letter, and so loses nothing. */
+const ABOUT_ATTEMPT = /\b(retry|retries|attempts?|redelivery|time|timestamp|date|nonce|trace|request-id)\b/;
 /** What a URL parser leaves as it is in a query. */
 const UNENCODED = asciiSet(`${LETTERS_AND_DIGITS}!$%&()*+,-./:;=?@[\\]^_\`{|}~`);
 
@@ -101,9 +103,16 @@ export function canonicalQuery(keptQuery: string): string {
   return JSON.stringify(parameters.toSorted(([a = ""], [b = ""]) => (a < b ? -1 : Number(a > b))));
 }
 
-/** The {@link canonicalQuery} of a source's event. */
-export function canonicalQueryOf({ extensions }: Pick<CloudEvent, "extensions">): string {
-  return canonicalQuery(extensions.get(QUERY_EXTENSION) ?? "");
+/**
+ * Like {@link canonicalQuery}, for the kept query and headers of a source's event. It leaves out the headers that can change
+ * with each attempt.
+ */
+export function canonicalKeptOf({ extensions }: Pick<CloudEvent, "extensions">): string {
+  const headers = (extensions.get(NAMES_EXTENSION)?.toLowerCase().split(",") ?? [])
+    .filter((name) => !ABOUT_ATTEMPT.test(name))
+    .toSorted()
+    .map((name) => JSON.stringify([name, extensions.get(extensionOf(name))]));
+  return canonicalQuery(extensions.get(QUERY_EXTENSION) ?? "") + headers.join("");
 }
 
 /** Makes a character of each byte, because decoding as UTF-8 would make different invalid bytes equal. */

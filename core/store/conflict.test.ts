@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 
 import { toErased } from "../erasures/erased.ts";
 import { type CloudEvent, type StoredEvent } from "../event.ts";
+import { extensionOf } from "../sources/kept.ts";
 import { isConflict } from "./conflict.ts";
 
 type Sketch = Partial<Omit<CloudEvent, "extensions">> & {
@@ -38,6 +39,7 @@ const KEYED = { ext: { weiridempotencykey: "k" } };
 const provided = (type: string): Sketch => ({ source: "/sources/in", principal: "sources/in", type });
 const [GITHUB, STRIPE] = [provided("github.push"), provided("stripe.charge.succeeded")];
 const query = (providerquery: string): Sketch => ({ ext: { providerquery } });
+const header = (name: string, value: string): Sketch => ({ ext: { providerheaders: name, [extensionOf(name)]: value } });
 
 test.each<[repeat: string, conflict: boolean, first: Sketch, change: Sketch]>([
   [
@@ -72,6 +74,9 @@ test.each<[repeat: string, conflict: boolean, first: Sketch, change: Sketch]>([
     GITHUB,
     { datacontenttype: "text/json", ext: { githubhookid: "2" } },
   ],
+  ["another kept header", true, { ...GITHUB, ...header("X-Shop-Id", "a") }, header("X-Shop-Id", "b")],
+  ["a kept header in another case", false, { ...GITHUB, ...header("X-Shop-Id", "a") }, header("x-shop-id", "a")],
+  ["a kept header that counts retries", false, GITHUB, header("X-Slack-Retry-Num", "1")],
   ["another kept query", true, { ...GITHUB, ...query("shop=a") }, query("shop=b")],
   ["a kept query that the first from Stripe lacks", true, STRIPE, query("shop=b")],
   [

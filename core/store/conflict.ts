@@ -2,7 +2,7 @@ import { type CloudEvent, type EventSummary, type StoredEvent } from "../event.t
 import { idempotencyKeyOf } from "../idempotency-key.ts";
 import { canonicalJson, canonicalMediaType } from "../payload/canonical.ts";
 import { PROVIDERS } from "../signatures/providers.ts";
-import { canonicalQueryOf } from "../sources/kept.ts";
+import { canonicalKeptOf } from "../sources/kept.ts";
 import { isFromSource } from "../sources/name.ts";
 import { TENANT_EXTENSION } from "../tenants/tenant.ts";
 
@@ -33,7 +33,7 @@ export function isConflict(
   if (a.type !== b.type) return true;
 
   const isFromProvider = isFromSource(first) && isFromSource(repeat);
-  if (isFromProvider && canonicalQueryOf(a) !== canonicalQueryOf(b)) return true;
+  if (isFromProvider && canonicalKeptOf(a) !== canonicalKeptOf(b)) return true;
   if (isFromProvider && VARYING_TYPE_PREFIXES.some((prefix) => a.type.startsWith(prefix))) return false;
   if (a.subject !== b.subject || !isSamePayload) return true;
   // A source takes the other attributes from the request's headers.

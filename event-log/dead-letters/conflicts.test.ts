@@ -37,7 +37,7 @@ const changed = (changes: Partial<CloudEvent>): StoredEvent => ({
   event: { ...CONFLICT.event, ...changes },
 });
 const renamed = (changes: Partial<CloudEvent> = {}): CloudEvent =>
-  withNewId(changed(changes), { idCoversQuery: true }).event;
+  withNewId(changed(changes), { idCoversKept: true }).event;
 
 function letterOf({ position, acceptTime: timestamp, event, principal }: StoredEvent): DeadLetter {
   return {
@@ -87,7 +87,7 @@ test("a source's kept query is part of the id, unless 0.5.0 wrote the dead lette
   const fromSource = changed({ source: "/sources/in", extensions: new Map([["providerquery", "shop=b"]]) });
   const letter = letterOf({ ...fromSource, principal: "sources/in" });
   expect((await replayOf(letter)).event.id).toBe("inv-7-conflict-95cc351159f72c24");
-  expect((await replayOf({ ...letter, idCoversQuery: true })).event.id).toMatchInlineSnapshot(
+  expect((await replayOf({ ...letter, idCoversKept: true })).event.id).toMatchInlineSnapshot(
     `"inv-7-conflict-248b0d41ec70e550"`,
   );
 });

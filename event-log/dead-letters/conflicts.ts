@@ -10,7 +10,7 @@ import {
   idempotencyKeyOf,
   MAX_IDEMPOTENCY_KEY_BYTES,
 } from "#core/idempotency-key.ts";
-import { canonicalQueryOf } from "#core/sources/kept.ts";
+import { canonicalKeptOf } from "#core/sources/kept.ts";
 import { isFromSource, SOURCE_PREFIX } from "#core/sources/name.ts";
 import { haveSamePayload, isConflict } from "#core/store/conflict.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
@@ -28,13 +28,13 @@ export type FindKeyOwners = (events: readonly StoredEvent[]) => Promise<readonly
  */
 export function withNewId(
   conflict: StoredEvent,
-  { idCoversQuery }: Pick<DeadLetter, "idCoversQuery">,
+  { idCoversKept }: Pick<DeadLetter, "idCoversKept">,
 ): StoredEvent {
   const { event } = conflict;
   const { data, time, datacontenttype, dataschema } = event;
   const more = [time?.nanos, datacontenttype, dataschema, data?.protoType, comparedExtensions(conflict)];
-  const query = idCoversQuery && isFromSource(conflict) ? canonicalQueryOf(event) : "";
-  if (query !== "") more.push(query);
+  const kept = idCoversKept && isFromSource(conflict) ? canonicalKeptOf(event) : "";
+  if (kept !== "") more.push(kept);
   return { ...conflict, event: { ...event, id: derive(event.id, DEFAULT_LIMITS.idBytes, event, more) } };
 }
 

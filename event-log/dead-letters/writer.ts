@@ -60,7 +60,7 @@ export function createDeadLetterWriter({
       headers,
       value,
       time: timestampFrom(Math.floor(now / 1_000), (now % 1_000) * 1_000_000),
-      idCoversQuery: reason === "CONFLICT",
+      idCoversKept: reason === "CONFLICT",
     });
     const result = await producer.publish(
       {

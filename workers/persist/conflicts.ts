@@ -24,8 +24,8 @@ export function createConflictCheck(
       recheckAt = performance.now() + RECHECK_MS;
     if (performance.now() < recheckAt) return conflicts.map(() => false);
     // A copy that 0.5.0 made a dead letter of is listed under the id that leaves the query out.
-    const erasedAs = (idCoversQuery: boolean) =>
-      applyErasures(conflicts.map((each) => withNewId(each, { idCoversQuery })));
+    const erasedAs = (idCoversKept: boolean) =>
+      applyErasures(conflicts.map((each) => withNewId(each, { idCoversKept })));
     const lists = [await erasedAs(true), await erasedAs(false)];
     return conflicts.map((_, index) => lists.every((list) => list[index]!.eraseTime === undefined));
   };
@@ -41,6 +41,6 @@ export function describeConflict(conflict: StoredEvent, first: FullKey | undefin
   const shared = first === undefined ? "source, id and time" : "idempotency key";
   return (
     `A different event with the same ${shared} is already stored: ${formatEventName(source, first?.eventId ?? id)}. ` +
-    `A replay stores this one with the id ${JSON.stringify(withNewId(conflict, { idCoversQuery: true }).event.id)}.`
+    `A replay stores this one with the id ${JSON.stringify(withNewId(conflict, { idCoversKept: true }).event.id)}.`
   );
 }
