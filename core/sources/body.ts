@@ -14,12 +14,14 @@ const IS_OBJECT = /^\s*\{/;
  * Reads a JSON object, whatever its media type, a JSON array or a form. GitHub and Slack put JSON in a form's field `payload`, and
  * paths reach into that too. Of an object that is cut off or invalid, what precedes the fault is read. Never throws.
  */
-export function readBody(body: Uint8Array, contentType = ""): ValueAt {
+export function readBody(body: Uint8Array, contentType = "", readsArrays = true): ValueAt {
+  const readJson = (json: string): ValueAt =>
+    readsArrays ? withBrackets(readObject(json, true)) : readObject(json, false);
   const text = decodeUtf8Lossy(body);
   if (IS_OBJECT.test(text) || essenceOf(contentType) !== "application/x-www-form-urlencoded")
-    return withBrackets(readObject(text));
-  const inForm = readObject(formToJson(text, undefined));
-  const inPayload = withBrackets(readObject(inForm("payload") ?? ""));
+    return readJson(text);
+  const inForm = readObject(formToJson(text, undefined), readsArrays);
+  const inPayload = readJson(inForm("payload") ?? "");
   return (path) => inPayload(path) ?? inForm(path);
 }
 
@@ -31,16 +33,16 @@ function withBrackets(valueAt: ValueAt): ValueAt {
   };
 }
 
-function readObject(text: string): ValueAt {
+function readObject(text: string, readsArrays: boolean): ValueAt {
   let members: readonly JsonMember[] | undefined;
   return (path) => {
-    members ??= membersOf(text);
+    members ??= readsArrays || IS_OBJECT.test(text) ? membersOf(text) : [];
     const dot = path.indexOf(".");
     const name = dot < 0 ? path : path.slice(0, dot);
     const member = members.findLast((each) => each.name === name);
     if (member === undefined) return undefined;
     const { kind, start, end } = member;
-    if (dot >= 0) return readObject(text.slice(start, end))(path.slice(dot + 1));
+    if (dot >= 0) return readObject(text.slice(start, end), readsArrays)(path.slice(dot + 1));
     if (kind === "string") return readJsonString(text, start, end);
     return kind === "number" ? text.slice(start, end) : undefined;
   };

@@ -37,6 +37,8 @@ export interface InboundSource {
   readonly newId?: (() => string) | undefined;
   /** Whether the hash that replaces a missing id covers the kept query as well as the body. */
   readonly idCoversQuery?: boolean;
+  /** False if its locations are from Weir 0.5, which found nothing in an array. */
+  readonly readsArrays?: boolean;
 }
 
 /** Whether a request lacks a usable id or type where its source looks for one. */
@@ -125,13 +127,13 @@ export function headersIn(
 }
 
 /** Creates a finder, which parses the body at most once. */
-export function createFinder({ header, query = "", body }: InboundRequest): Finder {
+export function createFinder({ header, query = "", body }: InboundRequest, readsArrays = true): Finder {
   let valueAt: ValueAt | undefined;
   return (among) => {
     for (const location of among) {
       const name = location.slice(location.indexOf(":") + 1);
       const value = location.startsWith("body:")
-        ? (valueAt ??= readBody(body, header("content-type")))(name)
+        ? (valueAt ??= readBody(body, header("content-type"), readsArrays))(name)
         : location.startsWith("header:")
           ? header(name)
           : parameterOf(query, name);

@@ -39,7 +39,9 @@ const KEYED = { ext: { weiridempotencykey: "k" } };
 const provided = (type: string): Sketch => ({ source: "/sources/in", principal: "sources/in", type });
 const [GITHUB, STRIPE] = [provided("github.push"), provided("stripe.charge.succeeded")];
 const query = (providerquery: string): Sketch => ({ ext: { providerquery } });
-const header = (name: string, value: string): Sketch => ({ ext: { providerheaders: name, [extensionOf(name)]: value } });
+const header = (name: string, value: string): Sketch => ({
+  ext: { providerheaders: name, [extensionOf(name)]: value },
+});
 
 test.each<[repeat: string, conflict: boolean, first: Sketch, change: Sketch]>([
   [
@@ -75,7 +77,12 @@ test.each<[repeat: string, conflict: boolean, first: Sketch, change: Sketch]>([
     { datacontenttype: "text/json", ext: { githubhookid: "2" } },
   ],
   ["another kept header", true, { ...GITHUB, ...header("X-Shop-Id", "a") }, header("X-Shop-Id", "b")],
-  ["a kept header in another case", false, { ...GITHUB, ...header("X-Shop-Id", "a") }, header("x-shop-id", "a")],
+  [
+    "a kept header in another case",
+    false,
+    { ...GITHUB, ...header("X-Shop-Id", "a") },
+    header("x-shop-id", "a"),
+  ],
   ["a kept header that counts retries", false, GITHUB, header("X-Slack-Retry-Num", "1")],
   ["another kept query", true, { ...GITHUB, ...query("shop=a") }, query("shop=b")],
   ["a kept query that the first from Stripe lacks", true, STRIPE, query("shop=b")],

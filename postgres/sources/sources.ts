@@ -23,7 +23,8 @@ export const MAX_SOURCES = 1_000;
 /** Stores a source, unless its id is taken or there are {@link MAX_SOURCES}. */
 export function createSource(
   db: Database,
-  values: SourceSettings & Pick<typeof sources.$inferInsert, "id" | "secrets" | "idCoversQuery">,
+  values: SourceSettings &
+    Pick<typeof sources.$inferInsert, "id" | "secrets" | "idCoversQuery" | "readsArrays">,
 ): Promise<FoundSource | "exists" | "limit"> {
   return transaction(db, async (tx) => {
     await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.source'))" });
@@ -84,7 +85,9 @@ async function lockSource(tx: Tx, id: string): Promise<FoundSource | undefined> 
 export function updateSource(
   db: Database,
   id: string,
-  change: (current: SourceRow) => SourceSettings | Pick<SourceRow, "secrets" | "oldSecretExpiresAt">,
+  change: (
+    current: SourceRow,
+  ) => (SourceSettings & Pick<SourceRow, "readsArrays">) | Pick<SourceRow, "secrets" | "oldSecretExpiresAt">,
 ): Promise<FoundSource | undefined> {
   return transaction(db, async (tx) => {
     const found = await lockSource(tx, id);

@@ -116,7 +116,7 @@ export function createInboundRoute({
   ): Promise<HttpResponse> {
     const { inbound } = source;
     const body = wholeBody(buffer);
-    const find = createFinder({ header, query, body });
+    const find = createFinder({ header, query, body }, source.readsArrays);
     const answer = answerHandshake(inbound, find, "signature", source.secretsFor?.({ header, digest }));
     if (answer !== undefined) return answered(source, toResponse(answer));
     const keptQuery = keptQueryOf(inbound, query);

@@ -132,7 +132,13 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       const idCoversQuery = signsUrl(formatOf(settings.scheme));
       if (idCoversQuery) await passGate(QUERY_IN_IDS, context);
       const result = await change(id, context, async () => {
-        const created = await createSource(database, { ...settings, id, secrets, idCoversQuery });
+        const created = await createSource(database, {
+          ...settings,
+          id,
+          secrets,
+          idCoversQuery,
+          readsArrays: true,
+        });
         if (created === "exists") {
           const message = `${sourceName(id)} already exists. Choose another id, or update that source.`;
           throw toConnectError({ code: Code.AlreadyExists, reason: "SOURCE_EXISTS", message });
@@ -188,7 +194,9 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
           const shapeEvents = ["scheme", "tenant", "locations", "kept"] as const;
           if (shapeEvents.some((field) => !isDeepStrictEqual(settings[field], current[field])))
             requireScope(context, "events.write");
-          return settings;
+          const readsArrays =
+            current.readsArrays || !isDeepStrictEqual(settings.locations, current.locations);
+          return { ...settings, readsArrays };
         }),
       );
     },

@@ -6,6 +6,7 @@ import { Webhook } from "standardwebhooks";
 import { describe, expect, test } from "vitest";
 
 import { startReceiver } from "../deliveries/receiver.ts";
+import { sql } from "../server/dead-letters/poison.ts";
 import { HANDLER_SECRET, PROVIDER_SECRET, useSources } from "./sources.ts";
 
 const suite = useSources({ WEIR_PUBLIC_URL: "https://hooks.example.com" });
@@ -40,6 +41,26 @@ describe.concurrent("a source", () => {
     const shown = await output("sources get lamp");
     expect(shown).toMatch(/^Id from +none \(each request is an event/m);
     expect(shown).not.toMatch(/^Duplicates|not found/m);
+  });
+
+  test("from 0.5.0 keeps the ids that a path into an array gave, until its locations change", async ({
+    expect,
+  }) => {
+    const ids = async () => {
+      const rows = await sql(
+        suite.fixture.weir,
+        "select id from events.event where source = '/sources/items' order by id",
+      );
+      return rows.map(({ id }) => id);
+    };
+    const post = (id: number) => suite.post("items", `{"items":[${id}]}`, { "x-token": PROVIDER_SECRET });
+    await receive("items", "--id-from body:items.0", '{"items":[1]}');
+    await sql(suite.fixture.weir, "update admin.source set reads_arrays = default where id = 'items'");
+    await output("sources update items --description other");
+    await post(2);
+    await output("sources update items --subject-from body:shop");
+    await post(3);
+    await expect.poll(ids, SOON).toEqual(["1", "3", expect.stringMatching(/^sha256:/)]);
   });
 
   test("for Meta keeps a sender's START before their STOP with --subject-from", async ({ expect }) => {

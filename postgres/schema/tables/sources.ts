@@ -34,6 +34,7 @@ export const sources = admin.table("source", {
   missingIdCount: int8("missing_id_count").notNull().default(0n),
   missingTypeCount: int8("missing_type_count").notNull().default(0n),
   kept: jsonb().$type<Kept>().notNull().default({}),
+  readsArrays: boolean("reads_arrays").notNull().default(false),
   idCoversQuery: boolean("id_covers_query").notNull().default(false),
 });
 
