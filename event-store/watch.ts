@@ -1,5 +1,6 @@
 import { classify, isUndefinedObject } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { describeTooOld, TOO_OLD_REMEDY } from "#postgres/schema/minimum-version.ts";
 import { type Config } from "#runtime/config.ts";
 import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { OperatorError, type Service } from "#runtime/service.ts";
@@ -35,8 +36,8 @@ export interface ChoiceWatch extends Service {
 }
 
 /**
- * Ends the process if its event log or event store is not the installation's, at the start or later, or if it starts on
- * indices with another installation's mark. It does not wait for a cluster that is unavailable.
+ * Ends the process if its event log or event store is not the installation's or it is below the minimum version, at the
+ * start or later, or if it starts on indices with another installation's mark. It does not wait for an unavailable cluster.
  */
 export function createChoiceWatch(
   db: Database,
@@ -89,6 +90,8 @@ export function createChoiceWatch(
           describeConflict(log, configured) ??
           (await findLogMismatch().catch(noteFailure)) ??
           (await findStoreMismatch().catch(() => undefined));
+        const tooOld = isUnavailable ? undefined : await describeTooOld(db.probes).catch(noteFailure);
+        if (tooOld !== undefined) throw new OperatorError(`${tooOld} ${TOO_OLD_REMEDY}`);
         if (mismatch !== undefined) throw new OperatorError(mismatch);
         if (unchecked !== undefined && (await checkMarks(db, unchecked))) unchecked = undefined;
         // Waiting would hide any other failure, such as a missing right, which the roles report.

@@ -12,7 +12,13 @@ import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-on
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
 import { describeShortage, readSlots, SLOTS_REMEDY, SMALL_BELOW } from "./db/budget/slots.ts";
 import { findOlderProcesses, listProcesses } from "./db/version-gate.ts";
-import { compareHistory, listMigrations } from "./schema/migrate.ts";
+import {
+  compareHistory,
+  describeTakenSchemas,
+  listMigrations,
+  readNamedMigrations,
+} from "./schema/migrate.ts";
+import { describeTooOld, TOO_OLD_REMEDY } from "./schema/minimum-version.ts";
 
 /** A finding without the name of its check. */
 type Result =
@@ -277,16 +283,17 @@ async function checkReadRights(client: pg.Client): Promise<Result> {
 }
 
 async function checkSchema(client: pg.Client): Promise<Result> {
-  const { isMigrated, taken } = await inspect<{ isMigrated: boolean; taken: string | null }>(
+  const { pending, unknown, changed } = await compareHistory(client);
+  const taken = await describeTakenSchemas(client, await readNamedMigrations(pending));
+  if (taken !== undefined) return problem(taken, "Give Weir a database of its own.");
+  const { isMigrated } = await inspect<{ isMigrated: boolean }>(
     client,
-    `select ${hasTable("migration", "applied")} as "isMigrated",
-      (select min(nspname::text) from pg_namespace where nspname = any ('${SCHEMAS}') and nspname <> 'migration') as taken`,
+    `select ${hasTable("migration", "applied")} as "isMigrated"`,
   );
-  if (!isMigrated && taken !== null)
-    return problem(`The database already has a schema named ${taken}.`, "Give Weir a database of its own.");
   if (!isMigrated)
     return note("The database has not been migrated yet.", `Run \`${weirCommand("migrate")}\`.`);
-  const { pending, unknown, changed } = await compareHistory(client);
+  const tooOld = await describeTooOld(client);
+  if (tooOld !== undefined) return problem(tooOld, TOO_OLD_REMEDY);
   if (changed.length > 0)
     return problem(
       `Migrations were edited after being applied: ${listMigrations(changed)}.`,

@@ -22,6 +22,8 @@ export interface PrepareOptions {
   readonly takeOver?: boolean;
   /** Creates the indices that the cluster has lost again, empty. */
   readonly acceptLoss?: boolean;
+  /** Accepts a newer schema whose minimum version allows this code, as after a rollback. */
+  readonly allowsNewer?: boolean;
   readonly eventLog: EventLog;
   /** What `eventLog` is. Default: Kafka. */
   readonly logKind?: EventLogKind;
@@ -50,7 +52,7 @@ export async function prepare(options: PrepareOptions): Promise<readonly string[
 }
 
 async function prepareDatabase(
-  { databaseUrl, retention, opensearch, takeOver, acceptLoss, waitMs, log }: PrepareOptions,
+  { databaseUrl, retention, opensearch, takeOver, acceptLoss, allowsNewer, waitMs, log }: PrepareOptions,
   logKind: EventLogKind,
 ): Promise<string | undefined> {
   const error = await withRetries(
@@ -62,7 +64,7 @@ async function prepareDatabase(
       remedy: (cause) => certificateRemedy(cause, "WEIR_DATABASE_URL"),
     },
     async () => {
-      const applied = await migrate({ url: databaseUrl, logger: log, retention });
+      const applied = await migrate({ url: databaseUrl, logger: log, retention, allowsNewer });
       log.info("Database is up to date", { applied: applied.length });
       await recordLog(databaseUrl, logKind, log);
     },

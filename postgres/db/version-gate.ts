@@ -32,14 +32,17 @@ const FEATURES = [
 /** A feature that needs every process to know it. */
 export type GatedFeature = (typeof FEATURES)[number];
 
+/** This code's feature level. */
+export const FEATURE_LEVEL: number = FEATURES.length;
+
 const LOCK_CLASS = "pg_catalog.hashtext('weir.feature_level')";
 
 /**
  * The statement with which a session shows its level: to other sessions by the lock, and to the triggers that it fires by
  * the setting `weir.feature_level`. It must precede the session's `application_name`.
  */
-export const SHOW_FEATURE_LEVEL: string = `select pg_catalog.pg_advisory_lock_shared(${LOCK_CLASS}, ${FEATURES.length}),
-  pg_catalog.set_config('weir.feature_level', '${FEATURES.length}', false)`;
+export const SHOW_FEATURE_LEVEL: string = `select pg_catalog.pg_advisory_lock_shared(${LOCK_CLASS}, ${FEATURE_LEVEL}),
+  pg_catalog.set_config('weir.feature_level', '${FEATURE_LEVEL}', false)`;
 
 const TIMEOUT_MS = 5_000;
 const RECHECK_DELAYS_MS = [10, 50, 100];

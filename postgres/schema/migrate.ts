@@ -9,6 +9,7 @@ import { type Logger } from "#runtime/log.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";
+import { describeTooOld, TOO_OLD_REMEDY } from "./minimum-version.ts";
 
 /** Options for {@link applyMigrations}. */
 export interface MigrationOptions {
@@ -20,6 +21,8 @@ export interface MigrationOptions {
   readonly folder?: string;
   /** How long to wait for another process that is migrating. Default 60,000. */
   readonly lockWaitMs?: number;
+  /** Succeeds without a change on a newer schema whose minimum version allows this code, as after a rollback. */
+  readonly allowsNewer?: boolean | undefined;
 }
 
 /** The event store's part in migrating. */
@@ -44,6 +47,7 @@ interface Migration {
 const MIGRATIONS = fileURLToPath(new URL("../../migrations/", import.meta.url));
 const APPLICATION_NAME = "weir migrate";
 const CONNECT_TIMEOUT_MS = 10_000;
+const UNDEFINED_TABLE = "42P01";
 
 // The table new_database tells the migration that records the event log that no earlier release has used this database, even
 // if the first run is interrupted. That migration drops it.
@@ -65,8 +69,8 @@ end $$`;
  * one. It must be a single idempotent statement, because it can run without being recorded. Statements have no timeout,
  * but wait at most 10 s for a lock, because every reader and writer would queue behind them.
  *
- * @throws MigrationError if a file fails. Also, before anything changes, if the database is unsupported or ahead of the
- * code, or an applied file has changed.
+ * @throws MigrationError if a file fails. Also, before anything changes, if the database is unsupported, is ahead of the
+ * code or has another application's schema under one of Weir's names, or if an applied file has changed.
  */
 export async function applyMigrations(
   options: MigrationOptions,
@@ -84,9 +88,13 @@ export async function applyMigrations(
   try {
     await client.connect();
     await setUp(client, url, store.settings);
+    // Checked before the lock too, so that a restart does not wait for the rest of a newer version's migrations.
+    if ((await findPending(client, migrations, options)) === "newer") return [];
     await lock(client, options.lockWaitMs ?? 60_000);
+    const pending = await findPending(client, migrations, options);
+    if (pending === "newer") return [];
+    if (pending.length > 0) await checkObstacles(client, pending);
     await client.query(CREATE_HISTORY);
-    const pending = await findPending(client, migrations);
     for (const migration of pending) {
       await apply(client, migration);
       logger.info("Migration applied", { name: migration.name });
@@ -186,15 +194,20 @@ export interface HistoryDifference extends SchemaDifference {
   readonly changed: readonly string[];
 }
 
-/** Compares the table migration.applied, which must exist, with Weir's migration files. It changes nothing. */
+/** Compares the table migration.applied, if it exists, with Weir's migration files. It changes nothing. */
 export async function compareHistory(
   client: pg.ClientBase,
   migrations?: readonly Migration[],
 ): Promise<HistoryDifference> {
   const files = migrations ?? (await readMigrations(MIGRATIONS));
-  const { rows } = await client.query<{ name: string; sha256: string }>(
-    'select name, sha256 from migration.applied order by name collate "C"',
-  );
+  const { rows } = await client
+    .query<{ name: string; sha256: string }>(
+      'select name, sha256 from migration.applied order by name collate "C"',
+    )
+    .catch((error: unknown) => {
+      if ((error as pg.DatabaseError).code === UNDEFINED_TABLE) return { rows: [] };
+      throw error;
+    });
   const applied = new Map(rows.map(({ name, sha256 }) => [name, sha256]));
   const known = new Map(files.map(({ name, sha256 }) => [name, sha256]));
   return {
@@ -207,9 +220,13 @@ export async function compareHistory(
 async function findPending(
   client: pg.Client,
   migrations: readonly Migration[],
-): Promise<readonly Migration[]> {
+  { allowsNewer = false }: MigrationOptions,
+): Promise<readonly Migration[] | "newer"> {
   const { pending, unknown, changed } = await compareHistory(client, migrations);
-  if (unknown.length > 0)
+  const isNewer = unknown.length > 0;
+  const tooOld = isNewer ? await describeTooOld(client) : undefined;
+  if (tooOld !== undefined) throw new MigrationError(`${tooOld} ${TOO_OLD_REMEDY}`);
+  if (isNewer && (!allowsNewer || pending.length > 0))
     throw new MigrationError(
       `The database is ahead of this code: it has ${listMigrations(unknown)}. Run the newer version of Weir.`,
     );
@@ -217,7 +234,33 @@ async function findPending(
     throw new MigrationError(
       `Migrations were edited after being applied: ${listMigrations(changed)}. Restore them and write a new migration instead.`,
     );
-  return migrations.filter(({ name }) => pending.includes(name));
+  return isNewer ? "newer" : migrations.filter(({ name }) => pending.includes(name));
+}
+
+async function checkObstacles(client: pg.Client, pending: readonly Migration[]): Promise<void> {
+  const taken = await describeTakenSchemas(client, pending);
+  if (taken !== undefined)
+    throw new MigrationError(`${taken} Nothing was changed. Give Weir a database of its own.`);
+}
+
+/** Reads Weir's migrations of these names. */
+export async function readNamedMigrations(names: readonly string[]): Promise<readonly Migration[]> {
+  return (await readMigrations(MIGRATIONS)).filter(({ name }) => names.includes(name));
+}
+
+/** If the database already has schemas that the pending migrations would create, a sentence that names them. */
+export async function describeTakenSchemas(
+  client: pg.ClientBase,
+  pending: readonly Migration[],
+): Promise<string | undefined> {
+  const wanted = pending.flatMap(({ text }) => text.match(/(?<=^create schema )\w+(?=;)/gm) ?? []);
+  const { rows } = await client.query<{ name: string }>(
+    "select nspname as name from pg_namespace where nspname = any ($1) order by 1",
+    [wanted],
+  );
+  if (rows.length === 0) return undefined;
+  const names = rows.map(({ name }) => name).join(", ");
+  return `The database already has ${rows.length === 1 ? "a schema" : "schemas"} named ${names}.`;
 }
 
 async function apply(client: pg.Client, { name, text, sha256 }: Migration): Promise<void> {

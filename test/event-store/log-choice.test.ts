@@ -8,6 +8,7 @@ import { createChoiceWatch } from "#event-store/watch.ts";
 import { loadConfig } from "#runtime/config.ts";
 
 import { openHarness } from "../postgres-log/harness.ts";
+import { diagnose } from "../postgres/compatibility/diagnose.ts";
 import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { createDatabaseBefore, createTestDatabase } from "../support/database.ts";
@@ -130,6 +131,15 @@ test.each([
     expect(await readLogChoice(own.db.pool)).toEqual({ kind, isUsed: false });
   },
 );
+
+test("a process below the minimum version does not start, and the doctor says why", async () => {
+  await using own = await open();
+  await own.db.pool.query("update migration.minimum_version set version = '7.0.0', feature_level = 1000");
+  const message = "This version of Weir is too old for the database, which needs 7.0.0 or newer.";
+  await using old = watch(own.db, {}, true);
+  expect(await Promise.race([old.ended, old.ready])).toContain(message);
+  expect((await diagnose(own.url))["PostgreSQL schema"]).toMatchObject({ status: "problem", message });
+});
 
 test.concurrent.for([
   ["an earlier release created keeps Kafka, although it has no event", true],

@@ -1,4 +1,4 @@
-import { pgSchema, sql, text } from "../../db/drizzle.ts";
+import { boolean, integer, pgSchema, sql, text } from "../../db/drizzle.ts";
 import { timestampMicros } from "../../db/columns.ts";
 
 /** One row per migration file that has been applied. */
@@ -8,4 +8,11 @@ export const appliedMigrations = pgSchema("migration").table("applied", {
   appliedAt: timestampMicros("applied_at")
     .notNull()
     .default(sql`now()`),
+});
+
+/** One row: the oldest release that may use the database. */
+export const minimumVersion = pgSchema("migration").table("minimum_version", {
+  isOnly: boolean("is_only").primaryKey().default(true),
+  version: text().notNull(),
+  featureLevel: integer("feature_level").notNull(),
 });

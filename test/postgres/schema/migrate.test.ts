@@ -5,6 +5,7 @@ import pg from "pg";
 import { afterEach, beforeEach, expect, inject, test, vi } from "vitest";
 
 import { migrate, type MigrateOptions } from "#event-store/setup.ts";
+import { FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
 import { MigrationError, pendingMigrations } from "#postgres/schema/migrate.ts";
 
 import { createEmptyDatabase, createTestDatabase, type TestDatabase } from "../../support/database.ts";
@@ -96,6 +97,36 @@ test("a database that is ahead of the code is rejected", async () => {
   await expect(run()).rejects.toThrow(
     "The database is ahead of this code: it has 0002_b.sql. Run the newer version of Weir.",
   );
+});
+
+test("on request, a newer schema is accepted while its minimum version allows this code", async () => {
+  writeFile(
+    "0002_b.sql",
+    `create table migration.minimum_version as select '7.0.0' as version, ${FEATURE_LEVEL} as feature_level`,
+  );
+  await run();
+  rmSync(join(folder, "0002_b.sql"));
+  // The newer version is still migrating.
+  await client.query("select pg_advisory_lock(hashtext('weir.migrate'))");
+  const options = { allowsNewer: true, lockWaitMs: 0 };
+  expect(await run(options)).toEqual([]);
+
+  writeFile("0002_other.sql", "create table other ()");
+  await expect(run(options)).rejects.toThrow("ahead of this code");
+  rmSync(join(folder, "0002_other.sql"));
+
+  await client.query("update migration.minimum_version set feature_level = feature_level + 1");
+  await expect(run(options)).rejects.toThrow("too old for the database, which needs 7.0.0 or newer");
+});
+
+test("schemas with Weir's names are refused before anything changes", async () => {
+  await client.query("create schema admin; create schema event_log; create schema shop");
+  const schemas = async () => (await client.query("select nspname from pg_namespace order by 1")).rows;
+  const before = await schemas();
+  await expect(migrate({ url: database.url, logger: silentLogger })).rejects.toThrow(
+    "The database already has schemas named admin, event_log. Nothing was changed. Give Weir a database of its own.",
+  );
+  expect(await schemas()).toEqual(before);
 });
 
 test("a failed file is rolled back, and the error names the file and the cause", async () => {
