@@ -6,7 +6,7 @@ import { type ServerContext } from "./context.ts";
 import { type DocumentedRoute } from "./openapi/routes.ts";
 import { type FastPath } from "./rpc/fast-path.ts";
 
-/** Wires one feature of the server. Each folder exports its own from `feature.ts`, and `main.ts` lists them. */
+/** Wires one feature of the server. Each folder exports its own from `feature.ts`, and `features.ts` lists them. */
 export type Feature = (context: ServerContext) => FeatureParts;
 
 /** What a feature adds to the server. */

@@ -4,11 +4,13 @@ import { type Age } from "#core/store/age.ts";
 import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
 import { RequestRefusedError, TopicMismatchError, TopicsMissingError } from "#event-log/errors.ts";
 import { type EventLog } from "#event-log/log.ts";
+import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { describeConflict } from "#event-store/log-choice.ts";
 import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
 import { certificateRemedy, classify, isOutOfSlots } from "#postgres/db/errors.ts";
+import { type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind, eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 /** Options for {@link prepare}. */
@@ -33,6 +35,31 @@ export interface PrepareOptions {
 }
 
 const RETRY_MS = 500;
+const WAIT_MS = 60_000;
+
+type PrepareGroup = "opensearch" | "maintenance" | (typeof LOG_SETTINGS)[number];
+
+/** The groups of settings that {@link prepareInstallation} reads. */
+export const PREPARE_SETTINGS: readonly PrepareGroup[] = ["opensearch", ...LOG_SETTINGS, "maintenance"];
+
+/** Runs {@link prepare} on the services that the settings name, and waits up to a minute for each. */
+export async function prepareInstallation(
+  config: Pick<Config, PrepareGroup>,
+  log: Logger,
+  options: Pick<PrepareOptions, "takeOver" | "acceptLoss" | "allowsNewer"> = {},
+): Promise<readonly string[]> {
+  await using eventLog = await openEventLog(config, log);
+  return await prepare({
+    ...options,
+    databaseUrl: config.database.url,
+    retention: config.maintenance.retention,
+    opensearch: config.opensearch.cluster,
+    eventLog,
+    logKind: eventLogKind(config),
+    waitMs: WAIT_MS,
+    log,
+  });
+}
 
 /**
  * Migrates the database, records the event log, prepares the event store and creates missing topics. The database and

@@ -12,8 +12,8 @@ const names = (list: string): readonly string[] => list.trim().split(/\s+/);
 const REPEATABLE = names(`
   api-version ca-file chunk-size client-cert-file client-key-file concurrency content-type count data
   description display-name duration encoding event-type expected-count extra-secret-env extra-signature format
-  forward-to kept-headers last lease limit max-age max-in-flight max-per-second note oauth-audience
-  oauth-client-id oauth-client-secret-env oauth-resource oauth-scope oauth-token-url out overlap provider rate
+  forward-to host kept-headers last lease limit max-age max-in-flight max-per-second note oauth-audience
+  oauth-client-id oauth-client-secret-env oauth-resource oauth-scope oauth-token-url out overlap port provider rate
   refused retry-delays secret secret-env set-limit signature signature-encoding signature-hash
   signature-header signature-value signed-text sqs sqs-access-key-id sqs-region sqs-secret-env sub svix-url
   template template-file time-zone timeout timestamp-header title token ttl url user-agent wait webhook

@@ -22,6 +22,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
       .option("--move", "with --opensearch, first move the events that PostgreSQL has, and delete them there")
       .exitCodes({ 0: "stopped on request", 1: "a process failed or could not start" }),
   ),
+  ["serve", "Run all of Weir on your database", () => Promise.resolve({ define: defineServe })],
   scriptCommand("server", "Run the server: ingest, search and the console", "server/main.ts", (command) =>
     command
       .description(`Serve the API and the console. ${STOPPING} ${SETTINGS}`)
@@ -109,6 +110,26 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   ["store", "Move the events from PostgreSQL to OpenSearch", () => Promise.resolve({ define: defineStore })],
   ["log", "Move the event log from PostgreSQL to Kafka", () => Promise.resolve({ define: defineLog })],
 ];
+
+function defineServe(serve: WeirCommand): void {
+  serve
+    .description(
+      `Migrate the database, and then run the server and the workers in one process. ${STOPPING} ${SETTINGS}`,
+    )
+    .option(
+      "--host <address>",
+      "the address to listen on, such as 0.0.0.0 (default: $WEIR_HOST, or 127.0.0.1)",
+    )
+    .option("--port <port>", "the port to listen on (default: $WEIR_PORT, $PORT, or 8080)")
+    .exitCodes({ 0: "stopped on request", 1: "invalid settings, or a failure" })
+    .handler(() => {
+      const { host, port } = serve.opts<{ host?: string; port?: string }>();
+      return execScript("serve", "serve/main.ts", [], {
+        ...(host !== undefined && { WEIR_HOST: host }),
+        ...(port !== undefined && { WEIR_PORT: port }),
+      });
+    });
+}
 
 const MOVE_EXIT_CODES = {
   0: "done, or the plan was shown",

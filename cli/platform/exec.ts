@@ -5,15 +5,22 @@ import { UsageError } from "../command/usage-error.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
-/** Replaces this process with one of Weir's scripts, so that signals and the exit code need no forwarding. */
-export function execScript(name: string, script: string, args: readonly string[] = []): never {
+/**
+ * Replaces this process with one of Weir's scripts, so that signals and the exit code need no forwarding. `settings`
+ * override the environment.
+ */
+export function execScript(
+  name: string,
+  script: string,
+  args: readonly string[] = [],
+  settings: Readonly<Record<string, string>> = {},
+): never {
   if (process.platform === "win32" || process.execve === undefined)
     throw new UsageError("This command runs only on Linux and macOS. On Windows, use WSL.");
-  return process.execve(
-    process.execPath,
-    [process.execPath, ...scriptArguments(name, script), ...args],
-    process.env,
-  );
+  return process.execve(process.execPath, [process.execPath, ...scriptArguments(name, script), ...args], {
+    ...process.env,
+    ...settings,
+  });
 }
 
 /** The arguments with which Node.js runs one of Weir's scripts. `name` selects the flags in runtime/node-flags.json. */

@@ -6,6 +6,7 @@ const ROOT = join(import.meta.dirname, "../..");
 
 /** The entry point of each kind of process. */
 export const SCRIPTS = {
+  serve: "serve/main.ts",
   server: "server/main.ts",
   workers: "workers/main.ts",
   setup: "workers/setup.ts",

@@ -29,6 +29,8 @@ export interface WeirOptions {
   readonly root?: string;
   /** Whether to start a worker process too. Default false. */
   readonly workers?: boolean;
+  /** Whether `server` is a `weir serve`, which migrates and has workers of its own. Default false. */
+  readonly serve?: boolean;
   /** What to wait for. Default "all". Use "listening" if a dependency is meant to be unavailable. */
   readonly until?: "all" | "listening";
 }
@@ -106,7 +108,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     ...options.env,
   };
   const run = (
-    name: "server" | "workers",
+    name: "serve" | "server" | "workers",
     own: Readonly<Record<string, string>>,
     logName: string = name,
     root: string | undefined = options.root,
@@ -118,7 +120,8 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
       graceMs: 10_000,
     });
 
-  let server = await run("server", { WEIR_PORT: "0" });
+  const kind = options.serve === true ? "serve" : "server";
+  let server = await run(kind, { WEIR_PORT: "0" });
   stack.defer(() => server.stop());
   const log = (): ReturnType<Weir["log"]> => logOf(server);
   const port = (): unknown =>
@@ -153,7 +156,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     async restartServer() {
       server.kill();
       await server.exited;
-      server = await run("server", { WEIR_PORT: new URL(baseUrl).port });
+      server = await run(kind, { WEIR_PORT: new URL(baseUrl).port });
       await untilServing();
     },
     startWorker,
