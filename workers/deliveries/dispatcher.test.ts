@@ -208,11 +208,12 @@ describe("reading", () => {
   it("does not send a key's next delivery while a cancelled one is in flight, and returns to it afterwards", () => {
     const { sent, read, answer, record } = start({ ordered: true });
     read([due(1n, 7n)], { nextDueMs: 0 });
-    read([due(2n, 7n), due(3n, 8n)]);
+    read([due(2n, 7n), due(3n, 8n)], { nextDueMs: 0 });
     expect(sent).toEqual([1n, 3n]);
+    expect(read([]).skip).toEqual([1n, 3n, 2n]);
     answer(1n);
     record();
-    expect(read([]).from).toMatchObject(positionOf(1n));
+    expect(read([])).toMatchObject({ from: positionOf(1n), skip: [3n] });
   });
 
   it("grows while it finds only expired deliveries", () => {

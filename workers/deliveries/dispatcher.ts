@@ -248,6 +248,10 @@ export function createDispatcher(
       if (release) return dispatcher.close();
       if (health?.revision === stored.revision) stored.lane = health.lane;
       if (written.obstacles !== undefined) prefetch.wake(written.obstacles.blockedFrom);
+      // The next delivery of an orphan's key is due again, at its old place in the queue.
+      for (const { delivery } of written.obstacles?.orphans ?? [])
+        if (delivery.orderKey !== null)
+          prefetch.wake({ time: delivery.queuedAt!, position: delivery.position });
       if (!writes.isEmpty) requestRecord(dispatcher, writes.isUrgent);
       advance();
     },

@@ -39,11 +39,16 @@ export interface Prefetch {
   readonly hasProbe: boolean;
 }
 
+interface Outstanding extends QueuePosition, Pick<DueDelivery, "orderKey"> {
+  /** The id of a due delivery that waits for this one. Reads leave it out too, or they would find it again and again. */
+  nextOfKey?: bigint;
+}
+
 /** Reading pauses at this many deliveries without a recorded outcome, so that one subscription cannot fill the worker. */
 const MAX_OUTSTANDING = 2_500;
 
 export function createPrefetch(budget: MemoryBudget): Prefetch {
-  const outstanding = new Map<bigint, QueuePosition & Pick<DueDelivery, "orderKey">>();
+  const outstanding = new Map<bigint, Outstanding>();
   const ready = createReadyQueue(budget, putBack);
   /** When the next read is due, and where it starts. During a read, these cover only what has turned up since it began. */
   let next: { at: number; from?: QueuePosition } = { at: 0, from: FRONT };
@@ -97,7 +102,9 @@ export function createPrefetch(budget: MemoryBudget): Prefetch {
       next = { at: Infinity };
       hasProbe = isProbe;
       const size = Math.max(ready.batchSize, 2 * ended);
-      return { limit: Math.min(limit, size), from: reading.from, skip: [...outstanding.keys()] };
+      const skip = [...outstanding.keys()];
+      for (const { nextOfKey } of outstanding.values()) if (nextOfKey !== undefined) skip.push(nextOfKey);
+      return { limit: Math.min(limit, size), from: reading.from, skip };
     },
     endRead(batch) {
       const { from, offered } = reading!;
@@ -107,8 +114,10 @@ export function createPrefetch(budget: MemoryBudget): Prefetch {
       hasBacklog = batch.nextDueMs === 0;
       ended = batch.orphans.length;
       // The database lets a key go on when its delivery is cancelled, but that delivery's request may still be in flight.
-      const busyKeys = new Set(Array.from(outstanding.values(), ({ orderKey }) => orderKey));
+      const busyKeys = new Map(Array.from(outstanding.values(), (each) => [each.orderKey, each]));
       busyKeys.delete(null);
+      for (const { id, orderKey } of batch.ready)
+        if (busyKeys.has(orderKey)) busyKeys.get(orderKey)!.nextOfKey = id;
       const found = batch.ready.filter(({ id, orderKey }) => !offered.has(id) && !busyKeys.has(orderKey));
       for (const { id } of found) if (id > highestRead) highestRead = id;
       track(found);
