@@ -29,15 +29,17 @@ export const QUEUED_DELIVERY = {
 export const MAX_TEXT_BYTES = 4_096;
 
 // The CASE hides the test of finished_at from the planner. Statistics from a quiet moment say that no delivery is
-// unfinished, and it would then compare every unfinished one with every update.
+// unfinished, and it would then compare every unfinished one with every update. An undo starts a new schedule, which a
+// failed retry from the old one must not end.
 const UPDATE = `
 update delivery.delivery
 set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null,
   due_at = clock_timestamp() + new.delay_ms * interval '1 ms',
   finished_at = case when new.delay_ms is null then clock_timestamp() end
-from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[])
-  as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at)
+from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[], $9::int4[])
+  as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at, schedule_start)
 where delivery.id = new.id and delivery.attempt_count = new.old_attempt_count and (delivery.queued_at = new.queued_at) is not false
+  and (delivery.schedule_start = new.schedule_start or new.state = 'DELIVERED')
   and case when delivery.finished_at is null
       or new.state = 'DELIVERED' and delivery.failure_reason in ('CANCELLED', 'EXPIRED') and not is_erased
     then delivery.position end = new.position
@@ -86,6 +88,7 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
         "timestamptz",
         column(({ delivery }) => delivery.queuedAt),
       ),
+      column(({ delivery }) => delivery.scheduleStart),
     ],
   });
   const changed = new Set(rows.map(({ id }) => BigInt(id)));
