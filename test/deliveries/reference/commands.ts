@@ -1,0 +1,102 @@
+import fc from "fast-check";
+
+// Times are in hours. Time passes in whole hours and every limit lies between two, so neither the jitter of a retry nor
+// the real duration of a run decides anything.
+
+/** The settings of the subscription. */
+export interface Settings {
+  readonly kind: "push" | "pull" | "coalescing pull";
+  readonly ordered: boolean;
+  readonly maxAge: number | undefined;
+  readonly delays: readonly number[];
+}
+
+/** How long a pull lease lasts. */
+export const LEASE = 1.5;
+
+/** An event's key is its subject, and also its partition of the log. */
+export const KEYS = [0, 1] as const;
+
+export interface Event {
+  readonly id: string;
+  readonly key: number;
+  readonly type: "good" | "bad";
+  /** How long it waited in an outbox before it was accepted. */
+  readonly waited: number;
+}
+
+/** A cancellation or recovery, of all events or those of one type. */
+export interface Job {
+  readonly mode: "CANCEL" | "UNDO_CANCEL" | "FAILED" | "ALL";
+  readonly type: Event["type"] | undefined;
+}
+
+export type Outcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED";
+
+/** `nth` counts round the events, deliveries or attempts that exist by then. A command with nothing to act on is skipped. */
+export type Command =
+  | ({ readonly do: "publish"; readonly count: number; readonly store: boolean } & Omit<Event, "id">)
+  | { readonly do: "store"; readonly key: number; readonly count: number }
+  | { readonly do: "begin attempts"; readonly limit: number }
+  | { readonly do: "end attempt"; readonly nth: number; readonly outcome: Outcome }
+  | ({ readonly do: "start job"; readonly steps: number } & Job)
+  | { readonly do: "take steps"; readonly count: number }
+  | { readonly do: "wait"; readonly hours: number }
+  | { readonly do: "repeat" | "retry" | "erase"; readonly nth: number }
+  | { readonly do: "stop job" | "pause" | "resume" | "expire" | "restart" };
+
+const of = fc.constantFrom;
+const plain = { noNullPrototype: true };
+const nth = fc.nat(7);
+const key = of(...KEYS);
+/** Now and then, a backlog takes a cancellation more than one step. */
+const count = fc.oneof(
+  { withCrossShrink: true },
+  { weight: 100, arbitrary: of(1, 2, 3) },
+  { weight: 1, arbitrary: of(260) },
+);
+
+function command<const Name extends Command["do"], Fields>(
+  weight: number,
+  name: Name,
+  fields: { [Field in keyof Fields]: fc.Arbitrary<Fields[Field]> },
+): fc.WeightedArbitrary<{ do: Name } & Fields> {
+  return { weight, arbitrary: fc.record<Fields>(fields).map((values) => ({ do: name, ...values })) };
+}
+
+/** Every combination of ordering, maximum age and retry schedule. */
+export function anySettings(kind: Settings["kind"]): fc.Arbitrary<Settings> {
+  const [maxAge, delays] = [of(undefined, 1.9, 4.9), of([2.5], [0.5, 2.5])];
+  return fc.record({ kind: of(kind), ordered: fc.boolean(), maxAge, delays }, plain);
+}
+
+export const anyCommands: fc.Arbitrary<readonly Command[]> = fc.array(
+  fc.oneof(
+    command(6, "publish", {
+      count,
+      key,
+      type: of("good", "bad"),
+      waited: of(0, 0, 0, 1, 2),
+      store: of(true, true, false),
+    }),
+    command(2, "store", { key, count: of(Infinity, 1) }),
+    command(9, "begin attempts", { limit: of(500, 1) }),
+    command(8, "end attempt", { nth, outcome: of("SUCCEEDED", "RETRYABLE", "RETRYABLE", "REJECTED") }),
+    command(6, "start job", {
+      mode: of("CANCEL", "CANCEL", "UNDO_CANCEL", "UNDO_CANCEL", "FAILED", "ALL"),
+      type: of(undefined, "bad"),
+      steps: of(0, Infinity),
+    }),
+    command(5, "take steps", { count: of(Infinity, 1) }),
+    command(3, "wait", { hours: of(1, 2, 3) }),
+    command(1, "repeat", { nth }),
+    command(2, "retry", { nth }),
+    command(1, "erase", { nth }),
+    command(1, "stop job", {}),
+    command(1, "pause", {}),
+    command(2, "resume", {}),
+    command(1, "expire", {}),
+    command(1, "restart", {}),
+  ),
+  { maxLength: 100, size: "max" },
+);

@@ -1,0 +1,281 @@
+import assert from "node:assert/strict";
+
+import { type Event, type Job, LEASE, type Outcome, type Settings } from "./commands.ts";
+
+// What docs/deliveries.md and docs/delivery-limits.md promise of one subscription. It shares no code with Weir.
+//
+// Most commands have one right result. But Weir may choose when to expire or coalesce a delivery, and how much one step of a
+// job does. So `observe` accepts such a change if a rule allows it, and the `assert` methods say by when it is due.
+
+/** A delivery's state, or its reason if it has one. "CANCELLING" is a pull lease that was cancelled, and goes on. */
+export type Status =
+  | ("PENDING" | "RETRYING" | "CANCELLING")
+  | ("DELIVERED" | "COALESCED" | "CANCELLED" | "EVENT_ERASED")
+  | (typeof FAILED)[number];
+
+const FAILED = ["REJECTED", "RETRIES_EXHAUSTED", "EXPIRED"] as const;
+
+const CHANGED_BY: Readonly<Record<Job["mode"], readonly Status[]>> = {
+  CANCEL: ["PENDING", "RETRYING"],
+  UNDO_CANCEL: ["CANCELLED"],
+  FAILED,
+  ALL: [...FAILED, "DELIVERED"],
+};
+
+interface Delivery extends Event {
+  status: Status;
+  place: number;
+  ageFrom: number;
+  dueAt: number;
+  /** Its failed attempts since it was last queued. */
+  failures: number;
+  wasHandedOut?: boolean;
+  isErased?: boolean;
+  attempt?: Attempt | undefined;
+}
+
+interface Attempt {
+  readonly startedAt: number;
+  /** The delivery was retried or recovered meanwhile, and is owed another attempt however this one ends. */
+  isSuperseded?: boolean;
+  /** The subscription was changed meanwhile, so a failure causes no wait. */
+  isOutdated?: boolean;
+  /** It is a retry from before an undo, so a failure does not count. */
+  isOfOldSchedule?: boolean;
+}
+
+interface LogRecord {
+  readonly event: Event;
+  readonly ageFrom: number;
+}
+
+interface RunningJob extends Job {
+  /** The ids of the events whose deliveries it has yet to change. */
+  readonly owed: Set<string>;
+  /** The records that must be stored before it completes. */
+  readonly awaited: readonly LogRecord[];
+}
+
+const isUnfinished = ({ status }: Delivery): boolean =>
+  ["PENDING", "RETRYING", "CANCELLING"].includes(status);
+const matches = (job: Job, { type }: Event): boolean => (job.type ?? type) === type;
+const canChange = (job: Job, delivery: Delivery): boolean =>
+  matches(job, delivery) && !delivery.isErased && CHANGED_BY[job.mode].includes(delivery.status);
+
+export class Model {
+  /** In the order in which their events were stored. */
+  readonly deliveries: Delivery[] = [];
+  job: RunningJob | undefined;
+  private readonly settings: Settings;
+  private unstored: LogRecord[] = [];
+  private now = 0;
+  private places = 0;
+  private isPaused = false;
+
+  constructor(settings: Settings) {
+    this.settings = settings;
+  }
+
+  get inFlight(): readonly Delivery[] {
+    return this.deliveries.filter(({ attempt }) => attempt !== undefined);
+  }
+
+  accept(event: Event): void {
+    this.unstored.push({ event, ageFrom: this.now - event.waited });
+  }
+
+  store(key: number, count: number): void {
+    const batch = this.unstored.filter(({ event }) => event.key === key).slice(0, count);
+    this.unstored = this.unstored.filter((record) => !batch.includes(record));
+    for (const { event, ageFrom } of batch)
+      if (this.find(event.id) === undefined)
+        this.deliveries.push({ ...event, ...this.freshSchedule(), ageFrom, place: this.places++ });
+  }
+
+  wait(hours: number): void {
+    this.now += hours;
+  }
+
+  pause(): void {
+    this.isPaused = true;
+    if (!this.isPulled) for (const { attempt } of this.inFlight) attempt!.isOutdated = true;
+  }
+
+  resume(): void {
+    this.pause();
+    this.isPaused = false;
+    for (const delivery of this.deliveries) delivery.dueAt = this.now;
+  }
+
+  /** A crash loses the requests in flight, which use up no attempt. Pull leases go on. */
+  restart(): void {
+    if (!this.isPulled) for (const delivery of this.inFlight) delivery.attempt = undefined;
+  }
+
+  retry(delivery: Delivery): void {
+    if (isUnfinished(delivery)) delivery.dueAt = this.now;
+    else if (!delivery.isErased) this.queueAgain(delivery);
+  }
+
+  erase(delivery: Delivery): void {
+    if (isUnfinished(delivery) || CHANGED_BY.FAILED.includes(delivery.status))
+      delivery.status = "EVENT_ERASED";
+    if (this.isPulled) delivery.attempt = undefined;
+    delivery.isErased = true;
+  }
+
+  startJob(job: Job): void {
+    const awaited = job.mode === "CANCEL" ? [...this.unstored] : [];
+    const owed = [
+      ...this.deliveries.filter((delivery) => canChange(job, delivery)),
+      ...awaited.map(({ event }) => event).filter((event) => matches(job, event) && !this.find(event.id)),
+    ];
+    this.job = { ...job, awaited, owed: new Set(owed.map(({ id }) => id)) };
+  }
+
+  endAttempt(delivery: Delivery, outcome: Outcome): void {
+    const { isSuperseded, isOutdated, isOfOldSchedule } = delivery.attempt!;
+    delivery.attempt = undefined;
+    if (isSuperseded || delivery.isErased) return;
+    if (outcome === "SUCCEEDED") delivery.status = "DELIVERED";
+    else if (delivery.status === "CANCELLING") delivery.status = "CANCELLED";
+    else if (!isUnfinished(delivery) || isOfOldSchedule) return;
+    else if (outcome === "REJECTED") delivery.status = "REJECTED";
+    else {
+      const delay = this.settings.delays[delivery.failures++];
+      delivery.dueAt = this.now + (isOutdated ? 0 : (delay ?? 0));
+      const isInVain = this.settings.ordered && this.isTooOld(delivery, delivery.dueAt);
+      delivery.status = delay === undefined ? "RETRIES_EXHAUSTED" : isInVain ? "EXPIRED" : "RETRYING";
+    }
+  }
+
+  /** A lease that has run out is a failed attempt, from when a pull or a worker notices it. */
+  expireLeases(by: "pull" | "worker"): void {
+    if (!this.isPulled || (by === "pull" && this.isPaused)) return;
+    for (const delivery of this.inFlight)
+      if (this.now > delivery.attempt!.startedAt + LEASE) this.endAttempt(delivery, "RETRYABLE");
+  }
+
+  /** Follows what a step of the job did, as far as the job may do it. */
+  observeStep(statuses: ReadonlyMap<string, Status>): void {
+    const job = this.job!;
+    for (const delivery of this.deliveries) {
+      if (statuses.get(delivery.id) === delivery.status || !canChange(job, delivery)) continue;
+      if (job.mode === "UNDO_CANCEL") this.undo(delivery);
+      else if (job.mode !== "CANCEL") this.queueAgain(delivery);
+      else if (this.isWithheld(delivery))
+        delivery.status = this.isLeased(delivery) ? "CANCELLING" : "CANCELLED";
+    }
+  }
+
+  /** Compares Weir's deliveries with the model's, and checks the attempts that it has begun. Both are by event id. */
+  observe(statuses: ReadonlyMap<string, Status>, begun: readonly string[]): void {
+    assert.equal(statuses.size, this.deliveries.length, "Each stored event must have one delivery.");
+    for (const delivery of this.deliveries) {
+      const status = statuses.get(delivery.id);
+      if (status === "EXPIRED" && this.isWaiting(delivery) && this.isTooOld(delivery))
+        delivery.status = status;
+      if (status === "COALESCED" && this.isWaiting(delivery) && this.isReplaced(delivery))
+        delivery.status = status;
+      assert(status === delivery.status, `${delivery.id} is ${status}, but should be ${delivery.status}.`);
+      if (this.job !== undefined && !canChange(this.job, delivery)) this.job.owed.delete(delivery.id);
+    }
+    for (const id of begun) {
+      const delivery = this.find(id)!;
+      const obstacle = this.obstacleTo(delivery);
+      assert(obstacle === undefined, `${id} was attempted, but ${obstacle}.`);
+      assert(!this.isTooOld(delivery), `${id} was attempted, but it is too old.`);
+      assert(!this.isReplaced(delivery), `${id} was attempted, but a later event replaces it.`);
+      delivery.attempt = { startedAt: this.now };
+      delivery.wasHandedOut = true;
+    }
+  }
+
+  /** Weir has found nothing more to attempt, with reads of at least this many deliveries. */
+  assertNothingDue(readSize: number): void {
+    // Others may wait for a cancellation's next steps if what it withholds fills a read, or may yet replace them.
+    const withheld = this.deliveries.filter((delivery) => this.isWithheld(delivery));
+    if (withheld.length >= (this.settings.kind === "coalescing pull" ? 1 : readSize)) return;
+    for (const delivery of this.deliveries)
+      assert(this.obstacleTo(delivery), `${delivery.id} is due, but was left waiting.`);
+  }
+
+  /** A worker has looked for deliveries past the maximum age. */
+  assertNothingTooOld(): void {
+    for (const delivery of this.deliveries)
+      assert(!(this.isWaiting(delivery) && this.isTooOld(delivery)), `${delivery.id} should have expired.`);
+  }
+
+  /** The job has no step left to take. */
+  assertJobIs(state: "completed" | "waiting"): void {
+    const { owed, awaited } = this.job!;
+    const expected = awaited.some((record) => this.unstored.includes(record)) ? "waiting" : "completed";
+    assert(state === expected, `The job is ${state}, but should be ${expected}.`);
+    for (const { id } of this.deliveries) assert(!owed.has(id), `The job is ${state}, but has missed ${id}.`);
+  }
+
+  private obstacleTo(delivery: Delivery): string | undefined {
+    if (!isUnfinished(delivery)) return `it is ${delivery.status}`;
+    if (delivery.attempt !== undefined) return "it is in flight already";
+    if (this.isPaused) return "the subscription is paused";
+    if (delivery.dueAt > this.now) return "its retry is not due";
+    if (this.isWithheld(delivery)) return "a running cancellation covers it";
+    if (!this.settings.ordered) return undefined;
+    if (this.job?.mode === "UNDO_CANCEL") return "an undo is running";
+    const ahead = this.deliveries.find(
+      (other) =>
+        other.key === delivery.key &&
+        (other.attempt || (isUnfinished(other) && other.place < delivery.place)),
+    );
+    return ahead && `${ahead.id} is ahead of it`;
+  }
+
+  private isReplaced(delivery: Delivery): boolean {
+    if (this.settings.kind !== "coalescing pull") return false;
+    return this.deliveries
+      .slice(this.deliveries.indexOf(delivery) + 1)
+      .filter((later) => later.key === delivery.key && !later.isErased)
+      .some(
+        (later) =>
+          later.wasHandedOut || (isUnfinished(later) && !this.isWithheld(later) && !this.isTooOld(later)),
+      );
+  }
+
+  private isTooOld({ ageFrom }: Delivery, at: number = this.now): boolean {
+    return at - ageFrom > (this.settings.maxAge ?? Infinity);
+  }
+
+  private isWithheld({ id }: Delivery): boolean {
+    return this.job?.mode === "CANCEL" && this.job.owed.has(id);
+  }
+
+  private isLeased({ attempt }: Delivery): boolean {
+    return this.isPulled && attempt !== undefined;
+  }
+
+  private isWaiting(delivery: Delivery): boolean {
+    return isUnfinished(delivery) && !this.isLeased(delivery);
+  }
+
+  private get isPulled(): boolean {
+    return this.settings.kind !== "push";
+  }
+
+  private undo(delivery: Delivery): void {
+    if (delivery.attempt !== undefined && delivery.failures > 0) delivery.attempt.isOfOldSchedule = true;
+    Object.assign(delivery, this.freshSchedule());
+  }
+
+  private queueAgain(delivery: Delivery): void {
+    Object.assign(delivery, this.freshSchedule(), { place: this.places++, ageFrom: this.now });
+    if (delivery.attempt !== undefined) delivery.attempt.isSuperseded = true;
+  }
+
+  private freshSchedule(): Pick<Delivery, "status" | "failures" | "dueAt"> {
+    return { status: "PENDING", failures: 0, dueAt: this.now };
+  }
+
+  private find(id: string): Delivery | undefined {
+    return this.deliveries.find((delivery) => delivery.id === id);
+  }
+}

@@ -1,0 +1,190 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+
+import { type StoredEvent } from "#core/event.ts";
+import { fullKeyOf } from "#core/store/writer.ts";
+import { type Destination } from "#core/subscriptions/subscription.ts";
+import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
+import { createEventStore } from "#event-store/postgres/index.ts";
+import { takeOver } from "#postgres/consumers/claims.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { expirePullLeases } from "#postgres/deliveries/cleanup.ts";
+import { applyMaxAges } from "#postgres/deliveries/expiry.ts";
+import { retryDelivery } from "#postgres/deliveries/repair.ts";
+import { eraseDeliveries } from "#postgres/erasures/deliveries.ts";
+import { commitBatches } from "#postgres/persist/commit.ts";
+import { listRunning, takeStep } from "#postgres/recoveries/steps.ts";
+import { cancelRecovery, startRecovery } from "#postgres/recoveries/store.ts";
+import { withQueue } from "#postgres/subscriptions/queue.ts";
+import {
+  createSubscription,
+  deleteSubscription,
+  pauseSubscription,
+  resumeSubscription,
+} from "#postgres/subscriptions/store.ts";
+
+import { sketchEvent } from "../../postgres/fixture.ts";
+import { type Clock } from "./clock.ts";
+import { type Event, type Job, KEYS, LEASE, type Settings } from "./commands.ts";
+import { type Status } from "./model.ts";
+import { createPullClient, createWebhook, type Receiver } from "./receivers.ts";
+
+const HOUR = 3_600_000;
+const GROUP = "persist";
+const WEBHOOK: Destination = {
+  kind: "webhook",
+  url: "https://receiver.invalid",
+  timeoutMs: 1_000,
+  maxInFlight: 10_000,
+  headerNames: [],
+  format: "structured",
+  signature: "hmac",
+  handshake: false,
+};
+
+const DELIVERIES = `
+select id, event_id,
+  case when finished_at is null and failure_reason = 'CANCELLED' then 'CANCELLING' else coalesce(failure_reason, state) end as status
+from delivery.delivery where subscription = $1`;
+
+/** A subscription in PostgreSQL, on which Weir's code runs only when it is called. */
+export interface RealSubscription extends AsyncDisposable {
+  readonly receiver: Receiver;
+  /** By event id. */
+  statuses(): Promise<ReadonlyMap<string, Status>>;
+  wait(hours: number): Promise<void>;
+  pause(): Promise<unknown>;
+  resume(): Promise<unknown>;
+  accept(event: Event): void;
+  store(partition: number, count: number): Promise<void>;
+  startJob(job: Job): Promise<void>;
+  takeStep(): Promise<"running" | "waiting" | "completed">;
+  stopJob(): Promise<void>;
+  retry(event: Event): Promise<void>;
+  erase(event: Event): Promise<void>;
+  /** Runs a worker's tasks for expired leases and for the maximum age. */
+  expire(): Promise<void>;
+  restart(): Promise<void>;
+}
+
+/** A database can have one at a time, because it resets the clock. */
+export async function createRealSubscription(
+  db: Database,
+  clock: Clock,
+  { kind, ordered, maxAge, delays }: Settings,
+): Promise<RealSubscription> {
+  await clock.reset();
+  const [topic, startedAt, store] = [randomUUID(), new Date(), createEventStore(db)];
+  const leaseMs = LEASE * HOUR;
+  const destination: Destination =
+    kind === "push" ? WEBHOOK : { kind: "pull", leaseMs, coalesce: kind === "coalescing pull" };
+  const retry = {
+    delaysMs: delays.map((delay) => delay * HOUR),
+    statuses: [],
+    maxAgeMs: maxAge && maxAge * HOUR,
+  };
+  const values = {
+    description: "",
+    filter: `source = "/${topic}"`,
+    ordered,
+    retry,
+    destination,
+    secrets: null,
+  };
+  const created = await createSubscription(db, { id: topic, restriction: { tenant: undefined } }, values, 1);
+  assert(typeof created !== "string");
+  const { key } = created.subscription;
+  const receiver =
+    kind === "push" ? createWebhook(db, store, key, clock) : createPullClient(db, store, key, leaseMs);
+  const claimAll = () =>
+    Promise.all(KEYS.map((partition) => takeOver(db, { group: GROUP, topic, partition, owner: "a" })));
+  const log = KEYS.map(() => ({ records: [] as StoredEvent[], stored: 0 }));
+  const rows = async () =>
+    (await db.pool.query<{ id: string; event_id: string; status: Status }>(DELIVERIES, [key])).rows;
+  let claims = await claimAll();
+  let job = 0n;
+
+  return {
+    receiver,
+    statuses: async () => new Map((await rows()).map((row) => [row.event_id, row.status])),
+    wait: (hours) => clock.advance(hours * HOUR),
+    pause: () => withQueue(db, key, pauseSubscription),
+    resume: () => withQueue(db, key, resumeSubscription),
+    accept({ id, key: partition, type, waited }) {
+      const { records } = log[partition]!;
+      const attributes = {
+        source: `/${topic}`,
+        id,
+        type,
+        subject: `key ${partition}`,
+        time: startedAt.toISOString(),
+      };
+      const position = { topic, partition, offset: BigInt(records.length) };
+      records.push({
+        ...sketchEvent({ ...attributes, ...position, acceptTime: clock.now() }),
+        ...(waited > 0 && { ageFrom: clock.now() - waited * HOUR }),
+      });
+    },
+    async store(partition, count) {
+      const part = log[partition]!;
+      const events = part.records.slice(part.stored, part.stored + count);
+      if (events.length === 0) return;
+      part.stored += events.length;
+      const batch = { events, deadLetters: [], skips: [], nextOffset: BigInt(part.stored) };
+      await commitBatches(db, store, [{ claim: claims[partition]!, batch }], {
+        scheduler: receiver.scheduler,
+      });
+      await receiver.flush?.();
+    },
+    async startJob({ mode, type }) {
+      const offsets = Object.fromEntries(
+        log.map(({ records }, partition) => [partition, String(records.length)]),
+      );
+      const range = {
+        mode,
+        filter: type === undefined ? "" : `type = "${type}"`,
+        since: BigInt(startedAt.getTime()) * 1_000n,
+        until: null,
+        byFailureTime: false,
+        ...(mode === "CANCEL" && { logEnds: { group: GROUP, topic, offsets } }),
+      };
+      const started = await withQueue(db, key, (locked) => startRecovery(locked, range, "alice", 1));
+      assert(typeof started === "object" && started.isNew);
+      job = started.recovery.id;
+    },
+    async takeStep() {
+      // A cancellation rests for a second before it completes.
+      await clock.advance(1_000);
+      const waitMs = await takeStep(db, store, job, DEFAULT_TENANT_LIMITS);
+      if (!(await listRunning(db)).includes(job)) return "completed";
+      return waitMs === 0 ? "running" : "waiting";
+    },
+    stopJob: () => cancelRecovery(db, job),
+    async retry({ id }) {
+      const delivery = (await rows()).find((row) => row.event_id === id)!;
+      await withQueue(db, key, (locked) => retryDelivery(locked, BigInt(delivery.id)));
+    },
+    async erase({ id, key: partition }) {
+      const stored = log[partition]!.records.find(({ event }) => event.id === id)!;
+      const keys = [{ ...fullKeyOf(stored), eraseTime: clock.now() }];
+      await transaction(db, (tx) => store.erase(tx, keys));
+      await eraseDeliveries(db, keys);
+    },
+    async expire() {
+      const { signal } = new AbortController();
+      await expirePullLeases(db, store, signal);
+      while (!(await applyMaxAges(db, store, clock.now() - startedAt.getTime(), signal)));
+    },
+    async restart() {
+      receiver.crash?.();
+      claims = await claimAll();
+    },
+    async [Symbol.asyncDispose]() {
+      receiver.crash?.();
+      await cancelRecovery(db, job);
+      await withQueue(db, key, deleteSubscription);
+      await db.pool.query("delete from delivery.delivery where subscription = $1", [key]);
+    },
+  };
+}
