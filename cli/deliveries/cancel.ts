@@ -8,6 +8,7 @@ import {
   prepareCancellation,
   UNDO_SKIPS,
   undoFilterOf,
+  warnOfStopping,
   WHY_PAUSE,
 } from "../../sdk/deliveries/backlog.ts";
 import { shellQuote } from "../../sdk/shell.ts";
@@ -112,10 +113,11 @@ async function cancelMany(context: Context<CancelOptions>, name: string): Promis
     process.stderr.write(`${NO_MATCH}\n`);
     return 0;
   }
+  const more = plan.recovery!.hasUnstoredEvents
+    ? ", and those of matching events that are not stored yet"
+    : "";
   const planned = formatCount(Number(countOf(plan.recovery)));
-  process.stderr.write(
-    `Deliveries to cancel: ${plan.truncated || plan.recovery!.hasUnstoredEvents ? "at least " : ""}${planned}.\n`,
-  );
+  process.stderr.write(`Deliveries to cancel: ${plan.truncated ? "at least " : ""}${planned}${more}.\n`);
   const started = await client.deliveries.cancelDeliveries({ ...request, dryRun: false }, PLAN_CALL);
   await printRecovery(context, started);
   process.stderr.write(describeUndo(started.recovery!));
@@ -161,7 +163,8 @@ function listOffers(chosen: Steps, state: SubscriptionState, running: Recovery |
     offers.push({ step: "pause", flag: "--pause", reason: WHY_PAUSE, action: "pause it first" });
   }
   if (running && !chosen.stopRecovery) {
-    const reason = `${running.name} (${nameOf(RecoveryMode, running.mode)}) is running, and only one can at a time.`;
+    const reason =
+      `${running.name} (${nameOf(RecoveryMode, running.mode)}) is running, and only one can at a time. ${warnOfStopping(running)}`.trimEnd();
     offers.push({ step: "stopRecovery", flag: "--stop-recovery", reason, action: "stop it first" });
   }
   return offers;
@@ -171,7 +174,7 @@ function describeUndo(cancellation: Recovery): string {
   const filter = undoFilterOf(cancellation);
   const selection = `--failed-since ${formatTimestamp(cancellation.startTime!)}${filter && ` --filter ${shellQuote(filter)}`}`;
   return `To undo it, run: weir deliveries recover ${cancellation.subscription} --mode undo-cancel ${selection}
-  That also undoes later cancellations${filter && " of matching events"}, unless you add --until with a time before them.
+  That also undoes later cancellations${filter && " of matching events"}, unless you add --until with a time between its end and their start.
   ${UNDO_SKIPS}\n`;
 }
 

@@ -1,6 +1,7 @@
 import { Option } from "commander";
 
-import { DeliveryState } from "../../sdk/deliveries.ts";
+import { DeliveryState, RecoveryMode } from "../../sdk/deliveries.ts";
+import { STOPPING_SENDS } from "../../sdk/deliveries/backlog.ts";
 import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { defineGroup, limitOption, readPages } from "../command/subcommand.ts";
@@ -98,6 +99,7 @@ export function define(command: WeirCommand): void {
     async ({ client, print }, name: string) => {
       const { recovery } = await client.deliveries.cancelRecovery({ name });
       await print([recovery!], describeRecovery(recovery!));
+      if (recovery!.mode === RecoveryMode.CANCEL) process.stderr.write(`${STOPPING_SENDS}\n`);
     },
   );
 }

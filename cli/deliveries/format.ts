@@ -70,12 +70,24 @@ export function describeRecoveries(recoveries: readonly Recovery[]): string {
     formatCount(queuedBy(each)),
     formatCount(Number(each.counts?.cancelled ?? 0)),
     time(each.startTime),
+    time(each.endTime),
     rangeOf(each),
     excerpt(each.filter),
     excerpt(each.error || each.waitingFor),
   ]);
   return table(
-    ["RECOVERY ", "STATE ", "MODE ", "QUEUED", "CANCELLED", "STARTED ", "RANGE ", "FILTER ", "ERROR "],
+    [
+      "RECOVERY ",
+      "STATE ",
+      "MODE ",
+      "QUEUED",
+      "CANCELLED",
+      "STARTED ",
+      "ENDED ",
+      "RANGE ",
+      "FILTER ",
+      "ERROR OR WAIT ",
+    ],
     rows,
     "No recoveries.",
   );

@@ -104,7 +104,7 @@ export const SETTINGS: readonly Setting[] = [
     "retry.max_age",
     flag(
       "--max-age <duration>",
-      "fail a delivery instead of sending it later than this after its event was accepted, from 1s to 30d (0: no limit)",
+      "fail a delivery instead of sending it later than this after its event was accepted, recorded in an outbox or replayed, from 1s to 30d (0: no limit)",
       duration,
     ),
     (ms: number) => (ms === 0 ? undefined : fromMillis(ms)),

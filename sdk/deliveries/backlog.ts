@@ -1,5 +1,5 @@
 import { type WeirDeliveryClient } from "../deliveries.ts";
-import { type Recovery, RecoveryState } from "../gen/weir/v1/delivery_pb.ts";
+import { type Recovery, RecoveryMode, RecoveryState } from "../gen/weir/v1/delivery_pb.ts";
 import { type Subscription } from "../gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { shellQuote } from "../shell.ts";
@@ -16,7 +16,7 @@ export interface RecoveryPlan {
 
 /** What the failure reason EXPIRED means. */
 export const WHY_EXPIRED =
-  "It could not be delivered within its subscription's maximum age, or within the time that Weir keeps any delivery waiting.";
+  "Its next attempt would have come later than its subscription's maximum age allows, or than Weir keeps any delivery waiting.";
 
 /** Comes before {@link cancelUnmatchedCommand}. */
 export const BACKLOG_STAYS =
@@ -64,6 +64,16 @@ export async function findRunningRecovery(
   return recoveries.find(({ state }) => state === RecoveryState.RUNNING);
 }
 
+/** What stopping a cancellation means. */
+export const STOPPING_SENDS = "What a stopped cancellation has not cancelled yet is sent.";
+
+/** What to know before stopping a running recovery in order to cancel. Empty unless it is a cancellation too. */
+export function warnOfStopping({ mode }: Recovery): string {
+  return mode === RecoveryMode.CANCEL
+    ? `${STOPPING_SENDS} To cancel both selections, pause the subscription, and either wait or join the filters with OR.`
+    : "";
+}
+
 /**
  * Pauses the subscription if asked to, and then stops its running recovery, unless that has ended meanwhile.
  *
@@ -82,7 +92,7 @@ export async function prepareCancellation(
   if (running === undefined) return;
   try {
     await deliveries.cancelRecovery({ name: running.name });
-    report?.(`Stopped ${running.name}.`);
+    report?.(`Stopped ${running.name}.${running.mode === RecoveryMode.CANCEL ? ` ${STOPPING_SENDS}` : ""}`);
   } catch (error) {
     if (weirErrorOf(error)?.reason !== "RECOVERY_ENDED") throw error;
   }

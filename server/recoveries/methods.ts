@@ -34,7 +34,6 @@ import {
   type SubscriptionRef,
 } from "#postgres/subscriptions/restriction.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
-import { weirCommand } from "#runtime/installation.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
@@ -148,7 +147,7 @@ export function createRecoveryMethods(
     if (!started.isNew)
       throw failedPrecondition(
         "RECOVERY_OPEN",
-        `${message.name} is still running. Wait for it, or cancel it.`,
+        `${message.name} is still running. Wait for it, or stop it with CancelRecovery (weir deliveries cancel-recovery).`,
       );
     context.values.get(auditKey)!.outcome = { recovery: message.name };
     return message;
@@ -237,15 +236,8 @@ function toRangeFields(subscriptionId: string, { mode, since, until, byFailureTi
 
 function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Recovery {
   const { id, subscriptionId, retried, replayed, created, mayRepeat, cancelled, startedBy, error } = recovery;
-  const job = { ...recovery, role: "deliver", isLeased: undefined, hasError: Boolean(error) };
   const isRunning = recovery.state === "RUNNING";
   const hasUnstoredEvents = isRunning && recovery.unstored > 0n;
-  const stall = hasUnstoredEvents
-    ? `Earlier events that are not stored yet: ${recovery.unstored}. If that number does not fall, see ${weirCommand("status")}.`
-    : isRunning
-      ? describeStall(job, Date.now())
-      : "";
-  const shownStall = tenant === undefined ? stall : stall && "The service is busy, and will continue it.";
   return create(RecoverySchema, {
     ...toRangeFields(subscriptionId, recovery),
     name: formatChildName("recoveries", subscriptionId, id),
@@ -258,6 +250,18 @@ function toRecoveryMessage(recovery: RecoveryView, { tenant }: Restriction): Rec
     // The text can come from the database or the event store.
     error: (tenant === undefined ? error : error && "A step failed, and will be retried.") ?? "",
     hasUnstoredEvents,
-    waitingFor: isRunning && recovery.mustWait ? PACED : shownStall,
+    waitingFor: isRunning ? describeWait(recovery, tenant === undefined) : "",
   });
+}
+
+function describeWait(recovery: RecoveryView, isOperator: boolean): string {
+  const { mustWait, unstored, error } = recovery;
+  if (mustWait) return PACED;
+  if (unstored > 0n)
+    return isOperator
+      ? `Earlier events that are not stored yet: ${unstored}. If that number does not fall, see weir status.`
+      : "Earlier events are still being processed.";
+  const job = { ...recovery, role: "deliver", isLeased: undefined, hasError: Boolean(error) };
+  const stall = describeStall(job, Date.now());
+  return isOperator ? stall : stall && "The service is busy, and will continue it.";
 }

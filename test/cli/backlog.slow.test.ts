@@ -124,7 +124,7 @@ test("stops a running recovery only if told to, and on a terminal offers that an
   ]);
 
   const typo = await deliveries(`cancel ${queue.name} --filter type=typo --stop-recovery --yes`);
-  expect(typo.stderr).toMatch(/^Stopped .*\n.*nothing to cancel\.\n$/);
+  expect(typo.stderr).toMatch(/^Stopped .* is sent\.\n.*outbox are not covered.*\n.*nothing to cancel\.\n$/);
   expect(await recoveriesOf(queue)).toHaveLength(2);
 });
 

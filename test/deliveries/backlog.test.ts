@@ -256,6 +256,8 @@ it("a cancellation covers accepted events although none is stored, and says what
   expect(stderr).toMatch(/not stored yet: \d+\..*outbox are not covered/s);
   const latest = async () => (await deliveries.listRecoveries({ parent: hook.name })).recoveries[0]!;
   await expect.poll(async () => (await latest()).waitingFor).toContain("not stored yet");
+  const second = await runCli(fixture.weir, "deliveries", "cancel", hook.name, "--all", "--yes");
+  expect(second.stderr).toMatch(/has not cancelled yet is sent.*--stop-recovery/);
   await consumers.resumeConsumer(consumer);
   expect(await completed(await latest())).toMatchObject({ counts: { cancelled: 2n }, waitingFor: "" });
   answer.resolve(200);

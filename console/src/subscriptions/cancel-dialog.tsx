@@ -2,7 +2,13 @@ import { useState } from "react";
 
 import { type Recovery } from "#gen/weir/v1/delivery_pb.ts";
 import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { findRunningRecovery, isEmpty, prepareCancellation, WHY_PAUSE } from "#sdk/deliveries/backlog.ts";
+import {
+  findRunningRecovery,
+  isEmpty,
+  prepareCancellation,
+  warnOfStopping,
+  WHY_PAUSE,
+} from "#sdk/deliveries/backlog.ts";
 import { api } from "../admin/clients.ts";
 import { setListParams } from "../admin/navigation.tsx";
 import { OptionsDialog } from "../admin/plan.tsx";
@@ -54,7 +60,7 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
   return (
     <ConfirmDialog
       title={title}
-      description="A worker cancels these deliveries, and none of events that arrive later. You can undo it for those that match the subscription's filter."
+      description="A worker cancels these deliveries. Later events are sent as usual. You can undo it for those that match the subscription's filter."
       plan={plan}
       blocked={({ counted, running }) => {
         if (running) return stops ? undefined : "Stop the running recovery, or wait for it.";
@@ -77,7 +83,10 @@ export function CancelDialog({ subscription: { name, state }, onClose }: CancelD
           )}
           {running && (
             <Notice tone="warning">
-              <p>A recovery ({actionOf(running)}) is running, and only one can at a time.</p>
+              <p>
+                A recovery ({actionOf(running)}) is running, and only one can at a time.{" "}
+                {warnOfStopping(running)}
+              </p>
               <Checkbox label="Stop it first" checked={stops} onChange={setStops} />
             </Notice>
           )}

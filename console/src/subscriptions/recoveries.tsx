@@ -4,7 +4,7 @@ import { useState } from "react";
 
 import { DeliveryService, type Recovery, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { countOf, undoFilterOf } from "#sdk/deliveries/backlog.ts";
+import { countOf, STOPPING_SENDS, undoFilterOf } from "#sdk/deliveries/backlog.ts";
 import { api, LIVE } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
 import { Count, labelOf, Text } from "../admin/values.tsx";
@@ -99,7 +99,7 @@ export function Recoveries({ parent, state }: RecoveriesProps) {
       {cancelling !== undefined && (
         <ConfirmDialog
           title={`Stop this ${noun}`}
-          description="It cannot be resumed. What it has already queued or cancelled stays so."
+          description={`It cannot be resumed. What it has already queued or cancelled stays so. ${isCancellation ? STOPPING_SENDS : ""}`}
           plan={() => api.deliveries.getRecovery({ name: cancelling })}
           phrase="stop"
           action={`Stop ${noun}`}

@@ -74,7 +74,7 @@ export function RetryFields({ draft, isNew, change, errorAt }: FieldsProps) {
       <TextField
         label="Maximum age"
         placeholder="None"
-        hint="Such as 15m. A delivery fails instead of being sent later than this after its event was accepted. This includes those that already wait."
+        hint="Such as 15m. A delivery fails instead of being sent later than this after its event was published. This includes those that already wait."
         value={draft.maxAge}
         onChange={(maxAge) => change({ maxAge })}
         error={errorAt("retry.max_age")}

@@ -568,7 +568,8 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
   retryAllStatuses: boolean;
 
   /**
-   * No attempt starts, and no delivery is handed to a pull client, later than this after the event was accepted. The
+   * No attempt starts, and no delivery is handed to a pull client, later than this after the event was accepted, recorded in
+   * an outbox, or replayed from a dead letter. An ordered delivery fails as soon as its next retry would come later. The
    * delivery then fails as EXPIRED within a minute, even if the subscription is paused. The age of a delivery that a
    * recovery or RetryDelivery queues counts from then. A change also applies to the deliveries that already wait.
    *
