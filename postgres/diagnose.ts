@@ -1,11 +1,14 @@
+import { type TLSSocket } from "node:tls";
 import pg from "pg";
 
 import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { silentLogger } from "#runtime/log.ts";
 
+import { Client } from "./db/client.ts";
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
-import { certificateRemedy, isOutOfSlots, isPermissionDenied, NO_SLOTS } from "./db/errors.ts";
+import { isOutOfSlots, isPermissionDenied, NO_SLOTS } from "./db/errors.ts";
+import { TlsError, tlsRemedy } from "./db/tls.ts";
 import { createDatabase, type Database } from "./db/pool.ts";
 import { maxConnections, type PoolSettings } from "./db/budget/pools.ts";
 import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
@@ -109,6 +112,12 @@ function checkReplica(primary: Identity | undefined, replica: Identity | undefin
   ];
 }
 
+const UNVERIFIED: Result = {
+  status: "note",
+  message: "The connection is encrypted, but the server's certificate is not verified.",
+  remedy: "Use sslmode=verify-full, and set WEIR_DATABASE_CA to the server's certificate authority.",
+};
+
 /** Connects and runs the checks. Stops at the first one that loses the connection or times out. */
 async function diagnose(subject: string, variable: string, url: string, checks: Checks): Promise<Diagnosis> {
   const findings: Finding[] = [];
@@ -121,7 +130,7 @@ async function diagnose(subject: string, variable: string, url: string, checks: 
   let current = "connection";
   let identity: Identity | undefined;
   try {
-    client = new pg.Client({
+    client = new Client({
       connectionString: url,
       application_name: "weir doctor",
       connectionTimeoutMillis: STEP_TIMEOUT_MS,
@@ -132,6 +141,8 @@ async function diagnose(subject: string, variable: string, url: string, checks: 
     const facts = await inspectConnection(client, url, STEP_TIMEOUT_MS);
     identity = await identify(client);
     report(current, ok(`Connected to database ${client.database} as ${client.user}.`));
+    if ((client.connection.stream as Partial<TLSSocket>).authorized === false)
+      report("certificate", UNVERIFIED);
     for (const [name, check] of Object.entries(checks)) {
       current = name;
       report(name, await Promise.resolve(check(client, facts)).catch(reportRejectedQuery));
@@ -176,6 +187,7 @@ function reportRejectedQuery(error: unknown): Result {
 }
 
 function messageOf(error: unknown): string {
+  if (error instanceof TlsError) return error.cause.message;
   // Connecting to a name with several addresses fails with one error for each, and no message of its own.
   if (error instanceof AggregateError) return messageOf(error.errors[0]);
   return error instanceof Error ? error.message : String(error);
@@ -191,7 +203,7 @@ function connectionRemedy(error: unknown, variable: string): string {
   if (messageOf(error).includes("unsupported startup parameter"))
     return `The pooler rejects this parameter. Remove it from ${variable}, and unset PGOPTIONS.`;
   return (
-    certificateRemedy(error, variable) ??
+    tlsRemedy(error, variable) ??
     `Check ${variable}, including its TLS parameters, and that this machine can reach the server.`
   );
 }

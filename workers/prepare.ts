@@ -7,7 +7,8 @@ import { type EventLog } from "#event-log/log.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { describeConflict } from "#event-store/log-choice.ts";
 import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
-import { certificateRemedy, classify, isOutOfSlots } from "#postgres/db/errors.ts";
+import { classify, isOutOfSlots } from "#postgres/db/errors.ts";
+import { TlsError } from "#postgres/db/tls.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type EventLogKind, eventLogKind } from "#runtime/settings/kafka/connection.ts";
@@ -88,7 +89,6 @@ async function prepareDatabase(
       waitMs,
       log,
       isTransient: (cause) => classify(cause) === "unavailable",
-      remedy: (cause) => certificateRemedy(cause, "WEIR_DATABASE_URL"),
     },
     async () => {
       const applied = await migrate({ url: databaseUrl, logger: log, retention, allowsNewer });
@@ -138,14 +138,12 @@ interface RetryOptions {
   readonly log: Logger;
   /** Whether retrying can help. */
   readonly isTransient: (error: unknown) => boolean;
-  /** What to do about a permanent error whose message does not say. */
-  readonly remedy?: (error: unknown) => string | undefined;
 }
 
 /** Retries the work while its service is unavailable. Returns an error message if it did not succeed. */
 async function withRetries(
   service: string,
-  { waitMs, log, isTransient, remedy }: RetryOptions,
+  { waitMs, log, isTransient }: RetryOptions,
   work: () => Promise<unknown>,
 ): Promise<string | undefined> {
   const deadline = performance.now() + waitMs;
@@ -156,10 +154,8 @@ async function withRetries(
       return undefined;
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
-      if (!isTransient(error)) {
-        const advice = remedy?.(error);
-        return advice === undefined ? message : `Cannot connect to ${service}: ${message}. ${advice}`;
-      }
+      if (error instanceof TlsError) return `Cannot connect to PostgreSQL: ${message}`;
+      if (!isTransient(error)) return message;
       const lacksTopics = error instanceof TopicsMissingError;
       if (performance.now() >= deadline)
         return lacksTopics

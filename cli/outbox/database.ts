@@ -1,5 +1,6 @@
 import pg from "pg";
 
+import { Client } from "../../postgres/db/client.ts";
 import { withoutControls } from "../output/control-characters.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -13,7 +14,7 @@ export async function withDatabase<T>(
   url: string,
   work: (client: pg.Client) => Promise<T>,
 ): Promise<T> {
-  const client = new pg.Client({
+  const client = new Client({
     connectionString: url,
     application_name: `weir outbox ${command}`,
     connectionTimeoutMillis: CONNECT_TIMEOUT_MS,

@@ -1,4 +1,6 @@
-import pg from "pg";
+import type pg from "pg";
+
+import { Client } from "./client.ts";
 
 /**
  * What is between the client and PostgreSQL: nothing that takes part in the protocol, a pooler that gives the client a
@@ -40,7 +42,7 @@ export async function inspectConnection(
 }
 
 /** A statement that fails in the client after `timeoutMs`, whatever the connection's own limit. */
-function withTimeout(text: string, timeoutMs: number): pg.QueryConfig {
+export function withTimeout(text: string, timeoutMs: number): pg.QueryConfig {
   // pg's type declarations omit the option.
   return { text, query_timeout: timeoutMs } as pg.QueryConfig;
 }
@@ -64,7 +66,7 @@ export async function withOwnConnection<T>(
   timeoutMs: number,
   work: (client: pg.ClientBase) => Promise<T>,
 ): Promise<T> {
-  const client = new pg.Client({
+  const client = new Client({
     connectionString: url,
     application_name: name,
     connectionTimeoutMillis: timeoutMs,

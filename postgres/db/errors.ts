@@ -1,7 +1,6 @@
 import pg from "pg";
 
 import { StoreTimeoutError } from "#core/store/store.ts";
-import { isUntrustedCertificate } from "#runtime/certificates.ts";
 
 /**
  * What a database error means for the records being written (invariant 7 in docs/architecture.md):
@@ -199,10 +198,4 @@ export function conditionOf(error: unknown): string {
 /** Whether a row with the same key already exists (23505, unique_violation). */
 export function isUniqueViolation(error: unknown): boolean {
   return codeOf(error) === "23505";
-}
-
-/** What to do if the server's certificate authority is not trusted. Undefined for any other error. */
-export function certificateRemedy(error: unknown, variable: string): string | undefined {
-  if (!(error instanceof Error) || !isUntrustedCertificate(error.message)) return undefined;
-  return `Add &sslrootcert=FILE to the URL in ${variable}, or set NODE_EXTRA_CA_CERTS=FILE, where FILE has the server's certificate authority in PEM.`;
 }

@@ -1,9 +1,11 @@
-import pg from "pg";
+import type pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 import { type Activity } from "#runtime/periodic.ts";
 
+import { Client } from "./client.ts";
 import { inspectConnection } from "./connection.ts";
+import { guardSession } from "./dead-sessions.ts";
 import { UnsupportedDatabaseError } from "./errors.ts";
 
 /**
@@ -65,7 +67,7 @@ export function createListener(url: string, log: Logger, pingMs: number = PING_M
 
   function listen(listener: Subscriber): void {
     enqueue(async (connection) => {
-      await connection.query(`set idle_session_timeout = 0; listen ${listener.channel}`);
+      await connection.query(`listen ${listener.channel}`);
       if (hasWarned) log.info("Receiving PostgreSQL notifications again");
       hasWarned = false;
       if (client === connection) quietSince = performance.now();
@@ -101,13 +103,11 @@ export function createListener(url: string, log: Logger, pingMs: number = PING_M
   }
 
   function connect(): void {
-    const connection = new pg.Client({
+    const connection = new Client({
       connectionString: url,
       application_name: "weir listener",
       connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
       query_timeout: CONNECT_TIMEOUT_MS,
-      keepAlive: true,
-      keepAliveInitialDelayMillis: 10_000,
     });
     connection.on("error", (error) => onLost(connection, error)).on("end", () => onLost(connection));
     connection.on("notification", ({ channel, payload }) => {
@@ -120,6 +120,7 @@ export function createListener(url: string, log: Logger, pingMs: number = PING_M
       const { pooling } = await inspectConnection(connection, url, CONNECT_TIMEOUT_MS);
       if (pooling === "transaction")
         throw new UnsupportedDatabaseError("LISTEN does not work through a pooler in transaction mode.");
+      await guardSession(connection, url);
     });
     for (const listener of listeners) listen(listener);
     pingLater();

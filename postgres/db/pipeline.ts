@@ -73,8 +73,12 @@ function send(
   // The prefix keeps them apart from the statements that pg prepares.
   const statement = name === undefined ? "" : `pipeline.${name}`;
   if (name === undefined || !prepared.has(name)) {
-    // A pipeline that failed may have prepared it.
-    if (name !== undefined) protocol.close({ type: "S", name: statement });
+    if (name !== undefined) {
+      // Close stops the idle timeouts but leaves the session shown as idle, so nothing would end it after a network cut.
+      protocol.parse({ name: "", text: "" });
+      // A pipeline that failed may have prepared it.
+      protocol.close({ type: "S", name: statement });
+    }
     protocol.parse({ name: statement, text });
   }
   protocol.bind({ statement, values });

@@ -6,6 +6,7 @@ import { type Logger } from "#runtime/log.ts";
 import { createSemaphore, type Semaphore } from "#runtime/semaphore.ts";
 import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
 
+import { Client } from "./client.ts";
 import { conditionOf } from "./errors.ts";
 import { createListener, type Listener } from "./listener.ts";
 import { createNotifier, type Notifier } from "./notifier.ts";
@@ -117,7 +118,7 @@ export function createDatabase(options: DatabaseOptions): Database {
     // Stalled workers and older processes are found by this name, so the URL must not override it.
     const settings = { application_name: options.applicationName, ...own };
     const config = {
-      Client: options.Client,
+      Client: options.Client ?? Client,
       connectionString: url,
       // Under its real name, a session that does not show its feature level yet would look like an older process.
       application_name: "weir connecting",
@@ -127,8 +128,6 @@ export function createDatabase(options: DatabaseOptions): Database {
       query_timeout: statementTimeoutMs + CLIENT_GRACE_MS,
       idleTimeoutMillis: 30_000,
       maxLifetimeSeconds: MAX_LIFETIME_S,
-      keepAlive: true,
-      keepAliveInitialDelayMillis: 10_000,
       verify: callbackify((client: pg.PoolClient) =>
         setUpSession(client, { url, timeoutMs: connectTimeoutMs, settings }),
       ),

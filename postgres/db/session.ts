@@ -1,6 +1,7 @@
 import pg from "pg";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./connection.ts";
+import { SILENCE_SETTINGS, watchSession } from "./dead-sessions.ts";
 import { UnsupportedDatabaseError } from "./errors.ts";
 import { SHOW_FEATURE_LEVEL } from "./version-gate.ts";
 
@@ -30,8 +31,6 @@ export const REQUIRED_SETTINGS: Readonly<Record<string, string>> = {
   client_min_messages: "notice",
   statement_timeout: "0",
   lock_timeout: "0",
-  idle_in_transaction_session_timeout: "0",
-  idle_session_timeout: "0",
 };
 
 /** Options for {@link setUpSession}. */
@@ -40,7 +39,7 @@ export interface SessionOptions {
   readonly url: string;
   /** The limit on each step. */
   readonly timeoutMs: number;
-  /** Further PostgreSQL settings. They take precedence over the required ones. */
+  /** Further PostgreSQL settings. They take precedence over the required ones. Timeouts are in milliseconds. */
   readonly settings: Readonly<Record<string, string>>;
 }
 
@@ -58,6 +57,7 @@ export async function setUpSession(client: pg.ClientBase, options: SessionOption
   if (unmet !== undefined) throw new UnsupportedDatabaseError(`${unmet.message} ${unmet.remedy}`);
   const settings = {
     ...REQUIRED_SETTINGS,
+    ...SILENCE_SETTINGS,
     ...(facts.version >= 17 && { transaction_timeout: "0" }),
     // The log's offsets are committed after the rows, so a commit must be durable. Every other level waits for the disk.
     synchronous_commit: facts.synchronousCommit === "off" ? "on" : facts.synchronousCommit,
@@ -68,6 +68,7 @@ export async function setUpSession(client: pg.ClientBase, options: SessionOption
   );
   await queryRow(client, `${SHOW_FEATURE_LEVEL}; select ${calls.join(", ")}`, options.timeoutMs);
   backendPids.set(client, facts.pid);
+  watchSession(client, options.url, Number(settings.idle_session_timeout));
 }
 
 /** The backend process id of a connection that {@link setUpSession} has set up. */

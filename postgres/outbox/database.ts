@@ -1,9 +1,12 @@
 import { setTimeout as delay } from "node:timers/promises";
+import { callbackify } from "node:util";
 import pg from "pg";
 
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
+import { Client } from "../db/client.ts";
+import { guardSession } from "../db/dead-sessions.ts";
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
 import { type Profile } from "../db/budget/profile.ts";
 import { transaction, type Tx } from "../db/tx.ts";
@@ -55,12 +58,13 @@ export class OutboxError extends Error {
 const CLOSE_TIMEOUT_MS = 2_000;
 
 /**
- * Connects on first use. Unlike Weir's own pools it sends no startup settings and keeps no session state, so it works
- * through a transaction pooler. For the same reason, statements on it must not be named.
+ * Connects on first use. Unlike Weir's own pools it keeps no session state behind a pooler, so it works
+ * in transaction mode too. For the same reason, statements on it must not be named.
  */
 export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDatabase {
   const { id, timeoutMs, log, host } = options;
   const pool = new pg.Pool({
+    Client,
     connectionString: options.url,
     application_name: options.applicationName,
     max: options.poolSize,
@@ -68,8 +72,10 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
     query_timeout: timeoutMs + 1_000,
     idleTimeoutMillis: 30_000,
     maxLifetimeSeconds: 300,
-    keepAlive: true,
-    keepAliveInitialDelayMillis: 10_000,
+    verify: callbackify(async (client: pg.PoolClient & { readonly processID?: number }) => {
+      const { rows } = await client.query<{ pid: number }>("select pg_catalog.pg_backend_pid() as pid");
+      if (rows[0]!.pid === client.processID) await guardSession(client, options.url);
+    }),
   });
   // A checked-out client without a listener would crash the process. Its user gets the error from the next statement.
   pool.on("connect", (client) => client.on("error", () => {}));

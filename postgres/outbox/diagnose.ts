@@ -1,4 +1,4 @@
-import pg from "pg";
+import type pg from "pg";
 
 import { IS_CURRENT_SQL } from "#core/outbox/install-sql.ts";
 import { type Config } from "#runtime/config.ts";
@@ -6,8 +6,9 @@ import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type OutboxLocation } from "#runtime/settings/outbox.ts";
 
+import { Client } from "../db/client.ts";
 import { inspectConnection } from "../db/connection.ts";
-import { certificateRemedy } from "../db/errors.ts";
+import { TlsError, tlsRemedy } from "../db/tls.ts";
 import { OutboxError } from "./database.ts";
 import { listWatchedTables } from "./watches.ts";
 
@@ -66,7 +67,7 @@ async function diagnoseOutbox({ id, url }: OutboxLocation, listen: boolean): Pro
   const check = `Outbox ${id}`;
   let client: pg.Client | undefined;
   try {
-    client = new pg.Client({
+    client = new Client({
       connectionString: url,
       application_name: "weir doctor",
       connectionTimeoutMillis: TIMEOUT_MS,
@@ -95,8 +96,8 @@ async function diagnoseOutbox({ id, url }: OutboxLocation, listen: boolean): Pro
     const remedy = "Connect directly for lower latency, or set WEIR_OUTBOX_LISTEN=false.";
     return { check, status: "note", message, remedy };
   } catch (error) {
-    const message = `Cannot query its database: ${new OutboxError(error).message}.`;
-    const remedy = certificateRemedy(error, "WEIR_OUTBOXES") ?? "Check its URL in WEIR_OUTBOXES.";
+    const message = `Cannot query its database: ${new OutboxError(error instanceof TlsError ? error.cause : error).message}.`;
+    const remedy = tlsRemedy(error, "WEIR_OUTBOXES") ?? "Check its URL in WEIR_OUTBOXES.";
     return { check, status: "problem", message, remedy };
   } finally {
     // Not awaited: a server that has stopped responding would never confirm it.

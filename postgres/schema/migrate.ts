@@ -2,10 +2,11 @@ import { createHash } from "node:crypto";
 import { readdir, readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import pg from "pg";
+import type pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 
+import { Client } from "../db/client.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";
@@ -78,11 +79,10 @@ export async function applyMigrations(
 ): Promise<readonly string[]> {
   const { url, logger } = options;
   const migrations = await readMigrations(options.folder ?? MIGRATIONS);
-  const client = new pg.Client({
+  const client = new Client({
     connectionString: url,
     application_name: APPLICATION_NAME,
     connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
-    keepAlive: true,
   });
   client.on("error", () => {}); // the running statement reports the error
   try {

@@ -1,12 +1,18 @@
-import { duration, integer, url } from "./schemas.ts";
+import { certificates, duration, integer, url } from "./schemas.ts";
 import { buildWithPool, type Group, type WithPool } from "./setting.ts";
 
 /** The primary database. Times are in milliseconds. */
 export interface DatabaseConfig {
   readonly url: string;
+  readonly ca: string | undefined;
   readonly poolSize: number;
   readonly connectTimeoutMs: number;
   readonly statementTimeoutMs: number;
+}
+
+/** Whether a URL's `sslmode` verifies nothing, even with an authority. `isLibpq` is its parameter `uselibpqcompat`. */
+export function skipsVerification(mode: string | undefined, isLibpq: boolean): boolean {
+  return mode === "disable" || mode === (isLibpq ? "prefer" : "no-verify");
 }
 
 /** The settings behind {@link DatabaseConfig}. */
@@ -21,6 +27,13 @@ export const DATABASE: Group<DatabaseConfig, WithPool<DatabaseConfig>> = {
       secret: true,
       description:
         "The database URL, such as postgres://user:password@host:5432/weir. Add ?sslmode=verify-full for TLS.",
+    },
+    ca: {
+      name: "WEIR_DATABASE_CA",
+      schema: certificates,
+      unit: "PEM",
+      description:
+        "One or more certificate authorities, as PEM text. It turns on TLS and counts like sslrootcert in every PostgreSQL URL, including those of the replica and the outboxes.",
     },
     poolSize: {
       name: "WEIR_DATABASE_POOL",
@@ -45,5 +58,18 @@ export const DATABASE: Group<DatabaseConfig, WithPool<DatabaseConfig>> = {
       description: "How long one statement of a worker may run.",
     },
   },
+  rules: [
+    {
+      keys: ["url", "ca"],
+      check(values, report) {
+        const { sslmode, uselibpqcompat } = Object.fromEntries(new URL(values.url).searchParams);
+        if (values.ca !== undefined && skipsVerification(sslmode, uselibpqcompat === "true"))
+          report(
+            "WEIR_DATABASE_CA",
+            `has no effect with sslmode=${sslmode} in the database URL: use sslmode=verify-full, or unset it`,
+          );
+      },
+    },
+  ],
   build: buildWithPool,
 };

@@ -3,6 +3,7 @@ import pg from "pg";
 
 import { createSemaphore, type Semaphore } from "#runtime/semaphore.ts";
 
+import { Client } from "../client.ts";
 import { POOL_TIMEOUT } from "../errors.ts";
 import { REQUIRED_SETTINGS } from "../session.ts";
 
@@ -33,7 +34,7 @@ const NEVER = new AbortController().signal;
 const prefixes = new Map<string, string>();
 
 /** A connection that serves pools with different settings in turn. */
-export class SharedClient extends pg.Client {
+export class SharedClient extends Client {
   declare readonly connectionParameters: { query_timeout: number | undefined };
   #settings: Settings = {};
   #prefix = "";

@@ -59,7 +59,7 @@ test("transactions are read committed and durable, and have only Weir's timeouts
     lock_timeout: "0",
     transaction_timeout: "0",
     client_min_messages: "notice",
-    idle_session_timeout: "0",
+    idle_session_timeout: "40s",
   };
   expect(await show(db, ...Object.keys(expected))).toEqual(expected);
 });

@@ -8,6 +8,7 @@ import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../fixture.ts";
 import { findFoldingErrors } from "./case-folding.ts";
 import { diagnose } from "./diagnose.ts";
+import { describeNetworkCut } from "./network-cut.ts";
 import { startOldServer } from "./old-server.ts";
 import { createOwnedDatabase, type OwnedDatabase, UNUSUAL_DEFAULTS } from "./owned-database.ts";
 import { EXPECTED_ROUND_TRIP, runRoundTrip } from "./round-trip.ts";
@@ -43,6 +44,8 @@ export function describeVersion(version: 16 | 17): void {
     it("stores, finds and delivers events", { timeout: SLOW_MS }, async () => {
       expect(await runRoundTrip(database.url)).toEqual(EXPECTED_ROUND_TRIP);
     });
+
+    describeNetworkCut({ server: () => database.superuserUrl });
 
     it("passes every check", async () => {
       const findings = await diagnose(database.url);

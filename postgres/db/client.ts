@@ -1,0 +1,51 @@
+import pg from "pg";
+
+import { loadSetting } from "#runtime/config.ts";
+import { DATABASE } from "#runtime/settings/database.ts";
+
+import { resolveTls, TlsError, tlsRemedy } from "./tls.ts";
+
+const END_TIMEOUT_MS = 2_000;
+
+/**
+ * The class of every connection that Weir opens to any PostgreSQL. It takes TLS from the URL and from WEIR_DATABASE_CA,
+ * which it reads from the environment, as pg does its own variables.
+ */
+export class Client extends pg.Client {
+  /** Left for `connect` to report, because a pool creates clients where nothing catches an exception. */
+  readonly #invalid: Error | undefined;
+
+  constructor({ connectionString = "", ...config }: pg.ClientConfig = {}) {
+    let tls: pg.ClientConfig | undefined;
+    let invalid: Error | undefined;
+    try {
+      tls = resolveTls(connectionString, loadSetting(DATABASE.settings.ca));
+    } catch (error) {
+      invalid = error as Error;
+    }
+    super({ keepAlive: true, keepAliveInitialDelayMillis: 10_000, ...config, ...tls });
+    this.#invalid = invalid;
+  }
+
+  /** Fails with a {@link TlsError} if TLS is the cause. */
+  override connect(): Promise<this>;
+  override connect(callback: (error: never, client: never) => void): void;
+  override connect(callback?: (error: never, client: never) => void): Promise<this> | void {
+    if (callback === undefined)
+      return new Promise((resolve, reject) => {
+        this.connect((error?: Error) => (error ? reject(error) : resolve(this)));
+      });
+    const done = (error: Error): void =>
+      callback((tlsRemedy(error) === undefined ? error : new TlsError(error)) as never, this as never);
+    if (this.#invalid === undefined) super.connect(done);
+    else process.nextTick(done, this.#invalid);
+  }
+
+  /** Closes the socket within two seconds, even if the server never confirms it. */
+  override end(): Promise<void>;
+  override end(callback: (error: Error) => void): void;
+  override end(callback?: (error: Error) => void): Promise<void> | void {
+    setTimeout(() => this.connection.stream.destroy(), END_TIMEOUT_MS).unref();
+    return callback === undefined ? super.end() : super.end(callback);
+  }
+}
