@@ -1,7 +1,6 @@
 // Which event log an installation has. It is recorded and checked together with the store, which depends on it.
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { findOlderProcesses, listProcesses } from "#postgres/db/version-gate.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
 import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
@@ -75,14 +74,7 @@ where kind = 'kafka' and not is_used and (
 export async function chooseLog({ pool }: Database, kind: EventLogKind): Promise<void> {
   const before = await readLogChoice(pool);
   if (before?.kind === kind) return;
-  if (kind === "postgres" && before?.isUsed !== true) {
-    await pool.query(KEEP_KAFKA_IF_NEEDED);
-    const older = await findOlderProcesses(pool, "the event log in PostgreSQL");
-    if (older.length > 0)
-      throw new OperatorError(
-        `An older version of Weir uses this database with Kafka: ${listProcesses(older)}. Set WEIR_KAFKA_BROKERS.`,
-      );
-  }
+  if (kind === "postgres" && before?.isUsed !== true) await pool.query(KEEP_KAFKA_IF_NEEDED);
   await pool.query(CHOOSE, [kind]);
   const mismatch = describeLogMismatch(await readLogChoice(pool), kind);
   if (mismatch !== undefined) throw new OperatorError(mismatch);

@@ -14,7 +14,7 @@ import { maxConnections, type PoolSettings } from "./db/budget/pools.ts";
 import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
 import { describeShortage, readSlots, SLOTS_REMEDY, SMALL_BELOW } from "./db/budget/slots.ts";
-import { findOlderProcesses, listProcesses } from "./db/version-gate.ts";
+import { describeUnsupportedProcesses, findOlderProcesses, listProcesses } from "./db/version-gate.ts";
 import {
   compareHistory,
   describeTakenSchemas,
@@ -321,22 +321,15 @@ async function checkSchema(client: pg.Client): Promise<Result> {
   return ok("The schema is up to date.");
 }
 
-/** The last migration of the only release that can run beside this one. */
-const PREVIOUS_RELEASE_MIGRATION = "0060_opensearch_move.sql";
-
 async function checkProcesses(client: pg.Client): Promise<Result> {
+  const unsupported = await describeUnsupportedProcesses(client);
+  if (unsupported !== undefined)
+    return problem(unsupported, "Stop it, because it cannot run beside this version. See docs/upgrading.md.");
   const older = await findOlderProcesses(client);
   if (older.length === 0) return ok("No older server or worker is connected.");
-  // The checks of the schema and of the rights report why the history cannot be read.
-  const { pending } = await compareHistory(client).catch(() => ({ pending: [] as readonly string[] }));
-  if (pending.includes(PREVIOUS_RELEASE_MIGRATION))
-    return problem(
-      `A version of Weir before 0.3.0 is running: ${listProcesses(older)}.`,
-      "Stop it before you migrate, because it cannot run beside this version. See docs/upgrading.md.",
-    );
   return note(
     `An older version of Weir is running: ${listProcesses(older)}.`,
-    "Upgrade or stop it. Until then, features that it would mishandle are refused. If it is older than 0.3.0, stop it now.",
+    "Upgrade or stop it. Until then, features that it would mishandle are refused.",
   );
 }
 

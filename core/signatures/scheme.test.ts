@@ -1,14 +1,7 @@
 import { expect, it } from "vitest";
 
 import { PROVIDER_NAMES, type ProviderName, PROVIDERS } from "./providers.ts";
-import {
-  checkSecret,
-  isNewerScheme,
-  keyOf,
-  readScheme,
-  type SchemeMessage,
-  toSchemeMessage,
-} from "./scheme.ts";
+import { checkSecret, keyOf, readScheme, type SchemeMessage, toSchemeMessage } from "./scheme.ts";
 
 function read(provider: ProviderName, fields: Partial<SchemeMessage> = {}) {
   const problems: string[] = [];
@@ -92,17 +85,13 @@ it.each<[ProviderName, Partial<SchemeMessage>, RegExp]>([
   expect(read(provider, { header: "X-Sig", ...fields }).problems).toEqual([expect.stringMatching(problem)]);
 });
 
-it.each<[ProviderName, Partial<SchemeMessage>, boolean]>([
-  ["paddle", {}, false],
-  ["token", { header: "X-Token" }, false],
-  ["twilio", {}, true],
-  ["custom", { header: "X-Sig", value: "${timestamp},${signature}" }, false],
-  ["custom", { header: "X-Sig", value: "${timestamp_ms},${signature}" }, true],
-  ["custom", { header: "X-Sig", value: "${signature},..." }, true],
-  ["custom", { header: "X-Sig", signedText: "${header.A}${header.B}${body}" }, true],
-])("whether %s with %j is new to Weir 0.4: %s", (provider, fields, isNewer) => {
-  const { scheme, problems } = read(provider, fields);
-  expect([isNewerScheme(scheme), problems]).toEqual([isNewer, []]);
+it.each<Partial<SchemeMessage>>([
+  { value: "${timestamp},${signature}" },
+  { value: "${timestamp_ms},${signature}" },
+  { value: "${signature},..." },
+  { signedText: "${header.A}${header.B}${body}" },
+])("accepts a custom scheme with %j", (fields) => {
+  expect(read("custom", { header: "X-Sig", ...fields }).problems).toEqual([]);
 });
 
 it("decodes a Svix secret, with or without its prefix and padding, and takes Stripe's as text", () => {

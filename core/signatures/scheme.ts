@@ -48,12 +48,6 @@ export function signsUrl({ signedText }: SignatureFormat): boolean {
   return signedText.includes("${url}");
 }
 
-/** Whether a scheme has a provider or a form that Weir 0.4 does not know. */
-export function isNewerScheme({ provider, signedText = "", value = "" }: Scheme): boolean {
-  if (provider !== "custom") return PROVIDER_NAMES.indexOf(provider) > PROVIDER_NAMES.indexOf("token");
-  return LIST_END.test(value) || /\$\{(?!(body|signature|timestamp)\})/.test(signedText + value);
-}
-
 /** Whether a secret can be the key of a format's alternative, as GitLab's signing tokens are. */
 export function isSigningToken({ alternative }: SignatureFormat, secret: string): boolean {
   return alternative !== undefined && checkSigningSecret(secret) === undefined;

@@ -42,13 +42,6 @@ export function parseTemplate(text: string, tenant?: string): Result<Template> {
   return violations.result(() => (event) => render(parts, event));
 }
 
-/** Whether a valid template has a placeholder with a modifier. */
-export function hasModifiers(text: string): boolean {
-  return [...text.matchAll(STRING)]
-    .flatMap(([, content]) => parseString(content!, undefined, () => {}))
-    .some((part) => typeof part !== "string" && part.modify !== undefined);
-}
-
 function checkJson(text: string): string | undefined {
   if (text.trim() === "") return 'Give a template, such as {"text": "Order ${subject}"}.';
   if (encodeUtf8(text).length > MAX_TEMPLATE_BYTES)

@@ -3,8 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Database } from "./pool.ts";
 import { read } from "./read.ts";
 
-// A worker always has a session, and its name says if the worker lacks the role. So no heartbeat is needed, and a worker of
-// Weir 0.4, which does not say, counts as having it.
+// A worker always has a session, and its name says if the worker lacks the role. So no heartbeat is needed.
 
 /** The `application_name` of the main pool of a worker that lacks the maintain role. */
 export const WITHOUT_MAINTAIN = "weir workers without maintain";

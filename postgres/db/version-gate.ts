@@ -6,24 +6,14 @@ import { queryRow } from "./connection.ts";
 // Every pooled session holds a shared advisory lock whose key is its process's feature level. Any role can read pg_locks,
 // and the lock ends with the session. Weir 0.3 and older take none, which is level 0 whatever version they report.
 
+/** The oldest release that may run beside this code. The migrations record the same in migration.minimum_version. */
+export const MINIMUM = { version: "0.5.0", level: 13 } as const;
+
 /**
- * What an older process would mishandle, named so that "Cannot use NAME" reads well. A feature's level is its position
- * from 1, so only append, and do so in the commit that implements it.
+ * What an older process would mishandle, named so that "Cannot use NAME" reads well. The levels count on from the
+ * minimum's, so only append, and do so in the commit that implements the feature.
  */
 const FEATURES = [
-  "the version gate", // level 1
-  "tenant ids with special characters", // level 2
-  "erasure by text", // level 3
-  "the hold after a restore", // level 4
-  "the event log in PostgreSQL", // level 5
-  "API keys", // level 6
-  "extra signatures and event headers", // level 7
-  "Amazon SQS", // level 8
-  "sources", // level 9
-  "template modifiers and OAuth audiences", // level 10
-  "idempotency keys, conflicts as dead letters and sources without ids", // level 11
-  "the newer providers, signature schemes and forwarding", // level 12
-  "a maximum age", // level 13
   "a provider's id or subject location, array indexes and GitLab's signing tokens", // level 14
   "new sources that sign their URL", // level 15
   "an undo that keeps places and ages", // level 16
@@ -33,7 +23,7 @@ const FEATURES = [
 export type GatedFeature = (typeof FEATURES)[number];
 
 /** This code's feature level. */
-export const FEATURE_LEVEL: number = FEATURES.length;
+export const FEATURE_LEVEL: number = MINIMUM.level + FEATURES.length;
 
 const LOCK_CLASS = "pg_catalog.hashtext('weir.feature_level')";
 
@@ -68,7 +58,16 @@ export async function findOlderProcesses(
   db: Pick<pg.ClientBase, "query">,
   feature: GatedFeature = FEATURES.at(-1)!,
 ): Promise<readonly string[]> {
-  return await findProcesses(db, findBelow(FEATURES.indexOf(feature) + 1));
+  return await findProcesses(db, findBelow(MINIMUM.level + FEATURES.indexOf(feature) + 1));
+}
+
+/** If servers or workers below the minimum version are connected, a sentence that names them. */
+export async function describeUnsupportedProcesses(
+  db: Pick<pg.ClientBase, "query">,
+): Promise<string | undefined> {
+  const found = await findProcesses(db, findBelow(MINIMUM.level));
+  if (found.length === 0) return undefined;
+  return `A version of Weir before ${MINIMUM.version} is running: ${listProcesses(found)}.`;
 }
 
 /** Like {@link findOlderProcesses}, but names all servers and workers. */

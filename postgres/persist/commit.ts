@@ -88,7 +88,7 @@ export interface CommitOptions extends TransactionOptions {
 const ADVANCE = `
 update consumer.checkpoint as known
 set next_offset = greatest(known.next_offset, batch.next_offset), high_water = greatest(known.high_water, batch.next_offset),
-  records = known.records + batch.records, batches = known.batches + 1, updated_at = now()
+  records = known.records + batch.records, updated_at = now()
 from unnest($3::int4[], $4::int8[], $5::int8[], $6::int8[], $7::int8[], $8::int8[], $9::text[])
   as batch (partition, epoch, generation, next_offset, records, least, server_start)
 where known.group_id = $1 and known.topic = $2 and known.partition = batch.partition and known.epoch = batch.epoch

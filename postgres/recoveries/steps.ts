@@ -93,7 +93,6 @@ export async function takeStep(
       .set({
         ...step.progress,
         error: null,
-        steps: found.steps + 1n,
         updatedAt: sql`clock_timestamp()`,
       })
       .where(eq(recoveries.id, id));

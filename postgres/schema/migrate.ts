@@ -10,6 +10,7 @@ import { Client } from "../db/client.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";
+import { describeUnsupportedProcesses } from "../db/version-gate.ts";
 import { describeTooOld, TOO_OLD_REMEDY } from "./minimum-version.ts";
 
 /** Options for {@link applyMigrations}. */
@@ -71,7 +72,8 @@ end $$`;
  * but wait at most 10 s for a lock, because every reader and writer would queue behind them.
  *
  * @throws MigrationError if a file fails. Also, before anything changes, if the database is unsupported, is ahead of the
- * code or has another application's schema under one of Weir's names, or if an applied file has changed.
+ * code or has another application's schema under one of Weir's names, if an applied file has changed, or if files are
+ * pending while a process below the minimum version is connected.
  */
 export async function applyMigrations(
   options: MigrationOptions,
@@ -241,6 +243,11 @@ async function checkObstacles(client: pg.Client, pending: readonly Migration[]):
   const taken = await describeTakenSchemas(client, pending);
   if (taken !== undefined)
     throw new MigrationError(`${taken} Nothing was changed. Give Weir a database of its own.`);
+  const running = await describeUnsupportedProcesses(client);
+  if (running !== undefined)
+    throw new MigrationError(
+      `${running} Nothing was changed. Stop it, then migrate again. See docs/upgrading.md.`,
+    );
 }
 
 /** Reads Weir's migrations of these names. */

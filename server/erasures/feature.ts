@@ -1,7 +1,6 @@
 import { ErasureService } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 import { createErasureService } from "./service.ts";
 
 /** Lets operators erase the content of events. */
@@ -16,7 +15,6 @@ export function erasuresFeature(context: ServerContext): FeatureParts {
     outboxes: [...context.outboxes.databases.keys()],
     scanMs: context.config.admin.deadLetterScanMs,
     withPermit: context.adminLimiter,
-    requireTextSupport: (call) => requireFeature(context, "erasure by text", call),
   });
   return { rpcServices: [rpcService(ErasureService, ["kafka", "postgresql", "opensearch"], service)] };
 }

@@ -45,8 +45,6 @@ export interface ErasureServiceOptions extends PlanOptions {
   /** The ids of the outboxes. */
   readonly outboxes: readonly string[];
   readonly withPermit: AdminLimiter;
-  /** Rejects while a process is running that does not know erasures by text. */
-  readonly requireTextSupport: (context: HandlerContext) => Promise<void>;
 }
 
 /** Implements weir.admin.v1.ErasureService. Workers do the erasing. */
@@ -85,7 +83,6 @@ export function createErasureService(options: ErasureServiceOptions): ServiceImp
     const containing = valueOf(readContaining(request));
     const { reason, dryRun: isDryRun = true, expectedCount } = request;
     return withPermit(context, async (signal) => {
-      await options.requireTextSupport(context);
       const now = Date.now();
       const ranges = await admin.logRanges(topic);
       const counted = isDryRun ? await countUnreachable(ranges, signal) : {};

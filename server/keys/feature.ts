@@ -1,7 +1,6 @@
 import { ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 import { createApiKeyService } from "./service.ts";
 
 /** API keys. A server for tenants only never loads them. */
@@ -17,7 +16,6 @@ export function keysFeature(context: ServerContext): FeatureParts {
     database: context.adminDatabase,
     withPermit: context.adminLimiter,
     refresh: apiKeys.refresh,
-    passGate: (call) => requireFeature(context, "API keys", call),
   });
   return {
     rpcServices: [rpcService(ApiKeyService, ["postgresql"], service)],

@@ -15,7 +15,6 @@ import { OperatorError } from "#runtime/service.ts";
 import { type Handler, withAudit } from "../audit/interceptor.ts";
 import { callerKey } from "../auth/auth.ts";
 import { SCOPES } from "../auth/scopes.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 import { createApiKeyService } from "./service.ts";
 
 // `weir keys --local`: one call of ApiKeyService without a server, with the same checks and the same audit entry.
@@ -49,8 +48,6 @@ async function run({ method: name, request }: LocalCall): Promise<unknown> {
     database,
     withPermit: ({ signal }, work) => work(signal),
     refresh: () => Promise.resolve(),
-    passGate: (call) =>
-      requireFeature({ adminDatabase: database, progressDatabase: database }, "API keys", call),
   });
   if (request.apiKey?.scopes.length === 0) request.apiKey.scopes = SCOPES;
   const method = ApiKeyService.method[name];

@@ -1,5 +1,5 @@
 import { create } from "@bufbuild/protobuf";
-import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { API_KEY_PREFIX, formatApiKeyName, isApiKeyId, parseApiKeyName } from "#core/api-keys.ts";
 import { type PullScope } from "#core/scope-claims.ts";
 import { createViolationCollector, quote } from "#core/violations.ts";
@@ -27,20 +27,17 @@ export interface ApiKeyServiceOptions {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
   readonly refresh: KeyVerifier["refresh"];
-  /** Rejects while a server that does not know keys is running. Its 401 would make publishers give their events up. */
-  readonly passGate: (context: HandlerContext) => Promise<void>;
 }
 
 const MAX_SCOPES = 50;
 
 /** Implements weir.admin.v1.ApiKeyService. */
 export function createApiKeyService(options: ApiKeyServiceOptions): ServiceImpl<typeof ApiKeyService> {
-  const { database, withPermit, refresh, passGate } = options;
+  const { database, withPermit, refresh } = options;
   return {
     async createApiKey(request, context) {
       const values = readKey(request);
       for (const scope of values.scopes) requireScope(context, scope as Scope | PullScope);
-      await passGate(context);
       const { secret, hash } = createSecret(API_KEY_PREFIX);
       const row = await withPermit(context, () => createKey(database, { ...values, hash }));
       if (row === "exists") {

@@ -1,4 +1,3 @@
-import { findOlderProcesses, listProcesses } from "#postgres/db/version-gate.ts";
 import { type Checks, inspect } from "#postgres/diagnose.ts";
 import { findHold } from "#postgres/restores/hold.ts";
 
@@ -12,12 +11,6 @@ export const RESTORE_CHECKS: Checks = {
     const { hasTable } = await inspect<{ hasTable: boolean }>(client, HAS_TABLE);
     const hold = hasTable ? await findHold(client) : undefined;
     if (hold === undefined) return { status: "ok", message: "Nothing is on hold." };
-    const older = await findOlderProcesses(client, "the hold after a restore");
-    if (older.length === 0) return { status: "note", message: describeHold(hold), remedy: HOW_TO_RELEASE };
-    return {
-      status: "problem",
-      message: `${describeHold(hold)} An older version of Weir ignores that: ${listProcesses(older)}.`,
-      remedy: `Stop it now. ${HOW_TO_RELEASE}`,
-    };
+    return { status: "note", message: describeHold(hold), remedy: HOW_TO_RELEASE };
   },
 };

@@ -2,7 +2,6 @@ import { type ErasedItem } from "#core/erasures/erasure.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
-import { findOlderProcesses, listProcesses } from "#postgres/db/version-gate.ts";
 import { findUnfinished, insertErasure } from "#postgres/erasures/erasures.ts";
 import {
   fenceSenders,
@@ -38,11 +37,6 @@ const LOG_RESTORED =
  */
 export async function holdRestored(db: Database, erased: readonly ErasedItem[] | undefined): Promise<string> {
   await requireSchema(db);
-  const older = await findOlderProcesses(db.pool, "the hold after a restore");
-  if (older.length > 0)
-    throw new OperatorError(
-      `Nothing is on hold, because an older version of Weir would ignore it: ${listProcesses(older)}. Stop it, then run this again.`,
-    );
   const { hold, hasLog } = await transaction(db, async (tx) => {
     let placed = await placeHold(tx);
     if (erased !== undefined)

@@ -6,13 +6,12 @@ import { checkKey } from "#core/signatures/key-pair.ts";
 import {
   checkSecret,
   formatOf,
-  isNewerScheme,
   isSigningToken,
   readScheme,
   type Scheme,
   signsUrl,
 } from "#core/signatures/scheme.ts";
-import { hasNewerLocations, NO_ID } from "#core/sources/locations.ts";
+import { hasNewerLocations } from "#core/sources/locations.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { warnOfSecret } from "#core/sources/secret-warning.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
@@ -38,7 +37,7 @@ import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { nextPageToken, readPage } from "../rpc/id-pages.ts";
 import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
 import { createPlaceholder, createVerifyToken, decryptSecrets, type SourceSecrets } from "./secrets.ts";
-import { applyMask, readSettings, type SourceFields } from "./validation.ts";
+import { applyMask, readSettings } from "./validation.ts";
 
 /** Dependencies of SourceService. */
 export interface SourceServiceOptions {
@@ -55,10 +54,6 @@ export interface SourceServiceOptions {
 
 const DAY_MS = 24 * 60 * 60_000;
 
-/** An older server would take equal bodies for one event. */
-const WITHOUT_IDS: GatedFeature = "idempotency keys, conflicts as dead letters and sources without ids";
-/** An older server could not load the source, or would reject its requests. */
-const NEWER_SOURCES: GatedFeature = "the newer providers, signature schemes and forwarding";
 /** An older server would give events another id or subject, or reject what GitLab never sends again. */
 const LOCATIONS_AND_SIGNING_TOKENS: GatedFeature =
   "a provider's id or subject location, array indexes and GitLab's signing tokens";
@@ -86,14 +81,13 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
     return { source: show(found, context) };
   }
 
-  /** Rejects unless the servers can verify a scheme. */
-  async function checkScheme(scheme: Scheme, context: HandlerContext): Promise<void> {
+  /** Throws unless the servers can verify a scheme. */
+  function checkScheme(scheme: Scheme): void {
     if (publicUrl === undefined && signsUrl(formatOf(scheme))) {
       const message =
         "This scheme signs the source's URL. Set WEIR_PUBLIC_URL on every server to the address at which the provider reaches Weir.";
       throw toConnectError({ code: Code.FailedPrecondition, reason: "PUBLIC_URL_MISSING", message });
     }
-    if (isNewerScheme(scheme)) await passGate(NEWER_SOURCES, context);
   }
 
   function encrypt(secrets: SourceSecrets, id: string): Uint8Array {
@@ -121,14 +115,12 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       valueOf(violations.result(() => undefined));
       const verifyToken = createVerifyToken(settings.scheme.provider);
       const secrets = encrypt({ ...(withoutSecret ? createPlaceholder() : { secret }), verifyToken }, id);
-      await checkScheme(settings.scheme, context);
+      checkScheme(settings.scheme);
       if (
         hasNewerLocations(settings.scheme.provider, settings.locations) ||
         isSigningToken(formatOf(settings.scheme), secret)
       )
         await passGate(LOCATIONS_AND_SIGNING_TOKENS, context);
-      if (keepsMore(source)) await passGate(NEWER_SOURCES, context);
-      await passGate(settings.locations.id === NO_ID ? WITHOUT_IDS : "sources", context);
       const idCoversQuery = signsUrl(formatOf(settings.scheme));
       if (idCoversQuery) await passGate(QUERY_IN_IDS, context);
       const result = await change(id, context, async () => {
@@ -173,12 +165,10 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       const id = valueOf(parseSourceName(changes.name, "source.name"));
       // An invalid scheme is reported below.
       const scheme = changes.scheme && readScheme(changes.scheme, () => {});
-      if (scheme?.provider === "custom") await checkScheme(scheme, context);
-      if (changes.locations?.id === NO_ID) await passGate(WITHOUT_IDS, context);
+      if (scheme?.provider === "custom") checkScheme(scheme);
       const { provider } = (await find(id, context)).source.scheme;
       if (hasNewerLocations(provider, changes.locations ?? {}))
         await passGate(LOCATIONS_AND_SIGNING_TOKENS, context);
-      if (keepsMore(changes)) await passGate(NEWER_SOURCES, context);
       return change(id, context, () =>
         updateSource(database, id, (current) => {
           checkEtag(changes.etag, current);
@@ -248,10 +238,6 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       };
     },
   };
-}
-
-function keepsMore({ keptHeaders, keptQueryParameters }: SourceFields): boolean {
-  return keptHeaders.length + keptQueryParameters.length > 0;
 }
 
 function withWarnings(

@@ -5,11 +5,9 @@ import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createHoldCheck } from "../restores/check.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { createTenantGate } from "../tenants/version-gate.ts";
 import { createDestinationSetup } from "./destination-setup.ts";
 import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
-import { createSubscriptionGate } from "./version-gate.ts";
 
 /** Creates, changes and tests subscriptions. */
 export function subscriptionsFeature(context: ServerContext): FeatureParts {
@@ -26,8 +24,6 @@ export function subscriptionsFeature(context: ServerContext): FeatureParts {
     outboundFor: destinations.outboundFor,
     tenantLimits,
     webhookDefaults: context.webhookDefaults,
-    passTenantGate: createTenantGate(context),
-    passSubscriptionGate: createSubscriptionGate(context),
     setup: createDestinationSetup(destinations, checkHold),
     findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),
   });

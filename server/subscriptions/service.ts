@@ -37,7 +37,6 @@ import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
-import { type TenantGate } from "../tenants/version-gate.ts";
 import { metered, workOf } from "../tenants/work.ts";
 import { type DestinationSetup, type Prepared, type PrepareRequest } from "./destination-setup.ts";
 import { found } from "./errors.ts";
@@ -54,7 +53,6 @@ import {
   type ReadSubscription,
   readSubscription,
 } from "./validation.ts";
-import { type SubscriptionGate } from "./version-gate.ts";
 import { fillDefaults } from "./webhook-defaults.ts";
 
 export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantLimits" | "webhookDefaults"> {
@@ -63,8 +61,6 @@ export interface SubscriptionServiceOptions extends Pick<ServerContext, "tenantL
   readonly outboundFor: Destinations["outboundFor"];
   readonly setup: DestinationSetup;
   readonly findSample: FindSample;
-  readonly passTenantGate: TenantGate;
-  readonly passSubscriptionGate: SubscriptionGate;
 }
 
 const DAY_MS = 86_400_000;
@@ -75,7 +71,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, outboundFor, setup, findSample, tenantLimits, passTenantGate } = options;
+  const { database, withPermit, outboundFor, setup, findSample, tenantLimits } = options;
 
   const find = async (ref: SubscriptionRef, context: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(context, (signal) => findSubscription(database, ref, signal)), ref);
@@ -123,7 +119,6 @@ export function createSubscriptionService(
     request: PrepareRequest,
     context: HandlerContext,
   ): Promise<Prepared> {
-    await options.passSubscriptionGate(spec, context);
     if (plain === undefined) return { destination: spec.destination, secrets: null, secret: "" };
     auditOrigins(context, plain.destination, request.before?.destination);
     return setup.prepare(plain, request, context.signal);
@@ -151,7 +146,6 @@ export function createSubscriptionService(
       checkSecret(given, spec, violations);
       checkDisabledReason(disabledReason, violations);
       valueOf(violations.result(() => spec));
-      if (owner !== undefined) await passTenantGate(owner, context);
       if (await withPermit(context, () => findSubscription(database, ref))) throw alreadyExists(id);
       const { secret, ...stored } = await prepare(read, { id, secret: given, validateOnly }, context);
       if (validateOnly) return { subscription: { ...toSpecMessage(id, spec), disabledReason } };

@@ -2,7 +2,6 @@ import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createTenantService } from "./service.ts";
-import { createTenantGate } from "./version-gate.ts";
 
 /** Tenants and their tokens. */
 export function tenantsFeature(context: ServerContext): FeatureParts {
@@ -10,7 +9,6 @@ export function tenantsFeature(context: ServerContext): FeatureParts {
     database: context.adminDatabase,
     withPermit: context.adminLimiter,
     tokens: context.tenantTokens,
-    passGate: createTenantGate(context),
     config: context.config.tenants,
     webhookDefaults: context.webhookDefaults,
   });

@@ -28,14 +28,12 @@ import { nextPageToken, readPage } from "../rpc/id-pages.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { checkLabel, readChanges, toTenantMessage, toTokenMessage } from "./mappers.ts";
 import { generateSecret, type TenantTokens } from "./tokens.ts";
-import { type TenantGate } from "./version-gate.ts";
 
 /** Dependencies of TenantService. */
 export interface TenantServiceOptions {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
   readonly tokens: Pick<TenantTokens, "refresh">;
-  readonly passGate: TenantGate;
   readonly config: TenantsConfig;
   readonly webhookDefaults: Webhook;
 }
@@ -45,7 +43,7 @@ const TTL_RANGE = { min: 1_000, max: 366 * 24 * HOUR_MS };
 
 /** Implements weir.v1.TenantService. */
 export function createTenantService(options: TenantServiceOptions): ServiceImpl<typeof TenantService> {
-  const { database, withPermit, tokens, passGate, config, webhookDefaults } = options;
+  const { database, withPermit, tokens, config, webhookDefaults } = options;
 
   async function describe(views: readonly TenantView[], signal?: AbortSignal): Promise<Tenant[]> {
     const ids = views.map(({ id }) => id);
@@ -66,7 +64,6 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       const ttlMs = readDuration(ttl, "ttl", TTL_RANGE, violations) ?? HOUR_MS;
       checkLabel(description, "description", violations);
       const createdAt = valueOf(violations.result(() => BigInt(Date.now()) * 1_000n));
-      await passGate(tenant, context);
       const { secret, hash } = generateSecret(tenant);
       const values = {
         tenant,
@@ -143,7 +140,6 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
     async updateTenant({ tenant = create(TenantSchema), updateMask }, context) {
       const id = valueOf(parseTenantName(tenant.name, "tenant.name"));
       const changes = readChanges(tenant, updateMask?.paths ?? []);
-      await passGate(id, context);
       return withPermit(context, async () => {
         await updateTenant(database, id, changes);
         tokens.refresh(id);

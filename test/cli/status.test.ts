@@ -2,6 +2,7 @@ import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { encodeRecord } from "#event-log/record.ts";
+import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createWeirAdminClient, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
@@ -26,6 +27,7 @@ beforeAll(async () => {
   admin = createWeirAdminClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
   db = new pg.Client({ connectionString: fixture.weir.databaseUrl });
   await db.connect();
+  await db.query(SHOW_FEATURE_LEVEL);
 });
 afterAll(async () => {
   await db.end();

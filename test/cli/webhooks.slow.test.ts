@@ -4,7 +4,6 @@ import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inspect } from "node:util";
-import pg from "pg";
 import { Webhook } from "standardwebhooks";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
@@ -12,6 +11,7 @@ import { freePort } from "../../dev/process/ports.ts";
 import { createWeirClient } from "../../sdk/index.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
+import { erase } from "../erasures/fixture.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { type Run, runWithEnv, startCommand } from "./command.ts";
 
@@ -290,23 +290,25 @@ describe("weir publish, get, search and status", () => {
     }
   }, 60_000);
 
-  test("publish --wait names the dead letter of a conflict, or beside an older process says that it will never be stored", async () => {
+  test("publish --wait names the dead letter of a conflict, or says that a copy of an erased one will never be stored", async () => {
     const event = ["--source", "/conflict", "--type", "t", "--id", "1", "--time", new Date().toISOString()];
     const publish = async (data: string, scope: string) =>
-      weir("publish --wait", ...event, "--data", data, "--token", await fixture.weir.token({ scope }));
+      weir(
+        "publish --wait",
+        ...event,
+        "--data",
+        `{"n":${data}}`,
+        "--token",
+        await fixture.weir.token({ scope }),
+      );
     const stdout = "events/%2Fconflict:1\n";
     expect(await publish("1", "events.write")).toEqual({ code: 0, stdout, stderr: "" });
     const named = expect.stringContaining("became the dead letter deadLetters/") as string;
     expect(await publish("4", "events.write")).toEqual({ code: 1, stdout, stderr: named });
-    const older = new pg.Client({
-      connectionString: fixture.weir.databaseUrl,
-      application_name: "weir server",
-    });
-    await older.connect();
-    onTestFinished(() => older.end());
+    await erase(fixture.clients, 'source = "/conflict" data.n = 4');
     const [reader, writer] = await Promise.all([
-      publish("2", "events.write events.read"),
-      publish("3", "events.write"),
+      publish("4", "events.write events.read"),
+      publish("4", "events.write"),
     ]);
     expect(reader).toEqual({ code: 1, stdout, stderr: expect.stringContaining("never be stored") as string });
     expect(writer).toEqual({ code: 1, stdout, stderr: expect.stringContaining("or conflicts") as string });

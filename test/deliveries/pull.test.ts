@@ -1,5 +1,4 @@
 import { getOption } from "@bufbuild/protobuf";
-import pg from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { DeliveryService, DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
@@ -166,16 +165,5 @@ describe("a maximum age", () => {
   it.each([0, 999, 30 * 86_400_000 + 1])("cannot be %i ms", async (ms) => {
     const error = await fixture.pull({}, { retry: { maxAge: millis(ms) } }).catch(weirErrorOf);
     expect(error).toMatchObject({ violations: [{ field: "subscription.retry.max_age" }] });
-  });
-
-  it("waits for the last older process", async () => {
-    const older = new pg.Client({
-      connectionString: fixture.weir.databaseUrl,
-      application_name: "weir server",
-    });
-    await older.connect();
-    await using _ = { [Symbol.asyncDispose]: () => older.end() };
-    const error = await fixture.pull({}, { retry: { maxAge: millis(1_000) } }).catch(weirErrorOf);
-    expect(error).toMatchObject({ reason: "OLDER_VERSION_RUNNING" });
   });
 });

@@ -1,4 +1,3 @@
-import pg from "pg";
 import { expect, test } from "vitest";
 
 import { checkLogChoice } from "#event-store/diagnose.ts";
@@ -96,16 +95,10 @@ test("PostgreSQL stays from its first record on, and takes none once Kafka is ch
   await expect(chooseLog(db, "kafka")).rejects.toThrow(/Unset it, or run `.*log move` with it/);
 });
 
-test("Kafka stays while Weir 0.3 is connected, and once that has stored an event", async () => {
+test("Kafka stays once Weir 0.3 has stored an event", async () => {
   await using own = await open();
-  const { db, url } = own;
+  const { db } = own;
   await chooseLog(db, "kafka");
-  {
-    await using stack = new AsyncDisposableStack();
-    const client = new pg.Client({ connectionString: url, application_name: "weir server admin" });
-    await stack.adopt(client, () => client.end()).connect();
-    await expect(chooseLog(db, "postgres")).rejects.toThrow(/^An older version .* a server at 127\.0\.0\.1/);
-  }
   await db.pool.query(
     `insert into consumer.checkpoint (group_id, topic, partition, owner, epoch, next_offset, high_water)
     values ('g', 't', 0, 'o', 1, 1, 1)`,

@@ -1,6 +1,5 @@
 import { randomUUID } from "node:crypto";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { MAX_KEYS } from "#postgres/keys/keys.ts";
@@ -157,19 +156,6 @@ test("after a restore, keys from the backup can only publish, and a new key can 
   }
   await postEvent(weir, "weir_ak_unknown");
   await as(restored).search.searchEvents({});
-});
-
-test("no key is created while an older server runs, because it would reject the key", async () => {
-  const older = new pg.Client({ connectionString: weir.databaseUrl, application_name: "weir server" });
-  await older.connect();
-  try {
-    expect(await rejectionOf(create("early", ["events.write"]))).toMatchObject({
-      reason: "OLDER_VERSION_RUNNING",
-    });
-  } finally {
-    await older.end();
-  }
-  await vi.waitFor(() => create("early", ["events.write"]), PATIENT);
 });
 
 describe("weir keys", () => {

@@ -1,7 +1,6 @@
 import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import pg from "pg";
 import { beforeEach, expect, test } from "vitest";
 
 import { type ErasedItem } from "#core/erasures/erasure.ts";
@@ -151,23 +150,6 @@ test("a partition that the backup has no checkpoint for is read from its start",
   await holdRestored(suite.db, []);
   await releaseRestored(suite.db);
   expect((await claim(1)).hasBegun).toBe(true);
-});
-
-test("a process of 0.3.0 prevents the hold, and one that starts later cannot lease a webhook", async () => {
-  const key = await webhookWith("0");
-  const old = new pg.Client({ connectionString: suite.url, application_name: "weir workers" });
-  await old.connect();
-  await using _end = { [Symbol.asyncDispose]: () => old.end() };
-  const lease = () => old.query(`update delivery.queue set owner = 'old' where subscription = ${key}`);
-  await expect(holdRestored(suite.db, [])).rejects.toThrow(/older version.*a worker/);
-  expect(await findHold(suite.db.pool)).toBeUndefined();
-  await lease();
-
-  await old.query("set application_name = 'not started yet'");
-  await holdRestored(suite.db, []);
-  await expect(lease()).rejects.toThrow("too old for the hold");
-  await releaseRestored(suite.db);
-  await lease();
 });
 
 test("a database that is empty, older or newer is refused", async () => {

@@ -32,7 +32,7 @@ test("an erasure, a redrive and a recovery say why they make no progress", async
   };
   const earlier = "updated_at = now() - interval '1 min'";
   for (const table of ["admin.erasure", "admin.redrive"]) await sql(weir, `update ${table} set ${earlier}`);
-  await sql(weir, `update delivery.recovery set ${earlier}, steps = steps + 1`);
+  await sql(weir, `update delivery.recovery set ${earlier}`);
 
   await leaseFor("1 hour");
   expect((await reasons()).slice(0, 2)).toEqual(

@@ -84,37 +84,6 @@ test("invalid settings are rejected with every violation", async () => {
   expect(await fieldsOf(operator.sources.rotateSourceSecret({ name, secret: "" }))).toEqual(["secret"]);
 });
 
-test("a source without ids, that keeps more or has a newer scheme waits for the last older process", async () => {
-  const scheme = { provider: Provider.TOKEN, header: "X-Token" };
-  const older = new pg.Client({ connectionString: weir.databaseUrl });
-  await older.connect();
-  await using _ = { [Symbol.asyncDispose]: () => older.end() };
-  // As a server of 0.4.0 shows itself.
-  await older.query(
-    "select pg_advisory_lock_shared(hashtext('weir.feature_level'), 10); set application_name = 'weir server'",
-  );
-  const { name } = await createSource(operator, "gated", { scheme });
-  const locations = { id: "none" };
-  const custom = { provider: Provider.CUSTOM, header: "X-Sig" };
-  const signed = await createSource(operator, "gated-custom", { scheme: custom });
-  const newer = { ...custom, signedText: "${method}${body}" };
-  const webhook = { url: weir.baseUrl, extraSignature: { scheme: newer } };
-  expect([
-    await rejectionOf(createSource(operator, "linear", { scheme: { provider: Provider.LINEAR } })),
-    await rejectionOf(operator.sources.updateSource({ source: { name: signed.name, scheme: newer } })),
-    await rejectionOf(
-      operator.subscriptions.createSubscription({
-        subscriptionId: "gated",
-        subscription: { destination: { case: "webhook", value: webhook } },
-      }),
-    ),
-    await rejectionOf(createSource(operator, "without-ids", { scheme, locations })),
-    await rejectionOf(operator.sources.updateSource({ source: { name, locations } })),
-    await rejectionOf(createSource(operator, "keeping", { scheme, keptHeaders: ["X-Shop"] })),
-    await rejectionOf(operator.sources.updateSource({ source: { name, keptQueryParameters: ["shop"] } })),
-  ]).toMatchObject(Array(7).fill({ reason: "OLDER_VERSION_RUNNING" }));
-});
-
 test("a named provider takes a subject that is no signature, and an id only if it has none", async () => {
   const refused = (provider: Provider, subject: string): Promise<string[]> =>
     fieldsOf(

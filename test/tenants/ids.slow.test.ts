@@ -1,4 +1,3 @@
-import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { printFilter } from "#core/filter/print.ts";
@@ -11,7 +10,7 @@ import { startReceiver } from "../deliveries/receiver.ts";
 import { type Clients } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { openTail } from "./events.ts";
-import { createSubscriber, PULL, type Subscriber } from "./subscriber.ts";
+import { createSubscriber, type Subscriber } from "./subscriber.ts";
 
 const TYPE = "com.example.public";
 const SLOWLY = { timeout: 60_000 };
@@ -175,25 +174,4 @@ test("ValidateEvent warns about an id that is nobody's", async () => {
       valid: true,
       warnings: [{ field: "event.attributes.tenant", reason: "INVALID_TENANT_ID" }],
     });
-});
-
-test("nothing is stored for such an id while an older process runs", async () => {
-  const older = new pg.Client({
-    connectionString: fixture.weir.databaseUrl,
-    application_name: "weir workers",
-  });
-  await older.connect();
-  const reasonsFor = async (parent: string) => [
-    await reasonOf(operator.tenants.createTenantToken({ parent })),
-    await reasonOf(operator.tenants.updateTenant({ tenant: { name: parent, displayName: "New" } })),
-    await reasonOf(
-      operator.subscriptions.createSubscription({ parent, subscriptionId: "x", subscription: PULL }),
-    ),
-  ];
-  try {
-    expect(await reasonsFor("tenants/new%7C1")).toEqual(Array(3).fill("OLDER_VERSION_RUNNING"));
-    expect(await reasonsFor("tenants/new")).toEqual(Array(3).fill(undefined));
-  } finally {
-    await older.end();
-  }
 });

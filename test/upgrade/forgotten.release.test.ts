@@ -3,20 +3,24 @@ import { readFileSync } from "node:fs";
 import { Webhook } from "standardwebhooks";
 import { expect, it } from "vitest";
 
-import { RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
+import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { migrate } from "#event-store/setup.ts";
+import { MINIMUM } from "#postgres/db/version-gate.ts";
 
 import { type Child } from "../../dev/process/child.ts";
 import { startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
+import { untilCompleted } from "../deliveries/recovery.ts";
 import { queryOnce } from "../faults/query.ts";
 import { diagnose } from "../postgres/compatibility/diagnose.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { silentLogger } from "../support/logger.ts";
 import { install } from "./installation.ts";
-import { CURRENT } from "./released.ts";
+import { CURRENT, isAtLeast, VERSIONS } from "./released.ts";
 
 const REJECTION = "Stop this process, and start the current version";
+const UNSUPPORTED = VERSIONS.filter((version) => !isAtLeast(version, MINIMUM.version));
 const SLOW = { timeout: 60_000 };
 
 /** Waits until a worker has logged the database's rejection in a line that mentions `task`. */
@@ -28,26 +32,33 @@ function untilRejected(worker: Child, task: string): Promise<void> {
   return expect.poll(rejections, SLOW).toContainEqual(expect.stringContaining(task));
 }
 
-it.each(["0.1.0", "0.2.0"] as const)(
-  "a forgotten worker of %s stores nothing, and a current one then stores what waited",
+it.each(UNSUPPORTED)(
+  "%s prevents the migration, and its worker stores nothing if it starts afterwards",
   async (version) => {
     await using installation = await install(version);
     const { released, databaseUrl, env } = installation;
-    await using old = await startDeliveryFixture({ root: released.root, databaseUrl, env, workers: false });
-    const worker = await old.weir.startWorker();
-    const send = (id: string) => old.clients.ingest.createEvent({ event: toMessage(sketch({ id })) });
+    const options = { root: released.root, databaseUrl, env, workers: false };
     const stored = async () =>
       (await queryOnce(databaseUrl, "select id from events.event order by id")).map(({ id }) => id);
+    await using old = await startDeliveryFixture(options);
+    const send = (id: string) => old.clients.ingest.createEvent({ event: toMessage(sketch({ id })) });
+    const worker = await old.weir.startWorker();
     await send("before");
     await expect.poll(stored, SLOW).toEqual(["before"]);
+    const running = new RegExp(`before ${MINIMUM.version} is running: a server at .*, a worker at `);
     expect((await diagnose(databaseUrl))["PostgreSQL processes"]).toMatchObject({
-      message: expect.stringContaining("before 0.3.0 is running") as string,
+      status: "problem",
+      message: expect.stringMatching(running) as string,
     });
+    await expect(migrate({ url: databaseUrl, logger: silentLogger })).rejects.toThrow(running);
 
-    await migrate({ url: databaseUrl, logger: silentLogger });
-    await send("later");
-    await untilRejected(worker, "persist");
     await worker.stop();
+    await send("later");
+    await old.weir.server.stop();
+    await migrate({ url: databaseUrl, logger: silentLogger });
+    const restarted = await old.weir.startWorker();
+    await untilRejected(restarted, "persist");
+    await restarted.stop();
     expect(await stored()).toEqual(["before"]);
 
     await old.weir.startWorker({}, CURRENT);
@@ -57,33 +68,41 @@ it.each(["0.1.0", "0.2.0"] as const)(
   180_000,
 );
 
-it("a forgotten worker of 0.2.0 sends and recovers nothing, and a current one then does both", async () => {
-  await using installation = await install("0.2.0");
-  const { released, databaseUrl, env } = installation;
-  await using receiver = await startReceiver();
-  await using old = await startDeliveryFixture({ root: released.root, databaseUrl, env, workers: false });
-  const { subscriptions, deliveries } = old.clients;
-  const worker = await old.weir.startWorker();
-  const hook = await old.webhook({ url: receiver.url, headers: { "X-Key": "key" } });
-  await subscriptions.pauseSubscription({ name: hook.name });
-  await hook.publish("pending");
+// 0.1.0 has no subscriptions.
+it.each(UNSUPPORTED.slice(1))(
+  "a worker of %s sends, recovers and erases nothing, and a current one then sends its webhook",
+  async (version) => {
+    await using installation = await install(version);
+    const { released, databaseUrl, env } = installation;
+    await using receiver = await startReceiver();
+    await using old = await startDeliveryFixture({ root: released.root, databaseUrl, env, workers: false });
+    const storing = await old.weir.startWorker({ WEIR_WORKER_ROLES: "persist" });
+    // 0.3.0 stores a webhook of this format differently.
+    const format = version === "0.3.0" ? WebhookFormat.JSON : WebhookFormat.UNSPECIFIED;
+    const hook = await old.webhook({ url: receiver.url, format, headers: { "X-Key": "key" } });
+    await hook.publish("pending");
+    await Promise.all([storing.stop(), old.weir.server.stop()]);
+    await migrate({ url: databaseUrl, logger: silentLogger });
 
-  await migrate({ url: databaseUrl, logger: silentLogger });
-  await untilRejected(worker, "due deliveries");
-  await subscriptions.resumeSubscription({ name: hook.name });
-  const everything = { mode: RecoveryMode.MISSING, since: { seconds: 1n }, dryRun: false };
-  const { name } = (await deliveries.startRecovery({ subscription: hook.name, ...everything })).recovery!;
-  const recovery = async () => (await deliveries.getRecovery({ name })).recovery!;
-  await expect.poll(async () => (await recovery()).error, SLOW).toContain(REJECTION);
-  await worker.stop();
-  const restarted = await old.weir.startWorker();
-  await untilRejected(restarted, "due deliveries");
-  expect(receiver.requests).toEqual([]);
+    await using current = await startDeliveryFixture({ databaseUrl, env, workers: false });
+    const { deliveries, erasures } = current.clients;
+    const everything = { mode: RecoveryMode.MISSING, since: { seconds: 1n }, dryRun: false };
+    const { recovery } = await deliveries.startRecovery({ subscription: hook.name, ...everything });
+    await erasures.startErasure({ filter: "id = other", reason: "test", dryRun: false });
+    const worker = await old.weir.startWorker({ WEIR_WORKER_ROLES: "deliver,maintain" });
+    await untilRejected(worker, "due deliveries");
+    await expect
+      .poll(async () => (await deliveries.getRecovery({ name: recovery!.name })).recovery!.error, SLOW)
+      .toContain(REJECTION);
+    if (isAtLeast(version, "0.3.0")) await untilRejected(worker, "eras");
+    expect(receiver.requests).toEqual([]);
 
-  await old.weir.startWorker({ WEIR_WORKER_ROLES: "deliver" }, CURRENT);
-  await hook.until("pending", "DELIVERED");
-  await expect.poll(async () => (await recovery()).state, SLOW).toBe(RecoveryState.COMPLETED);
-  expect(receiver.requests).toMatchObject([{ headers: { "x-key": "key" } }]);
-  const { body, headers } = receiver.requests[0]!;
-  new Webhook(hook.secret).verify(body, headers as Record<string, string>);
-}, 180_000);
+    await worker.stop();
+    await current.weir.startWorker();
+    await untilCompleted(current.clients, recovery!);
+    await expect.poll(() => receiver.requests, SLOW).toMatchObject([{ headers: { "x-key": "key" } }]);
+    const { body, headers } = receiver.requests[0]!;
+    new Webhook(hook.secret).verify(body, headers as Record<string, string>);
+  },
+  180_000,
+);

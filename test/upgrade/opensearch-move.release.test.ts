@@ -5,7 +5,7 @@ import { migrate } from "#event-store/setup.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readMove } from "#event-store/opensearch/catalog/move.ts";
 
-import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
+import { startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { rewind, textOf, until, untilCompleted } from "../erasures/fixture.ts";
 import { runStoreCommand, startStoreCommand } from "../event-store/opensearch/store-command.ts";
@@ -17,7 +17,7 @@ import { createTestCluster, type TestCluster } from "../support/opensearch.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { install, type Installation } from "./installation.ts";
 
-// Weir 0.2 writes the data, and its server runs throughout. The tests run in order.
+// Weir 0.2 writes the data. The tests run in order.
 
 const TIMED = { id: "timed", time: new Date(Date.now() - 86_400_000).toISOString(), data: "café" };
 const TIMELESS = { id: "timeless", time: undefined as never };
@@ -30,7 +30,6 @@ let env: Installation["env"];
 let db: Database;
 let cluster: TestCluster;
 let receiver: Receiver;
-let old: DeliveryFixture;
 let [webhook, paused, bulk]: TestSubscription[] = [];
 let upgraded: Weir;
 let [api, moved]: Clients[] = [];
@@ -73,7 +72,9 @@ beforeAll(async () => {
   db = stack.use(openDatabase(databaseUrl));
   cluster = stack.use(await createTestCluster());
   receiver = stack.use(await startReceiver());
-  old = stack.use(await startDeliveryFixture({ root: released.root, databaseUrl, env, workers: false }));
+  const old = stack.use(
+    await startDeliveryFixture({ root: released.root, databaseUrl, env, workers: false }),
+  );
   const oldWorker = await old.weir.startWorker();
 
   [webhook, paused] = [await old.webhook({ url: receiver.url }), await old.webhook({ url: receiver.url })];
@@ -93,7 +94,7 @@ beforeAll(async () => {
     break;
   }
   await sendLive(old.clients);
-  await oldWorker.stop();
+  await Promise.all([oldWorker.stop(), old.weir.server.stop()]);
 }, SLOW);
 afterAll(() => stack.disposeAsync(), SLOW);
 
@@ -132,7 +133,7 @@ test(
 );
 
 test(
-  "an erasure waits for the move, which switches while every version ingests",
+  "an erasure waits for the move, which switches while a server ingests",
   async () => {
     upgraded = stack.use(await startWeir({ databaseUrl, env }));
     const upgradedWorker = await upgraded.startWorker();
@@ -143,7 +144,7 @@ test(
     using second = startStoreCommand(databaseUrl, cluster, "move --yes");
     const move = { hasEnded: false };
     void second.ended.then(() => (move.hasEnded = true));
-    while (!move.hasEnded) await sendLive(old.clients).then(() => sendLive(api!));
+    while (!move.hasEnded) await sendLive(api);
     expect(await second.ended).toMatchObject({
       code: 0,
       output: expect.stringMatching(/are copied already[^]*Verified[^]*OpenSearch keeps the events/),
@@ -151,12 +152,8 @@ test(
 
     expect(await upgradedWorker.exited).toMatchObject({ code: 1 });
     await expect.poll(() => textOf(upgraded.log())).toContain("The events have moved");
-    for (const clients of [old.clients, api]) {
-      await sendLive(clients);
-      expect(await rejectionOf(clients.search.searchEvents({}))).toMatchObject({
-        reason: "DATABASE_UNAVAILABLE",
-      });
-    }
+    await sendLive(api);
+    expect(await rejectionOf(api.search.searchEvents({}))).toMatchObject({ reason: "DATABASE_UNAVAILABLE" });
 
     await migrate({ url: databaseUrl, logger: silentLogger });
     moved = await clientsOf(

@@ -1,4 +1,3 @@
-import { LATEST_RELEASE } from "./released.ts";
-import { describeRollingUpgrades } from "./rolling.ts";
+import { describeRollingUpgrade } from "./rolling.ts";
 
-describeRollingUpgrades([LATEST_RELEASE]);
+describeRollingUpgrade();

@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
+import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { migrate } from "#event-store/setup.ts";
 import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
@@ -10,13 +11,15 @@ import { type Child } from "../../dev/process/child.ts";
 import { runWithEnv } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
+import { untilCompleted } from "../deliveries/recovery.ts";
 import { queryOnce } from "../faults/query.ts";
 import { diagnose } from "../postgres/compatibility/diagnose.ts";
+import { rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { defaultEventLog } from "../support/event-log.ts";
 import { silentLogger } from "../support/logger.ts";
 import { install, type Installation } from "./installation.ts";
-import { isAtLeast, type Release } from "./released.ts";
+import { LATEST_RELEASE } from "./released.ts";
 
 // From a release to this code and back, while events flow. The tests run in order.
 
@@ -26,22 +29,21 @@ const WEBHOOKS_OF_EACH = 8;
 const NONE = { repeated: 0, overlaps: [] };
 const NO_OLDER = /^No older server or worker is connected\.$/;
 
-/** Declares the tests of a rolling upgrade from each version, on the calling file's event log. */
-export function describeRollingUpgrades(versions: readonly Release[]): void {
-  describe.each(versions)("a rolling upgrade from %s", (version) => {
-    declareTests(version);
+/** Declares the tests of a rolling upgrade from the latest release, on the calling file's event log. */
+export function describeRollingUpgrade(): void {
+  describe(`a rolling upgrade from ${LATEST_RELEASE}`, () => {
+    declareTests();
   });
 }
 
 /** Whether this code has a gated feature that the release lacks. */
-async function lacksFeature(version: Release, root: string): Promise<boolean> {
-  if (!isAtLeast(version, "0.4.0")) return true;
+async function lacksFeature(root: string): Promise<boolean> {
   const gate = (await import(join(root, "postgres/db/version-gate.ts"))) as { SHOW_FEATURE_LEVEL: string };
   const levelOf = (statement: string): number => Number(/'weir\.feature_level', '(\d+)'/.exec(statement)![1]);
   return levelOf(gate.SHOW_FEATURE_LEVEL) < levelOf(SHOW_FEATURE_LEVEL);
 }
 
-function declareTests(version: Release): void {
+function declareTests(): void {
   const stack = new AsyncDisposableStack();
   let installation: Installation;
   let receiver: Receiver;
@@ -59,7 +61,6 @@ function declareTests(version: Release): void {
     return [fixture, await fixture.weir.startWorker()];
   }
 
-  /** 0.3.0 stores a webhook of this format differently. */
   async function createWebhooks(fixture: DeliveryFixture): Promise<void> {
     for (let count = 0; count < WEBHOOKS_OF_EACH; count++) {
       const url = `${receiver.url}?${hooks.length}`;
@@ -97,7 +98,7 @@ function declareTests(version: Release): void {
     ]?.message;
 
   beforeAll(async () => {
-    installation = stack.use(await install(version));
+    installation = stack.use(await install(LATEST_RELEASE));
     const open = new Set<string>();
     receiver = stack.use(
       await startReceiver(async ({ path }) => {
@@ -113,17 +114,14 @@ function declareTests(version: Release): void {
   }, SLOW);
   afterAll(() => stack.disposeAsync(), SLOW);
 
-  test("this CLI plans recoveries and cancellations on the release, or says what needs an upgrade", async () => {
+  test("this CLI plans recoveries and cancellations on the release", async () => {
     const { weir } = previous!;
     const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
     const run = (words: string) => runWithEnv(env, ["deliveries", ...words.split(" "), hooks[0]!.name]);
     expect((await run("recover --since now-1h")).stdout).toMatch(/^To retry +0$/m);
-    const { flag, code, stream, text } = isAtLeast(version, "0.5.0")
-      ? { flag: "--dry-run", code: 0, stream: "stdout", text: /^To (retry|cancel) +0$/m }
-      : { flag: "--yes", code: 3, stream: "stderr", text: /Upgrade the server\./ };
-    const expected = { code, [stream]: expect.stringMatching(text) as string };
+    const expected = { code: 0, stdout: expect.stringMatching(/^To (retry|cancel) +0$/m) as string };
     for (const words of ["recover --since now-1h --filter type=a", "cancel --all --pause"])
-      expect(await run(`${words} ${flag}`)).toMatchObject(expected);
+      expect(await run(`${words} --dry-run`)).toMatchObject(expected);
   });
 
   test("the release goes on through the migration", { timeout: SLOW }, async () => {
@@ -147,10 +145,29 @@ function declareTests(version: Release): void {
   );
 
   test(
+    "beside the release, a cancellation warns, and its undo on an ordered subscription is refused",
+    { timeout: SLOW },
+    async () => {
+      const { deliveries } = current!.clients;
+      const queue = await current!.pull({}, { ordered: true });
+      await queue.publish("queued");
+      const request = { subscription: queue.name, dryRun: false };
+      const { recovery } = await deliveries.cancelDeliveries({ ...request, all: true });
+      expect(recovery!.warnings).toContainEqual(expect.stringContaining("covers only stored events"));
+      await untilCompleted(current!.clients, recovery!);
+      const undo = { ...request, mode: RecoveryMode.UNDO_CANCEL, since: { seconds: 1n } };
+      expect(await rejectionOf(deliveries.recoverDeliveries(undo))).toMatchObject({
+        reason: "OLDER_VERSION_RUNNING",
+      });
+      expect((await queue.delivery("queued")).state).toBe(DeliveryState.CANCELLED);
+    },
+  );
+
+  test(
     "the version gate names each process of the release until it has stopped, if it lacks a feature",
     { timeout: SLOW },
     async () => {
-      const [both, server] = (await lacksFeature(version, installation.released.root))
+      const [both, server] = (await lacksFeature(installation.released.root))
         ? [/running: a server at 127.0.0.1 .*, a worker at 127.0.0.1 /, /running: a server at [^,]*$/]
         : [NO_OLDER, NO_OLDER];
       expect(await olderProcesses()).toMatch(both);
@@ -158,6 +175,35 @@ function declareTests(version: Release): void {
       await expect.poll(olderProcesses).toMatch(server);
       await previous!.weir.server.stop();
       await expect.poll(olderProcesses).toMatch(NO_OLDER);
+    },
+  );
+
+  test(
+    "a worker of the release that starts later leaves a cancellation to an upgraded one",
+    { timeout: SLOW },
+    async () => {
+      const { clients, weir } = current!;
+      const queue = await current!.pull();
+      await queue.publish("stored");
+      await currentWorker!.stop();
+      await clients.ingest.createEvent({ event: toMessage(sketch({ source: queue.source })) });
+      const request = { subscription: queue.name, all: true, dryRun: false };
+      const { name } = (await clients.deliveries.cancelDeliveries(request)).recovery!;
+      const states = async () => (await queue.deliveries()).map(({ state }) => state);
+
+      const late = await weir.startWorker({ WEIR_WORKER_ROLES: "deliver" }, installation.released.root);
+      await expect
+        .poll(async () => (await clients.deliveries.getRecovery({ name })).recovery, SLOWLY)
+        .toMatchObject({
+          state: RecoveryState.RUNNING,
+          error: expect.stringContaining("too old for this recovery") as string,
+        });
+      expect(await states()).toEqual([DeliveryState.PENDING]);
+
+      currentWorker = await weir.startWorker();
+      await untilCompleted(clients, { name });
+      expect(await states()).toEqual([DeliveryState.CANCELLED, DeliveryState.CANCELLED]);
+      await late.stop();
     },
   );
 

@@ -1,11 +1,10 @@
 import { createServer } from "node:https";
 import { type TLSSocket } from "node:tls";
-import pg from "pg";
 import { Webhook } from "standardwebhooks";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { AttemptOutcome, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
-import { Signature, WebhookFormat, type Webhook as WebhookMessage } from "#gen/weir/v1/subscription_pb.ts";
+import { Signature, type Webhook as WebhookMessage } from "#gen/weir/v1/subscription_pb.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
 import {
@@ -128,23 +127,6 @@ describe("moving in", () => {
     expect((await update(hook, { oauth: { scope: "a" } }, "oauth.scope")).oauth).toMatchObject(target);
     expect((await test(hook)).httpStatus).toBe(200);
     expect(Object.fromEntries(new URLSearchParams(String(issuer.requests[0]!.body)))).toMatchObject(target);
-  });
-
-  it("refuses an audience or a template's modifier while an older process is running", async () => {
-    const [url, format] = [`http://${CLOSED_ADDRESS}/`, WebhookFormat.TEMPLATE];
-    const oauth = { tokenUrl: url, clientId: "weir", clientSecret: "hunter2", audience: "orders" };
-    const older = new pg.Client({
-      connectionString: fixture.weir.databaseUrl,
-      application_name: "weir workers",
-    });
-    await older.connect();
-    await using _ = { [Symbol.asyncDispose]: () => older.end() };
-    const hook = await fixture.webhook({ url, format, template: '{"a:slack": "${id}:slack"}' });
-    const errors = [
-      await errorOf(fixture.webhook({ url, oauth })),
-      await errorOf(update(hook, { template: '"${id:slack}"' }, "template")),
-    ];
-    expect(errors).toMatchObject(Array(2).fill({ reason: "OLDER_VERSION_RUNNING" }));
   });
 
   it("trusts a CA and presents a certificate for that webhook only", async () => {

@@ -1,5 +1,4 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
-import pg from "pg";
 import { Webhook } from "standardwebhooks";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
@@ -204,20 +203,6 @@ it("a tenant's event headers have only the fields that it may see", async () => 
     () => tenant.subscriptions.previewWebhook({ webhook }),
   ])
     expect(await problemsOf(call())).toEqual([expect.stringContaining("event_headers.X-By")]);
-});
-
-it("both wait for the last older process", async () => {
-  const hook = await create({});
-  const older = new pg.Client({
-    connectionString: fixture.weir.databaseUrl,
-    application_name: "weir workers",
-  });
-  await older.connect();
-  await using _ = { [Symbol.asyncDispose]: () => older.end() };
-  expect([
-    await errorOf(create(signed(Provider.SVIX))),
-    await errorOf(update(hook, { eventHeaders: { "X-Type": "${type}" } })),
-  ]).toMatchObject(Array(2).fill({ reason: "OLDER_VERSION_RUNNING" }));
 });
 
 it("none of the secrets above is in a response, an audit entry, the log or a table", async () => {

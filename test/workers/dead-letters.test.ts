@@ -1,6 +1,5 @@
 import { randomBytes } from "node:crypto";
 
-import pg from "pg";
 import { expect, test } from "vitest";
 
 import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
@@ -198,20 +197,6 @@ test("conflicts are dead letters before the checkpoint passes them, are logged o
   await using _again = bench.work();
   await expect.poll(() => bench.checkpoint(0), soon).toBe(152n);
   expect([await bench.rows(), (await bench.read(bench.deadLetters)).length]).toEqual([2, 150]);
-});
-
-test("a conflict is only a duplicate that differs while an older process runs", async () => {
-  await using bench = await openBench();
-  const older = new pg.Client({ connectionString: bench.databaseUrl, application_name: "weir server" });
-  await older.connect();
-  await using _session = { [Symbol.asyncDispose]: () => older.end() };
-  await bench.publish(...conflicting(bench, 1));
-  await using _worker = bench.work();
-  await expect.poll(() => bench.checkpoint(0), soon).toBe(2n);
-  expect((await bench.db.pool.query("select differs from events.duplicate")).rows).toEqual([
-    { differs: true },
-  ]);
-  expect(await bench.read(bench.deadLetters)).toEqual([]);
 });
 
 interface Letter {

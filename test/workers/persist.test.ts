@@ -139,6 +139,6 @@ test("a conflict with a query gets no dead letter if its copy was erased under t
   });
   const item = { ...eventItem(withNewId(conflictOf("erased"), {})), erasedAt: 1n, erasedBy: "bob" };
   await transaction(bench.db, (tx) => addItems(tx, 1n, [item]));
-  const needDeadLetters = createConflictCheck(bench.db, createListCheck(bench.db));
+  const needDeadLetters = createConflictCheck(createListCheck(bench.db));
   expect(await needDeadLetters(["erased", "other"].map(conflictOf))).toEqual([false, true]);
 });

@@ -105,7 +105,7 @@ export function createBatchStore({
 }: BatchStoreOptions): BatchStore {
   const writer = createBatchWriter(db, store, scheduler);
   const applyErasures = createListCheck(db);
-  const needDeadLetters = createConflictCheck(db, applyErasures);
+  const needDeadLetters = createConflictCheck(applyErasures);
   const pending = new Map<string, PendingDeadLetters>();
 
   function pendingDeadLetters(claim: Claim): PendingDeadLetters["letters"] {

@@ -2,27 +2,16 @@ import { formatEventName } from "#core/event-name.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type FullKey } from "#core/store/writer.ts";
 import { withNewId } from "#event-log/dead-letters/conflicts.ts";
-import { type Database } from "#postgres/db/pool.ts";
-import { findOlderProcesses } from "#postgres/db/version-gate.ts";
 import { type ApplyList } from "#postgres/erasures/list.ts";
 
-const FEATURE = "idempotency keys, conflicts as dead letters and sources without ids";
-/** Making sure that an older process runs takes too long to do it for every batch. */
-const RECHECK_MS = 5_000;
-
 /**
- * Creates the check that says which conflicts become dead letters. None does while an older process runs, which could not
- * decode the reason. Nor does a copy of a conflict that was erased, whose content must not come back (invariant 17).
+ * Creates the check that says which conflicts become dead letters. All do, except a copy of a conflict that was erased,
+ * whose content must not come back (invariant 17).
  */
 export function createConflictCheck(
-  db: Database,
   applyErasures: ApplyList,
 ): (conflicts: readonly StoredEvent[]) => Promise<readonly boolean[]> {
-  let recheckAt = 0;
   return async (conflicts) => {
-    if (performance.now() >= recheckAt && (await findOlderProcesses(db.pool, FEATURE)).length > 0)
-      recheckAt = performance.now() + RECHECK_MS;
-    if (performance.now() < recheckAt) return conflicts.map(() => false);
     // A copy that 0.5.0 made a dead letter of is listed under the id that leaves the query out.
     const erasedAs = (idCoversKept: boolean) =>
       applyErasures(conflicts.map((each) => withNewId(each, { idCoversKept })));

@@ -23,14 +23,12 @@ const ACTIONS: Partial<Record<RecoveryMode, string>> = {
   [RecoveryMode.CANCEL]: "Cancel",
 };
 
-/** Plans or starts a recovery. Without a filter it also works on a server of 0.4, as during an upgrade. */
+/** Plans or starts a recovery. */
 export function recover(
   { filter = "", ...request }: RecoveryRequest,
   dryRun: boolean,
 ): Promise<RecoveryPlan> {
-  return filter === ""
-    ? api.deliveries.startRecovery({ ...request, dryRun })
-    : api.deliveries.recoverDeliveries({ ...request, filter, dryRun });
+  return api.deliveries.recoverDeliveries({ ...request, filter, dryRun });
 }
 
 /** Plans or starts a cancellation. Without a filter or a time, it selects every unfinished delivery. */

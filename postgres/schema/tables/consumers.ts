@@ -19,7 +19,7 @@ export const checkpoints = consumer.table(
     epoch: int8().notNull(),
     generation: int8().notNull().default(1n),
     records: int8().notNull().default(0n),
-    /** Every batch must increment it: that is how the database tells a current worker from one of Weir 0.1. */
+    /** Unused, but Weir 0.5 increments it. */
     batches: int8().notNull().default(0n),
     logId: text("log_id"),
     logSince: timestampMicros("log_since")

@@ -37,7 +37,7 @@ export const recoveries = schema.table("recovery", {
   since: timestampMicros().notNull(),
   until: timestampMicros(),
   byFailureTime: boolean("by_failure_time").notNull().default(false),
-  /** Every step must increment it: that is how the database tells a current worker from one of Weir 0.2. */
+  /** Unused, but Weir 0.5 increments it. */
   steps: int8().notNull().default(0n),
   cursor: jsonb().$type<readonly string[]>(),
   planned: boolean().notNull().default(false),

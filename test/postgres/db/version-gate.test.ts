@@ -3,12 +3,12 @@ import pg from "pg";
 import { expect, it } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
-import { findOlderProcesses } from "#postgres/db/version-gate.ts";
+import { findOlderProcesses, MINIMUM } from "#postgres/db/version-gate.ts";
 
 import { type Caller, callerKey } from "../../../server/auth/auth.ts";
 import { requireFeature } from "../../../server/rpc/version-gate.ts";
 import { rejectionOf } from "../../server/clients.ts";
-import { createOwnedDatabase } from "../compatibility/owned-database.ts";
+import { createOwnedDatabase, queryOnce } from "../compatibility/owned-database.ts";
 import { openDatabase, useDatabase } from "../fixture.ts";
 
 // test/upgrade/rolling.ts has the same with real processes of earlier releases.
@@ -29,7 +29,7 @@ async function connect(url: string, name: string, level?: number) {
 function pass(replica: Database, caller: Partial<Caller> = {}): Promise<void> {
   const values = createContextValues().set(callerKey, caller as Caller);
   const databases = { adminDatabase: suite.db, progressDatabase: replica };
-  return requireFeature(databases, "the version gate", { values });
+  return requireFeature(databases, "new sources that sign their URL", { values });
 }
 
 it("names the servers and workers below the level, once each, until they are gone", async () => {
@@ -43,6 +43,34 @@ it("names the servers and workers below the level, once each, until they are gon
     ]);
   }
   await expect.poll(() => findOlderProcesses(suite.db.pool)).toEqual([]);
+});
+
+it("has the minimum version that the migrations record", async () => {
+  const { rows } = await suite.db.pool.query(
+    "select version, feature_level as level from migration.minimum_version",
+  );
+  expect(rows).toEqual([MINIMUM]);
+});
+
+it("lets no session below the minimum version advance a checkpoint, even without storing an event", async () => {
+  await suite.db.pool.query(
+    `insert into consumer.checkpoint (group_id, topic, partition, owner, epoch, next_offset, high_water)
+    values ('g', 't', 0, 'o', 1, 1, 1)`,
+  );
+  const advance = (level: number | "") =>
+    queryOnce(
+      suite.url,
+      `set weir.feature_level = '${level}'; update consumer.checkpoint set records = records + 1, batches = batches + 1`,
+    );
+  for (const level of ["", MINIMUM.level - 1] as const)
+    await expect(advance(level)).rejects.toThrow(`needs Weir ${MINIMUM.version} or newer`);
+  await advance(MINIMUM.level);
+});
+
+it("keeps the level of a feature", async () => {
+  await using _server = await connect(suite.url, "weir server", 15);
+  expect(await findOlderProcesses(suite.db.pool, "new sources that sign their URL")).toEqual([]);
+  expect(await findOlderProcesses(suite.db.pool, "an undo that keeps places and ages")).toHaveLength(1);
 });
 
 it("ignores newer processes, commands and other databases", async () => {

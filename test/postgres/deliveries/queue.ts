@@ -113,7 +113,7 @@ export async function createQueue(
     async function step() {
       // A cancellation would wait for a second before it completes.
       await db.pool.query(
-        `update delivery.recovery set steps = steps + 1, updated_at = updated_at - interval '1 s' where id = ${job}`,
+        `update delivery.recovery set updated_at = updated_at - interval '1 s' where id = ${job}`,
       );
       return takeStep(db, store, job, DEFAULT_TENANT_LIMITS);
     }
@@ -142,7 +142,7 @@ export async function createQueue(
       await db.pool.query(`
         update delivery.delivery set ${back("created_at")}, ${back("age_from")} where subscription = ${key};
         update delivery.subscription set ${back("updated_at")} where key = ${key};
-        update delivery.recovery set steps = steps + 1, ${back("updated_at")} where subscription = ${key}`);
+        update delivery.recovery set ${back("updated_at")} where subscription = ${key}`);
     },
     setMaxAge: (ms: number) =>
       locked((queue) => updateSubscription(queue, { retry: { ...retry, maxAgeMs: ms } })),

@@ -5,7 +5,7 @@ import pg from "pg";
 import { afterEach, beforeEach, expect, inject, test, vi } from "vitest";
 
 import { migrate, type MigrateOptions } from "#event-store/setup.ts";
-import { FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
+import { FEATURE_LEVEL, MINIMUM } from "#postgres/db/version-gate.ts";
 import { MigrationError, pendingMigrations } from "#postgres/schema/migrate.ts";
 
 import { createEmptyDatabase, createTestDatabase, type TestDatabase } from "../../support/database.ts";
@@ -127,6 +127,20 @@ test("schemas with Weir's names are refused before anything changes", async () =
     "The database already has schemas named admin, event_log. Nothing was changed. Give Weir a database of its own.",
   );
   expect(await schemas()).toEqual(before);
+});
+
+test("nothing is applied while a process below the minimum version is connected", async () => {
+  const showLevel = (level: number) =>
+    client.query(`select pg_advisory_unlock_all(); set application_name = 'weir server';
+      select pg_advisory_lock_shared(hashtext('weir.feature_level'), ${level})`);
+  await showLevel(MINIMUM.level - 1);
+  await expect(run()).rejects.toThrow(/^A version of Weir before .* a server at 127.0.0.1 .* Stop it/);
+  expect(await tableExists("migration.applied")).toBe(false);
+  await showLevel(MINIMUM.level);
+  expect(await run()).toEqual(["0001_events.sql"]);
+  // With nothing to apply, a forgotten process must not keep a current one from starting.
+  await showLevel(MINIMUM.level - 1);
+  expect(await run()).toEqual([]);
 });
 
 test("a failed file is rolled back, and the error names the file and the cause", async () => {

@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import pg from "pg";
 import { afterAll, beforeAll, expect, vi } from "vitest";
 
+import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
 import { type OutgoingRecord } from "#event-log/log.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -48,6 +49,7 @@ export async function sql<R extends pg.QueryResultRow>(
   const client = new pg.Client({ connectionString: databaseUrl });
   await client.connect();
   try {
+    await client.query(SHOW_FEATURE_LEVEL);
     return (await client.query<R>(text, [...values])).rows;
   } finally {
     await client.end();

@@ -45,8 +45,8 @@ export type CreateEventRequest = Message<"weir.v1.CreateEventRequest"> & {
    *   not an error: the event is in the event log and will be stored.
    *
    * A conflict, which differs from a stored event with its identity, becomes a dead letter. The exception is one that
-   * arrives while a process of 0.4.0 or older runs, or that repeats an erased conflict. It is never stored and gets
-   * STAGE_ACCEPTED at once. GetEventJourney, given the receipt's name and position, shows it as a duplicate that differs.
+   * repeats an erased conflict. It is never stored and gets STAGE_ACCEPTED at once. GetEventJourney, given the receipt's
+   * name and position, shows it as a duplicate that differs.
    *
    * Any other stage fails with UNIMPLEMENTED (STAGE_UNSUPPORTED). If the event is invalid too, its violations decide
    * the code, and the stage is listed among them.

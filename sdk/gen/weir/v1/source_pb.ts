@@ -105,7 +105,7 @@ export type Source = Message<"weir.v1.Source"> & {
   /**
    * Up to 10 headers to keep on each event, besides those that Weir keeps for the provider. Webhooks in the binary format
    * send them on. Signatures, credentials and headers that route a request are not allowed. A value is kept if it is
-   * printable ASCII of at most 512 bytes. Fails with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.4 is running.
+   * printable ASCII of at most 512 bytes.
    *
    * @generated from field: repeated string kept_headers = 12;
    */
@@ -151,7 +151,7 @@ export type AttributeLocations = Message<"weir.v1.AttributeLocations"> & {
   /**
    * The id, which must be the same when the provider sends the event again, and differ between events. If this is empty, or
    * a request lacks the id, it is a hash of the body, so equal bodies are one event. With "none", each request is an event
-   * of its own, also a redelivery. That fails with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.4 is running.
+   * of its own, also a redelivery.
    *
    * The hash also covers the query if a release after 0.5.0 created the source with a scheme that signs the URL.
    *

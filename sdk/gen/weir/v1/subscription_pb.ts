@@ -439,8 +439,7 @@ export const WebhookTlsSchema: GenMessage<WebhookTls> = /*@__PURE__*/
  * JSON, and its attribute "webhook-id" is the same in every repeat. In a FIFO queue, that is also the deduplication id, and
  * the event's partition key is the group. Only with `ordered` are the events of a group sent in log order.
  *
- * What this API says of a webhook's circuit, lane, tests and missing credentials holds for a queue too. Creating one fails
- * with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.3 is running.
+ * What this API says of a webhook's circuit, lane, tests and missing credentials holds for a queue too.
  *
  * @generated from message weir.v1.SqsQueue
  */
@@ -573,8 +572,7 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
    * delivery then fails as EXPIRED within a minute, even if the subscription is paused. The age of a delivery that a
    * recovery or RetryDelivery queues counts from then. A change also applies to the deliveries that already wait.
    *
-   * From 1 s to 30 days. Default: none. While an older version of Weir is running, a subscription with it is refused
-   * with FAILED_PRECONDITION (OLDER_VERSION_RUNNING).
+   * From 1 s to 30 days. Default: none.
    *
    * @generated from field: google.protobuf.Duration max_age = 4;
    */
@@ -743,8 +741,7 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
   secret: string;
 
   /**
-   * "tenants/{tenant}", spelt as in TenantService. Default: the token's tenant, or else the operator. If the id needs
-   * percent-encoding, the call fails with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.3 is running.
+   * "tenants/{tenant}", spelt as in TenantService. Default: the token's tenant, or else the operator.
    *
    * @generated from field: string parent = 5;
    */

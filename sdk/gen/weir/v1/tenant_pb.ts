@@ -700,8 +700,7 @@ export const DeleteTenantResponseSchema: GenMessage<DeleteTenantResponse> = /*@_
  *
  * A tenant's id is 1 to 128 bytes of printable text with no space at either end, and not "-". Ids are compared byte for
  * byte. In every name, {tenant} is the id with each byte but ASCII letters, digits and . _ : - percent-encoded in upper
- * case, as in "tenants/auth0%7C123". No other spelling is accepted. If an id needs that encoding, CreateTenantToken and
- * UpdateTenant fail with FAILED_PRECONDITION (OLDER_VERSION_RUNNING) while Weir 0.3 is running.
+ * case, as in "tenants/auth0%7C123". No other spelling is accepted.
  *
  * Errors of every method: INVALID_ARGUMENT with a violation for each bad field; UNAVAILABLE (DATABASE_UNAVAILABLE,
  * ADMIN_CAPACITY) with RetryInfo. Every write is recorded in the audit log.

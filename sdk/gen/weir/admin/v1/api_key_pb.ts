@@ -276,7 +276,7 @@ export const ApiKeyService: GenService<{
    * does not depend on its creator: it stays when the creator's own key expires or is deleted.
    *
    * Errors: PERMISSION_DENIED (SCOPE_MISSING); ALREADY_EXISTS (API_KEY_EXISTS); FAILED_PRECONDITION (API_KEY_LIMIT) if there
-   * are 1,000 keys, or (OLDER_VERSION_RUNNING) while Weir 0.3 is running.
+   * are 1,000 keys.
    *
    * @generated from rpc weir.admin.v1.ApiKeyService.CreateApiKey
    */

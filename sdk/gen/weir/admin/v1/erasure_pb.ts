@@ -727,8 +727,7 @@ export const ErasureService: GenService<{
    * QUERY_TIMEOUT if the matches cannot be counted in time. A filter compares exactly, and misses other spellings.
    *
    * With containing, it reads the events instead, and even a dry run is a job: follow it with GetErasure. The job counts
-   * first. If expected_count is needed or wrong, it erases nothing, and ends as CANCELLED with an error. The call fails with
-   * OLDER_VERSION_RUNNING during an upgrade.
+   * first. If expected_count is needed or wrong, it erases nothing, and ends as CANCELLED with an error.
    *
    * @generated from rpc weir.admin.v1.ErasureService.StartErasure
    */

@@ -1,10 +1,12 @@
 /** @module-tag kafka */
 import { expect, test } from "vitest";
 
-import { startCommand } from "../cli/command.ts";
+import { runWithEnv, startCommand } from "../cli/command.ts";
 import { startDeliveryFixture } from "../deliveries/fixture.ts";
 import { application, endpoint, startSvixServer, SVIX_TOKEN } from "../import/svix-server.ts";
 import { install } from "./installation.ts";
+
+// This CLI can be pointed at an installation that has not been upgraded.
 
 test(
   "an import into 0.3.0, which would send without Svix's signature, changes nothing",
@@ -34,3 +36,16 @@ test(
     expect((await previous.clients.tenants.listTenants({})).tenants).toEqual([]);
   },
 );
+
+test("on 0.4.0, it plans a recovery, and says that filters and cancellations need an upgrade", async () => {
+  await using installation = await install("0.4.0");
+  const { databaseUrl, env, released } = installation;
+  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+  const { name } = await old.pull();
+  const cliEnv = { WEIR_URL: old.weir.baseUrl, WEIR_TOKEN: await old.weir.token() };
+  const run = (words: string) => runWithEnv(cliEnv, ["deliveries", ...words.split(" "), name]);
+  expect((await run("recover --since now-1h")).stdout).toMatch(/^To retry +0$/m);
+  const refusal = { code: 3, stderr: expect.stringContaining("Upgrade the server.") as string };
+  for (const words of ["recover --since now-1h --filter type=a", "cancel --all --pause"])
+    expect(await run(`${words} --yes`)).toMatchObject(refusal);
+}, 150_000);
