@@ -1,4 +1,5 @@
 // The one place that chooses an implementation of the event log.
+import { type Budget } from "#postgres/db/budget/budget.ts";
 import { type Config, type Environment, loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -7,7 +8,6 @@ import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { diagnoseKafka, loadKafkaLibraries } from "./kafka/diagnose.ts";
 import { openKafkaLog } from "./kafka/index.ts";
 import { type EventLog, type UsedLog } from "./log.ts";
-import { type LogHost } from "./postgres/connections.ts";
 import { diagnosePostgresLog } from "./postgres/diagnose.ts";
 import { openPostgresLog } from "./postgres/index.ts";
 import { topicsOf } from "./topics.ts";
@@ -20,12 +20,12 @@ type LogConfig = Pick<Config, (typeof LOG_SETTINGS)[number]>;
 /**
  * Opens the installation's event log. Succeeds while the log is unavailable.
  *
- * @param host the server or worker whose connections a log in PostgreSQL shares.
+ * @param budget the connections that a log in PostgreSQL borrows.
  */
-export async function openEventLog(config: LogConfig, log: Logger, host?: LogHost): Promise<EventLog> {
+export async function openEventLog(config: LogConfig, log: Logger, budget?: Budget): Promise<EventLog> {
   return eventLogKind(config) === "kafka"
     ? openKafkaLog(config, log)
-    : openPostgresLog(config, topicsOf(config), log, host);
+    : openPostgresLog(config, topicsOf(config), log, budget);
 }
 
 /** Loads the libraries that {@link diagnoseEventLog} needs. That blocks the event loop, for seconds on a busy machine. */

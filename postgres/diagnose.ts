@@ -10,10 +10,11 @@ import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connecti
 import { isOutOfSlots, isPermissionDenied, NO_SLOTS } from "./db/errors.ts";
 import { TlsError, tlsRemedy } from "./db/tls.ts";
 import { createDatabase, type Database } from "./db/pool.ts";
-import { maxConnections, type PoolSettings } from "./db/budget/pools.ts";
+import { type PoolSettings } from "./db/budget/pools.ts";
+import { judgeBudgets } from "./db/budget/diagnose.ts";
 import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
-import { describeShortage, readSlots, SLOTS_REMEDY, SMALL_BELOW } from "./db/budget/slots.ts";
+import { readSlots, SLOTS_REMEDY } from "./db/budget/slots.ts";
 import { describeUnsupportedProcesses, findOlderProcesses, listProcesses } from "./db/version-gate.ts";
 import {
   compareHistory,
@@ -72,7 +73,8 @@ export async function diagnosePostgres(settings: PoolSettings, storeChecks: Chec
       schema: checkSchema,
       processes: checkProcesses,
       clock: checkClock,
-      "connection limit": (client) => checkConnectionLimit(client, settings),
+      "connection limit": async (client, { pooling }) =>
+        judgeBudgets(settings, await readSlots(client, STEP_TIMEOUT_MS), pooling),
       durability: checkDurability,
       ...storeChecks,
     }),
@@ -347,17 +349,6 @@ async function checkClock(client: pg.Client): Promise<Result> {
     `PostgreSQL's clock is ${Math.round(differenceMs / 1000)} s ${aheadMs > 0 ? "ahead of" : "behind"} this machine's.`,
     "Synchronise both clocks with NTP.",
   );
-}
-
-async function checkConnectionLimit(client: pg.Client, settings: PoolSettings): Promise<Result> {
-  const slots = await readSlots(client, STEP_TIMEOUT_MS);
-  const isSmall = slots.allowed < SMALL_BELOW;
-  const server = maxConnections(settings, "server", isSmall);
-  const worker = maxConnections(settings, "worker", isSmall);
-  const profile = isSmall ? ", so Weir keeps its pools small" : "";
-  const message = `PostgreSQL allows ${slots.allowed} connections${profile}. Each server process uses up to ${server}, and each worker up to ${worker}.`;
-  if (slots.free <= 0) return problem(`${message} ${describeShortage(slots)}`, SLOTS_REMEDY);
-  return server + worker <= slots.allowed ? ok(message) : problem(message, SLOTS_REMEDY);
 }
 
 async function checkDurability(client: pg.Client, facts: ConnectionFacts): Promise<Result> {

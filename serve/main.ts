@@ -1,5 +1,8 @@
 import { once } from "node:events";
 
+import { sessionSettingsOf } from "#event-store/installation.ts";
+import { createBudget } from "#postgres/db/budget/budget.ts";
+import { servePools } from "#postgres/db/budget/pools.ts";
 import { groupsInUse } from "#runtime/config.ts";
 import { runProcess } from "#runtime/process.ts";
 import { OperatorError } from "#runtime/service.ts";
@@ -34,9 +37,13 @@ await runProcess({
     stopping.throwIfAborted();
     if (errors.length > 0) throw new OperatorError(errors.join(" "));
 
-    const workers = await createWorkers({ ...process, log: log.scope("workers") });
+    const settings = sessionSettingsOf(config.opensearch.cluster);
+    const budget = process.resources.use(
+      createBudget({ kind: "serve", pools: servePools(config), config, settings, log }),
+    );
+    const workers = await createWorkers({ ...process, budget, log: log.scope("workers") });
     const features = [...FEATURES, ...workers.roles.map(reportRole)];
-    const server = await createServer({ ...process, log: log.scope("server") }, features);
+    const server = await createServer({ ...process, budget, log: log.scope("server") }, features);
     // Services stop in reverse order, so the workers still store while the server finishes its calls.
     return [...workers.services, ...server];
   },

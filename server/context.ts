@@ -7,15 +7,9 @@ import { type Topic } from "#event-log/topics.ts";
 import { openStoreProvider, SEARCH_SETTINGS, type StoreProvider } from "#event-store/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { type Webhook } from "#gen/weir/v1/subscription_pb.ts";
-import {
-  createDatabase,
-  createProfile,
-  type Database,
-  type DatabaseOptions,
-  sharePool,
-} from "#postgres/db/pool.ts";
-import { observePool, type ServerPool, serverPools, sharedPool } from "#postgres/db/budget/pools.ts";
-import { type Profile } from "#postgres/db/budget/profile.ts";
+import { type Budget, createBudget, observePool, type PoolOptions } from "#postgres/db/budget/budget.ts";
+import { type ServerPool, serverPools } from "#postgres/db/budget/pools.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { createPublicTypes, type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { loadKeys, saveUses } from "#postgres/keys/keys.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
@@ -68,6 +62,8 @@ export const SETTINGS = [
 /** The settings, logger, telemetry and lifecycle of the server process. It has `jwt` if it accepts JSON Web Tokens. */
 export type ServerProcess = ProcessContext<Exclude<(typeof SETTINGS)[number], "jwt">> & {
   readonly config: Partial<Pick<Config, "jwt">>;
+  /** Present if the server shares its connections with workers. */
+  readonly budget?: Budget;
 };
 
 /** What more than one feature needs. Anything that a single feature uses is created in its own `feature.ts`. */
@@ -80,7 +76,7 @@ export interface ServerContext extends ServerProcess {
   readonly persist: { readonly group: string; readonly topic: string };
   /** Follows the checkpoints of the `persist` group. */
   readonly progress: Progress;
-  readonly profile: Profile;
+  readonly budget: Budget;
   /** The read-only pool for searches and other reads. */
   readonly readDatabase: Database;
   /** The read-only pool for `progress`, receipts and live tails, separate so that searches cannot delay them. */
@@ -114,26 +110,29 @@ export interface ServerContext extends ServerProcess {
   readonly streamsEnd: AbortSignal;
 }
 
+/** The options of the pools that read events. */
+export const READING: PoolOptions = { readOnly: true, settings: SEARCH_SETTINGS };
+
 /** Creates the shared clients. They connect lazily, so this succeeds while the log or PostgreSQL is unavailable. */
 export async function createServerContext(process: ServerProcess): Promise<ServerContext> {
   const { config, log, telemetry, resources, stopping } = process;
   const { admin } = config;
   const webhookDefaults = loadWebhookDefaults(config);
 
-  const profile = resources.use(
-    createProfile({ ...sharedPool(config, "server"), logger: log.scope("postgres") }),
-  );
-  const pooled = { ...process, profile };
-  const eventLog = resources.use(await openEventLog(config, log, { kind: "server", profile }));
+  const settings = sessionSettingsOf(config.opensearch.cluster);
+  const budget =
+    process.budget ??
+    resources.use(createBudget({ kind: "server", pools: serverPools(config), config, settings, log }));
+  const pooled = { ...process, budget };
+  const eventLog = resources.use(await openEventLog(config, log, budget));
   const [eventsTopic, deadLettersTopic] = eventLog.topics;
   const producer = resources.use(
     eventLog.createProducer({ ...config.producer, topics: [eventsTopic], telemetry }),
   );
 
   const adminDatabase = openPool(pooled, "admin");
-  const reading = { readOnly: true, settings: SEARCH_SETTINGS };
-  const readDatabase = openPool(pooled, "read", { ...reading, probes: adminDatabase.probes });
-  const progressDatabase = openPool(pooled, "progress", { ...reading, probes: readDatabase.probes });
+  const readDatabase = openPool(pooled, "read", READING);
+  const progressDatabase = openPool(pooled, "progress", READING);
 
   const { storeOn, clusterHealth, findIndexProblem } = resources.use(
     await openStoreProvider(config.opensearch.cluster),
@@ -166,7 +165,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     findIndexProblem,
     storeOn,
     schema,
-    outboxes: openOutboxes(process, { url: config.database.url, pool: adminDatabase.pool, profile }),
+    outboxes: openOutboxes(process, { url: config.database.url, pool: budget.open("monitor").pool }),
     adminLimiter: createAdminLimiter(
       createSharedSemaphore(
         { concurrency: admin.concurrency, queue: admin.queue, waitMs: admin.queueWaitMs },
@@ -204,31 +203,13 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   };
 }
 
-/** Opens one of the planned pools until the process stops. It uses `probes` unless it needs its own. */
+/** Opens one of the planned pools, and reports its connections until the process stops. */
 export function openPool(
-  process: ServerProcess & Pick<ServerContext, "profile">,
-  name: ServerPool,
-  options: Pick<DatabaseOptions, "readOnly" | "settings" | "probes"> = {},
+  { budget, resources, telemetry }: Pick<ServerContext, "budget" | "resources" | "telemetry">,
+  name: Exclude<ServerPool, "monitor">,
+  options?: PoolOptions,
 ): Database {
-  const { config, log, resources, telemetry, profile } = process;
-  const plan = serverPools(config)[name];
-  const probes = plan.hasOwnProbes ? undefined : options.probes;
-  const settings = { ...options.settings, ...sessionSettingsOf(config.opensearch.cluster) };
-  const database = resources.use(
-    createDatabase({ ...plan, ...options, settings, probes, profile, logger: log.scope("postgres") }),
-  );
-  resources.use(observePool(telemetry, name, database));
-  return database;
-}
-
-/** Lets exports or lagging tails use the read pool with their own statement timeout. */
-export function shareReadPool(
-  { config, resources, telemetry, readDatabase }: ServerProcess & Pick<ServerContext, "readDatabase">,
-  name: "export" | "tail",
-  statementTimeoutMs: number,
-): Database {
-  const own = { applicationName: `weir server ${name}`, statementTimeoutMs };
-  const database = sharePool(readDatabase, serverPools(config).read, own);
+  const database = budget.open(name, options);
   resources.use(observePool(telemetry, name, database));
   return database;
 }

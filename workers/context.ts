@@ -7,12 +7,10 @@ import { type EventLog, type Producer } from "#event-log/log.ts";
 import { openEventLog } from "#event-log/open.ts";
 import { openStoreProvider, type StoreProvider } from "#event-store/index.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
-import { WITHOUT_MAINTAIN } from "#postgres/db/maintainers.ts";
-import { createDatabase, createProfile, type Database } from "#postgres/db/pool.ts";
-import { observePool, sharedPool, workerPools } from "#postgres/db/budget/pools.ts";
-import { type Profile } from "#postgres/db/budget/profile.ts";
+import { type Budget, createBudget, observePool } from "#postgres/db/budget/budget.ts";
+import { workerPools } from "#postgres/db/budget/pools.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { type OutboxHost } from "#postgres/outbox/database.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
 /** The groups of settings that a worker reads. */
@@ -35,16 +33,21 @@ export const SETTINGS = [
 ] as const;
 
 /** The configuration, logger and telemetry of a worker process. */
-export type WorkerProcess = ProcessContext<(typeof SETTINGS)[number]>;
+export type WorkerProcess = ProcessContext<(typeof SETTINGS)[number]> & {
+  /** Present if the worker shares its connections with a server. */
+  readonly budget?: Budget;
+};
 
 /** What the roles of one worker process share. */
 export interface WorkerContext extends WorkerProcess {
   /** Identifies this process as the owner of partitions and leases. */
   readonly workerId: string;
-  readonly profile: Profile;
+  readonly budget: Budget;
+  /** The pool for background work, which can wait behind searches. */
   readonly db: Database;
-  readonly outboxHost: OutboxHost;
   readonly store: EventStore<Tx>;
+  /** The same for storing, which has a connection reserved. */
+  readonly storing: Pick<WorkerContext, "db" | "store">;
   readonly maintenance: StoreMaintenance<Tx>;
   /** Absent if PostgreSQL keeps the events. */
   readonly clusterHealth?: StoreProvider["clusterHealth"];
@@ -56,22 +59,14 @@ export interface WorkerContext extends WorkerProcess {
 /** Creates the shared clients, which are closed when the process stops. The log and PostgreSQL need not be available yet. */
 export async function createWorkerContext(context: WorkerProcess): Promise<WorkerContext> {
   const { config, log, telemetry, tracer, resources } = context;
-  const logger = log.scope("postgres");
-  const profile = resources.use(createProfile({ ...sharedPool(config, "worker"), logger }));
-  const db = resources.use(
-    createDatabase({
-      ...workerPools(config).write,
-      ...(!config.workers.roles.includes("maintain") && { applicationName: WITHOUT_MAINTAIN }),
-      settings: sessionSettingsOf(config.opensearch.cluster),
-      profile,
-      logger,
-      tracer,
-    }),
-  );
-  const eventLog = resources.use(
-    await openEventLog(config, log, { kind: "worker", profile, listener: db.listener }),
-  );
-  resources.use(observePool(telemetry, "write", db));
+  const settings = sessionSettingsOf(config.opensearch.cluster);
+  const budget =
+    context.budget ??
+    resources.use(createBudget({ kind: "workers", pools: workerPools(config), config, settings, log }));
+  const db = budget.open("maintain", { tracer });
+  const storingDb = budget.open("write", { tracer });
+  const eventLog = resources.use(await openEventLog(config, log, budget));
+  resources.use(observePool(telemetry, "write", storingDb));
 
   let sharedProducer: Producer | undefined;
   const producer = (): Producer =>
@@ -79,14 +74,12 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
       eventLog.createProducer({ ...config.producer, topics: eventLog.topics, telemetry }),
     ));
   const workerId = `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`;
-  const outboxHost = { url: config.database.url, pool: db.pool, profile };
   return {
     ...context,
     workerId,
-    profile,
+    budget,
     db,
-    outboxHost,
-    ...(await openStore(context, db)),
+    ...(await openStore(context, db, storingDb)),
     eventLog,
     producer,
   };
@@ -95,13 +88,15 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
 async function openStore(
   { config, log, telemetry, resources }: WorkerProcess,
   db: Database,
-): Promise<Pick<WorkerContext, "store" | "maintenance" | "clusterHealth">> {
+  storingDb: Database,
+): Promise<Pick<WorkerContext, "store" | "storing" | "maintenance" | "clusterHealth">> {
   const { retention } = config.maintenance;
   const { storeOn, createMaintenance, clusterHealth } = resources.use(
     await openStoreProvider(config.opensearch.cluster),
   );
   const maintenance = createMaintenance({
     db,
+    storingDb,
     telemetry,
     log,
     facetExtensions: config.facets.extensions,
@@ -109,5 +104,6 @@ async function openStore(
     retention,
     maxPartitions: config.maintenance.maxTablePartitions,
   });
-  return { store: storeOn(db, { retention }), maintenance, clusterHealth };
+  const storing = { db: storingDb, store: storeOn(storingDb, { retention }) };
+  return { store: storeOn(db, { retention }), storing, maintenance, clusterHealth };
 }

@@ -1,9 +1,9 @@
+import { type Budget } from "#postgres/db/budget/budget.ts";
+import { eventLogPools } from "#postgres/db/budget/pools.ts";
 import { isUndefinedObject } from "#postgres/db/errors.ts";
 import { type Listener } from "#postgres/db/listener.ts";
 import { type Notifier } from "#postgres/db/notifier.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
-import { eventLogPools, type PoolPlan, type ProcessKind } from "#postgres/db/budget/pools.ts";
-import { type Profile } from "#postgres/db/budget/profile.ts";
 import { type Config } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -14,7 +14,7 @@ import { errorText, EventLogError } from "../errors.ts";
 export interface Connections extends AsyncDisposable {
   /** "PostgreSQL at HOST:PORT". */
   readonly destination: string;
-  /** For appends and their notifications. In a server, nothing else can delay them. */
+  /** For appends and their notifications. */
   readonly appends: Database;
   /** For everything else. */
   readonly requests: Database;
@@ -39,31 +39,23 @@ const PLANNER_SETTINGS = {
   jit: "off",
 };
 
-/** What a server or worker shares with its log. */
-export interface LogHost {
-  readonly kind: ProcessKind;
-  readonly profile: Profile;
-  /** Its connection for notifications from Weir's database, if it consumes. */
-  readonly listener?: Listener;
-}
-
-/** Opens the pools, which connect on first use. Without the host's listener, it uses one of its own. */
+/** Opens the pools, which connect on first use. Without a budget, they have connections of their own. */
 export function openConnections(
   config: Pick<Config, "database">,
   logger: Logger,
-  host?: LogHost,
+  budget?: Budget,
 ): Connections {
-  const open = (plan: PoolPlan, pipeline = false): Database =>
-    createDatabase({ ...plan, pipeline, settings: PLANNER_SETTINGS, profile: host?.profile, logger });
-  const plans = eventLogPools(config, host?.kind);
-  const [appends, requests] = [open(plans.append, true), open(plans.log)];
+  const open = (name: "append" | "log"): Database =>
+    budget?.open(name, { settings: PLANNER_SETTINGS }) ??
+    createDatabase({ ...eventLogPools(config)[name], settings: PLANNER_SETTINGS, logger });
+  const [appends, requests] = [open("append"), open("log")];
   const url = new URL(config.database.url);
   return {
     destination: `PostgreSQL at ${url.searchParams.get("host") ?? (url.host || "localhost")}`,
     appends,
     requests,
     notifier: requests.notifierOf(LOG_CHANNEL),
-    listener: host?.listener ?? requests.listener,
+    listener: requests.listener,
     async [Symbol.asyncDispose]() {
       await Promise.all([appends[Symbol.asyncDispose](), requests[Symbol.asyncDispose]()]);
     },

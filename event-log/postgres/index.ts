@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 
+import { type Budget } from "#postgres/db/budget/budget.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 
@@ -9,7 +10,7 @@ import { type EventLog } from "../log.ts";
 import { createQueuedProducer } from "../producer/producer.ts";
 import { type ProducerBackend } from "../producer/sender.ts";
 import { createPostgresAdmin } from "./admin.ts";
-import { type LogHost, openConnections, request } from "./connections.ts";
+import { openConnections, request } from "./connections.ts";
 import { openMember } from "./member.ts";
 import { deleteExpired } from "./retention.ts";
 import { createPostgresSender } from "./sender.ts";
@@ -22,10 +23,10 @@ export function openPostgresLog(
   config: Pick<Config, "database">,
   topics: EventLog["topics"],
   parentLog: Logger,
-  host?: LogHost,
+  budget?: Budget,
 ): EventLog {
   const log = parentLog.scope("event-log");
-  const connections = openConnections(config, log, host);
+  const connections = openConnections(config, log, budget);
   const admin = createPostgresAdmin(connections);
   const producers: ProducerBackend = {
     name: "PostgreSQL",

@@ -26,9 +26,18 @@ select pg_catalog.pg_backend_pid() as pid, pg_catalog.current_setting('server_ve
 
 type Facts = Omit<ConnectionFacts, "pooling">;
 
+/** The check of a pooler's mode, and the open connections that rely on it. */
+interface PoolerCheck {
+  readonly isShared: Promise<boolean>;
+  readonly clients: Set<pg.ClientBase>;
+}
+
+/** By URL. A pooler that restarts, perhaps in another mode, closes every connection, and so is checked again. */
+const poolerChecks = new Map<string, PoolerCheck>();
+
 /**
  * Describes a new connection to `url`. It leaves no state in the session, so it is safe behind any pooler. Behind one,
- * it briefly opens a second connection. `timeoutMs` limits each step.
+ * it briefly opens a second connection, unless one that has passed the check is still open. `timeoutMs` limits each step.
  */
 export async function inspectConnection(
   client: pg.ClientBase & { readonly processID?: number },
@@ -37,7 +46,23 @@ export async function inspectConnection(
 ): Promise<ConnectionFacts> {
   const facts = await readFacts(client, timeoutMs);
   if (facts.pid === client.processID) return { ...facts, pooling: "none" };
-  const isShared = await sharesBackends(client, facts.pid, url, timeoutMs);
+  const check = poolerChecks.get(url) ?? {
+    isShared: sharesBackends(client, facts.pid, url, timeoutMs),
+    clients: new Set(),
+  };
+  poolerChecks.set(url, check);
+  const forget = (): unknown => poolerChecks.get(url) === check && poolerChecks.delete(url);
+  check.clients.add(client);
+  client.once("end", () => {
+    check.clients.delete(client);
+    if (check.clients.size === 0) forget();
+  });
+  let isShared = true;
+  try {
+    isShared = await check.isShared;
+  } finally {
+    if (isShared) forget();
+  }
   return { ...facts, pooling: isShared ? "transaction" : "session" };
 }
 

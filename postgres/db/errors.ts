@@ -60,6 +60,7 @@ const CLIENT_MESSAGES: ReadonlySet<string> = new Set([
   "Client was closed and is not queryable",
 ]);
 
+const MAX_CAUSES = 8;
 const SQLSTATE = /^[0-9A-Z]{5}$/;
 
 /** The server's version, its encoding or a pooler rules out this database. The message says what to do. */
@@ -79,9 +80,10 @@ export class UnreplicatedCommitError extends Error {
 
 /** Classifies a database error. If it is not recognised, its chain of causes is checked. */
 export function classify(error: unknown): FailureClass {
+  if (isOutOfSlots(error)) return "unavailable";
   for (
     let current = error, depth = 0;
-    current instanceof Error && depth < 8;
+    current instanceof Error && depth < MAX_CAUSES;
     current = current.cause, depth++
   ) {
     if (current instanceof UnsupportedDatabaseError || current instanceof UnreplicatedCommitError)
@@ -182,9 +184,18 @@ export function dependentObjectsOf(error: unknown): string | undefined {
   return (error as { readonly detail?: string }).detail?.replaceAll("\n", ", ") ?? "";
 }
 
-/** Whether PostgreSQL refused a connection for lack of slots (53300, too_many_connections), in an error or its causes. */
-export function isOutOfSlots(error: unknown): boolean {
-  return codeOf(error) === "53300" || (error instanceof Error && isOutOfSlots(error.cause));
+/** The refusals of PgBouncer and Supavisor, whose SQLSTATEs are those of any other error. */
+const POOLER_IS_FULL = /no more connections allowed|max client(s| connections) reached/i;
+
+/** Whether PostgreSQL (53300, too_many_connections) or a pooler refused a connection for lack of slots, in an error or its causes. */
+export function isOutOfSlots(error: unknown, depth: number = 0): boolean {
+  if (!(error instanceof Error) || depth >= MAX_CAUSES) return false;
+  const code = codeOf(error);
+  return (
+    code === "53300" ||
+    (/^(08|XX)/.test(code) && POOLER_IS_FULL.test(error.message)) ||
+    isOutOfSlots(error.cause, depth + 1)
+  );
 }
 
 /** Follows the name of a database that refuses connections for lack of slots. */

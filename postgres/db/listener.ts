@@ -1,4 +1,5 @@
-import type pg from "pg";
+import { callbackify } from "node:util";
+import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 import { type Activity } from "#runtime/periodic.ts";
@@ -9,8 +10,8 @@ import { guardSession } from "./dead-sessions.ts";
 import { UnsupportedDatabaseError } from "./errors.ts";
 
 /**
- * The one connection on which a process listens to a database. It is open while any of its channels is. Its activity is a
- * notification on any of them, or the start of listening, and it is never quiet while it does not listen.
+ * The one connection on which a process listens to a database. Its activity is a notification on any open channel, or the
+ * start of listening, and it is never quiet while it does not listen.
  */
 export interface Listener extends Activity {
   /**
@@ -41,114 +42,149 @@ const PING_MS = 10_000;
 const UNSUPPORTED_RETRY_MS = 60_000;
 
 /**
- * Replaces a connection that stops answering, and logs one warning per outage. Behind a transaction pooler it warns
- * and does not listen, because the backend would pass to other clients.
+ * Listens on a connection of its own, which is open while any channel is. Behind a transaction pooler it warns and does
+ * not listen, because the backend would pass to other clients.
  *
  * @param url of a primary. Replicas do not support LISTEN.
  */
 export function createListener(url: string, log: Logger, pingMs: number = PING_MS): Listener {
-  const listeners = new Set<Subscriber>();
-  let client: pg.Client | undefined;
-  /** Settles when the connection's last statement has ended. */
-  let lastStatement: Promise<void>;
-  /** Starts the next ping while there is a connection, and otherwise the next attempt to connect. */
+  const pool = new pg.Pool({
+    Client,
+    connectionString: url,
+    application_name: "weir listener",
+    max: 1,
+    connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
+    query_timeout: CONNECT_TIMEOUT_MS,
+    idleTimeoutMillis: 0,
+    verify: callbackify(async (client: pg.PoolClient) => {
+      const { pooling } = await inspectConnection(client, url, CONNECT_TIMEOUT_MS);
+      if (pooling === "transaction")
+        throw new UnsupportedDatabaseError("LISTEN does not work through a pooler in transaction mode.");
+      await guardSession(client, url);
+    }),
+  });
+  // The listener notices that its connection has ended.
+  pool.on("connect", (client) => client.on("error", () => {})).on("error", () => {});
+  return listenOn(pool, log, { pingMs, closesUnused: true });
+}
+
+/** What one connection listens to. */
+interface Listening {
+  readonly client: pg.PoolClient;
+  /** Those who have been told that listening has begun. */
+  readonly told: Set<Subscriber>;
+  channels: ReadonlySet<string>;
+}
+
+/**
+ * Listens on the only connection of a pool, which others can use for short statements. It listens again when the pool
+ * replaces the connection, closes one that stops answering, and logs one warning per outage.
+ */
+export function listenOn(
+  pool: pg.Pool,
+  log: Logger,
+  { pingMs = PING_MS, closesUnused = false } = {},
+): Listener {
+  const subscribers = new Set<Subscriber>();
+  let current: Listening | undefined;
+  let lastUpdate = Promise.resolve();
+  let isQueued = false;
   let timer: NodeJS.Timeout | undefined;
   let hasWarned = false;
   let quietSince = Infinity;
 
-  /** Runs a step after the earlier ones, unless the connection is lost by then. */
-  function enqueue(step: (connection: pg.Client) => Promise<unknown>): void {
-    const connection = client;
-    if (connection === undefined) return;
-    lastStatement = lastStatement
-      .then(async () => void (client === connection && (await step(connection))))
-      .catch((error: unknown) => onLost(connection, error));
+  function updateSoon(): void {
+    if (isQueued) return;
+    isQueued = true;
+    lastUpdate = lastUpdate.then(update).catch(onFailure);
   }
 
-  function listen(listener: Subscriber): void {
-    enqueue(async (connection) => {
-      await connection.query(`listen ${listener.channel}`);
-      if (hasWarned) log.info("Receiving PostgreSQL notifications again");
-      hasWarned = false;
-      if (client === connection) quietSince = performance.now();
-      if (listeners.has(listener)) listener.onNotify();
-    });
-  }
-
-  function pingLater(): void {
-    timer = setTimeout(() => {
-      enqueue(async (connection) => {
-        await connection.query("select 1");
-        if (client === connection) pingLater();
-      });
-    }, pingMs).unref();
-  }
-
-  function onLost(connection: pg.Client, error?: unknown): void {
-    if (client !== connection) return;
-    disconnect();
-    if (!hasWarned) log.warn("Cannot receive PostgreSQL notifications; relying on polling", { error });
-    hasWarned = true;
-    const delayMs = error instanceof UnsupportedDatabaseError ? UNSUPPORTED_RETRY_MS : RETRY_MS;
-    timer = setTimeout(connect, delayMs).unref();
-  }
-
-  function disconnect(): void {
-    const connection = client;
-    client = undefined;
-    quietSince = Infinity;
+  function updateIn(delayMs: number): void {
     clearTimeout(timer);
-    // Ending a connection that is broken or was never established may fail.
-    connection?.end().catch(() => undefined);
+    timer = setTimeout(updateSoon, Math.max(0, delayMs)).unref();
   }
 
-  function connect(): void {
-    const connection = new Client({
-      connectionString: url,
-      application_name: "weir listener",
-      connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
-      query_timeout: CONNECT_TIMEOUT_MS,
-    });
-    connection.on("error", (error) => onLost(connection, error)).on("end", () => onLost(connection));
-    connection.on("notification", ({ channel, payload }) => {
-      if (client === connection) quietSince = performance.now();
-      for (const listener of listeners) if (listener.channel === channel) listener.onNotify(payload);
-    });
-    [client, lastStatement] = [connection, Promise.resolve()];
-    enqueue(async () => {
-      await connection.connect();
-      const { pooling } = await inspectConnection(connection, url, CONNECT_TIMEOUT_MS);
-      if (pooling === "transaction")
-        throw new UnsupportedDatabaseError("LISTEN does not work through a pooler in transaction mode.");
-      await guardSession(connection, url);
-    });
-    for (const listener of listeners) listen(listener);
-    pingLater();
+  /** Makes the connection listen to exactly the open channels. If it does already, this is a ping. */
+  async function update(): Promise<void> {
+    isQueued = false;
+    if (pool.ending || (subscribers.size === 0 && current === undefined)) return;
+    const client = await pool.connect();
+    const listening = (current = current?.client === client ? current : watch(client));
+    const wanted = new Set(Array.from(subscribers, ({ channel }) => channel));
+    const changes = [
+      ...[...wanted].filter((each) => !listening.channels.has(each)).map((channel) => `listen ${channel}`),
+      ...[...listening.channels].filter((each) => !wanted.has(each)).map((channel) => `unlisten ${channel}`),
+    ];
+    let shouldClose = true;
+    try {
+      if (wanted.size === 0 && closesUnused) return;
+      await client.query(changes.join("; ") || "select 1");
+      shouldClose = false;
+    } finally {
+      if (shouldClose) current = undefined;
+      client.release(shouldClose);
+    }
+    listening.channels = wanted;
+    if (wanted.size > 0) updateIn(pingMs);
+    announce(listening);
   }
 
-  function add(listener: Subscriber): void {
-    if (listeners.has(listener)) return;
-    listeners.add(listener);
-    if (listeners.size === 1) connect();
-    else listen(listener);
+  function announce({ channels, told }: Listening): void {
+    if (hasWarned) log.info("Receiving PostgreSQL notifications again");
+    hasWarned = false;
+    for (const subscriber of subscribers) {
+      if (told.has(subscriber) || !channels.has(subscriber.channel)) continue;
+      told.add(subscriber);
+      quietSince = performance.now();
+      subscriber.onNotify();
+    }
   }
 
-  function remove(listener: Subscriber): void {
-    if (!listeners.delete(listener)) return;
-    if (listeners.size === 0) {
-      hasWarned = false;
-      disconnect();
-    } else if (![...listeners].some(({ channel }) => channel === listener.channel))
-      enqueue((connection) => connection.query(`unlisten ${listener.channel}`));
+  function watch(client: pg.PoolClient): Listening {
+    // Listening wakes the subscribers, whose statements may be what keeps closing the connection.
+    const retryAt = performance.now() + RETRY_MS;
+    client.once("error", warn).once("end", () => {
+      if (current?.client !== client) return;
+      current = undefined;
+      updateIn(retryAt - performance.now());
+    });
+    client.on("notification", ({ channel, payload }) => {
+      quietSince = performance.now();
+      for (const subscriber of subscribers) if (subscriber.channel === channel) subscriber.onNotify(payload);
+    });
+    return { client, told: new Set(), channels: new Set() };
+  }
+
+  function onFailure(error: unknown): void {
+    if (pool.ending) return;
+    updateIn(error instanceof UnsupportedDatabaseError ? UNSUPPORTED_RETRY_MS : RETRY_MS);
+    // A connection that was only busy still listens.
+    if (current === undefined) warn(error);
+  }
+
+  function warn(error: unknown): void {
+    if (hasWarned || subscribers.size === 0) return;
+    log.warn("Cannot receive PostgreSQL notifications; relying on polling", { error });
+    hasWarned = true;
   }
 
   return {
     get quietSince() {
-      return quietSince;
+      return current !== undefined && current.told.size > 0 ? quietSince : Infinity;
     },
     on(channel, onNotify) {
-      const listener = { channel, onNotify };
-      return { open: () => add(listener), close: () => remove(listener) };
+      const subscriber = { channel, onNotify };
+      return {
+        open() {
+          if (subscribers.has(subscriber)) return;
+          subscribers.add(subscriber);
+          updateSoon();
+        },
+        close() {
+          current?.told.delete(subscriber);
+          if (subscribers.delete(subscriber)) updateSoon();
+        },
+      };
     },
   };
 }

@@ -41,3 +41,12 @@ export function createNotifier(pool: pg.Pool, channel: string, onError?: (error:
     },
   };
 }
+
+/** Returns a function that gives the one notifier of each channel. */
+export function createNotifiers(pool: pg.Pool): (channel: string) => Notifier {
+  const notifiers = new Map<string, Notifier>();
+  return (channel) => {
+    if (!notifiers.has(channel)) notifiers.set(channel, createNotifier(pool, channel));
+    return notifiers.get(channel)!;
+  };
+}

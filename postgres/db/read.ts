@@ -1,8 +1,7 @@
 import pg from "pg";
 
-import { isLockTimeout, isQueryTimeout, POOL_TIMEOUT, QueryTimeoutError } from "./errors.ts";
-import { CLIENT_GRACE_MS, type Database, type SessionLimits, type Share } from "./pool.ts";
-import { loanOf } from "./budget/profile.ts";
+import { isLockTimeout, isQueryTimeout, QueryTimeoutError } from "./errors.ts";
+import { type Database } from "./pool.ts";
 import { backendPidOf } from "./session.ts";
 
 /**
@@ -33,7 +32,7 @@ const prepared = new WeakMap<pg.PoolClient, PreparedStatements>();
  * Runs one read-only statement and returns its rows.
  *
  * @param signal aborting it cancels the statement and rejects with the signal's reason.
- * @throws QueryTimeoutError if the statement exceeds the statement timeout of the pool or share.
+ * @throws QueryTimeoutError if the statement exceeds the statement timeout of the pool.
  */
 export function read<R extends pg.QueryResultRow>(
   db: Database,
@@ -54,20 +53,11 @@ export async function onOneConnection<T>(
 ): Promise<T> {
   signal?.throwIfAborted();
   if (db.held !== undefined) return work(db);
-  const { share } = db;
-  using _turn = share && loanOf(db.pool) && (await takeTurn(share, signal));
-  const client = await (share === undefined ? db.pool.connect() : borrow(db, share));
-  const held = { client, shouldClose: true };
+  const client = await db.pool.connect();
+  const held = { client, shouldClose: false };
   try {
-    if (share !== undefined)
-      await applyLimits(client, share.own).catch((error: unknown) => rethrow(error, signal));
-    held.shouldClose = false;
     return await work({ ...db, held });
   } finally {
-    if (share !== undefined) {
-      if (!held.shouldClose) await applyLimits(client, share.pool).catch(() => (held.shouldClose = true));
-      share.connections.used -= 1;
-    }
     client.release(held.shouldClose || (prepared.get(client)?.length ?? 0) > MAX_PREPARED_CHARS);
   }
 }
@@ -77,10 +67,8 @@ async function runStatement<R extends pg.QueryResultRow>(
   statement: pg.QueryConfig,
   signal: AbortSignal | undefined,
 ): Promise<readonly R[]> {
-  const { share } = db;
   const held = db.held!;
   const { client } = held;
-  const timeout = share && { query_timeout: share.own.statementTimeoutMs + CLIENT_GRACE_MS };
   let cancelled: Promise<unknown> | undefined;
   const cancel = (): void => {
     cancelled = db.probes.query("select pg_cancel_backend($1)", [backendPidOf(client)]).catch(() => {});
@@ -91,7 +79,7 @@ async function runStatement<R extends pg.QueryResultRow>(
     try {
       // Move the rows out of pg's result. Callbacks in V8's old generation still refer to it, so the rows would survive
       // scavenges and make them much slower.
-      return (await client.query<R>({ ...trackPrepared(client, statement), ...timeout })).rows.splice(0);
+      return (await client.query<R>(trackPrepared(client, statement))).rows.splice(0);
     } catch (error) {
       if (!isLockTimeout(error)) throw error;
     }
@@ -99,7 +87,7 @@ async function runStatement<R extends pg.QueryResultRow>(
     held.shouldClose = true;
     await client.query(USE_CUSTOM_PLANS);
     signal?.throwIfAborted();
-    return (await client.query<R>({ ...withoutName(statement), ...timeout })).rows;
+    return (await client.query<R>(withoutName(statement))).rows;
   } catch (error) {
     held.shouldClose ||= !(error instanceof pg.DatabaseError);
     return rethrow(error, signal);
@@ -113,24 +101,6 @@ async function runStatement<R extends pg.QueryResultRow>(
 function rethrow(error: unknown, signal: AbortSignal | undefined): never {
   signal?.throwIfAborted();
   throw isQueryTimeout(error) || isLockTimeout(error) ? new QueryTimeoutError(error) : error;
-}
-
-async function takeTurn({ turns }: Share, signal = new AbortController().signal): Promise<Disposable> {
-  const turn = await turns.acquire(signal);
-  if (turn === undefined) throw new Error(POOL_TIMEOUT);
-  return turn;
-}
-
-async function borrow({ pool }: Database, { connections }: Share): Promise<pg.PoolClient> {
-  connections.waiting += 1;
-  const client = await pool.connect().finally(() => (connections.waiting -= 1));
-  connections.used += 1;
-  return client;
-}
-
-async function applyLimits(client: pg.PoolClient, limits: SessionLimits): Promise<void> {
-  const name = pg.escapeLiteral(limits.applicationName);
-  await client.query(`set application_name = ${name}; set statement_timeout = ${limits.statementTimeoutMs}`);
 }
 
 /** Counts the statement towards the connection's limit, or removes its name if it is too long to prepare. */

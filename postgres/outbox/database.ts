@@ -8,7 +8,6 @@ import { type Logger } from "#runtime/log.ts";
 import { Client } from "../db/client.ts";
 import { guardSession } from "../db/dead-sessions.ts";
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
-import { type Profile } from "../db/budget/profile.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
 /** The connections to an application's database that has an outbox. */
@@ -29,7 +28,6 @@ export interface OutboxDatabase extends AsyncDisposable {
 export interface OutboxHost {
   readonly url: string;
   readonly pool: pg.Pool;
-  readonly profile: Profile;
 }
 
 /** Options for {@link openOutboxDatabase}. */
@@ -43,7 +41,7 @@ export interface OutboxDatabaseOptions {
   /** The limit on one statement, and on the pause between two statements of a transaction. */
   readonly timeoutMs: number;
   readonly log: Logger;
-  /** In the small profile, an outbox with the host's URL uses the host's pool. */
+  /** An outbox with the host's URL uses the host's pool. */
   readonly host?: OutboxHost;
 }
 
@@ -84,19 +82,16 @@ export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDataba
   const fail = (error: unknown): never => {
     throw new OutboxError(error);
   };
-  const withPool = async <T>(use: (pool: pg.Pool) => Promise<T>): Promise<T> =>
-    use(host?.url === options.url && (await host.profile.isSmall()) ? host.pool : pool);
+  const chosen = host?.url === options.url ? host.pool : pool;
   return {
     id,
     transaction: (work) =>
-      withPool((chosen) =>
-        transaction({ pool: chosen }, async (tx) => {
-          await tx.query({ text: `${setUp}; set local idle_in_transaction_session_timeout = ${timeoutMs}` });
-          return work(tx);
-        }),
-      ).catch(fail),
+      transaction({ pool: chosen }, async (tx) => {
+        await tx.query({ text: `${setUp}; set local idle_in_transaction_session_timeout = ${timeoutMs}` });
+        return work(tx);
+      }).catch(fail),
     async query<Row>(text: string) {
-      const results: unknown = await withPool((chosen) => chosen.query(`${setUp}; ${text}`)).catch(fail);
+      const results: unknown = await chosen.query(`${setUp}; ${text}`).catch(fail);
       return (results as { rows: Row[] }[]).at(-1)!.rows;
     },
     [Symbol.asyncDispose]: () =>

@@ -2,6 +2,7 @@ import { type EventRef } from "#core/store/steps.ts";
 import { type EventStore } from "#core/store/store.ts";
 
 import { orm } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { readCutoff } from "../subscriptions/cancellations.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
@@ -9,7 +10,7 @@ import { readVisibility } from "../event-types/public-types.ts";
 import { fetchOrHeld } from "../retention/held-events.ts";
 import { listDeliveries, type ListedDelivery, needsEvent, STATES_OF_MODE } from "./deliveries.ts";
 import { isReadable, loadRecoverable, type Recoverable } from "./events.ts";
-import { listAllEvents, listTenantEvents, type PlanCursor } from "./listing.ts";
+import { listAllEvents, type Listed, listTenantEvents, type PlanCursor } from "./listing.ts";
 import { keepMatching } from "./matching.ts";
 import { readPurges } from "./purges.ts";
 import { type RecoveryCounts, type RecoveryRange } from "./store.ts";
@@ -30,17 +31,38 @@ export interface PlanPage {
   readonly read: { readonly events: number; readonly payloadBytes: number };
 }
 
-/** Reads a limited number of rows, and returns what a recovery would do for them. It changes nothing. */
+/**
+ * Runs the search that a page of a tenant's events needs, and returns undefined for any other page. A search takes its own
+ * connections, so call this before the page's transaction begins.
+ */
+export async function searchPage(
+  db: Database,
+  store: EventStore<Tx>,
+  { tenant }: SubscriptionRow,
+  range: RecoveryRange,
+  cursor: PlanCursor,
+): Promise<Listed | undefined> {
+  if (range.mode in STATES_OF_MODE) return undefined;
+  const visibility = await readVisibility(orm(db.pool), tenant ?? undefined);
+  return visibility.tenant === undefined ? undefined : listTenantEvents(store, visibility, range, cursor);
+}
+
+/**
+ * Reads a limited number of rows, and returns what a recovery would do for them. It changes nothing.
+ *
+ * @param searched what {@link searchPage} returned for this cursor.
+ */
 export function planPage(
   tx: Tx,
   store: EventStore<Tx>,
   subscription: SubscriptionRow,
   range: RecoveryRange,
   cursor: PlanCursor,
+  searched: Listed | undefined,
 ): Promise<PlanPage> {
   return range.mode in STATES_OF_MODE
     ? planDeliveries(tx, store, subscription, range, cursor)
-    : planEvents(tx, store, subscription, range, cursor);
+    : planEvents(tx, store, subscription, range, cursor, searched);
 }
 
 /** Returns the counts after these deliveries have been queued or cancelled. */
@@ -104,11 +126,10 @@ async function planEvents(
   subscription: SubscriptionRow,
   range: RecoveryRange,
   cursor: PlanCursor,
+  searched: Listed | undefined,
 ): Promise<PlanPage> {
   const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
-  const { keys, next } = await (visibility.tenant === undefined
-    ? listAllEvents(tx, store, range, cursor)
-    : listTenantEvents(store, visibility, range, cursor));
+  const { keys, next } = searched ?? (await listAllEvents(tx, store, range, cursor));
   const found = await loadRecoverable(
     tx,
     store,

@@ -4,7 +4,7 @@ import { type EventStore } from "#core/store/store.ts";
 import { BYTES_PER_REQUEST, type TenantLimits } from "#core/tenants/limits.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { microsSql } from "../db/columns.ts";
-import { and, eq, inArray, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
+import { and, eq, inArray, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
@@ -20,7 +20,8 @@ import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
 import { isOverBudget, spendBudgets } from "../tenants/budget.ts";
 import { STATES_OF_MODE } from "./deliveries.ts";
 import { loadRecoverable, SMALL_STEP_ROWS, STEP_ROWS } from "./events.ts";
-import { addToCounts, type PlanItem, planPage } from "./plan.ts";
+import { type Listed } from "./listing.ts";
+import { addToCounts, type PlanItem, planPage, searchPage } from "./plan.ts";
 import { IS_RUNNING, type RecoveryRow } from "./store.ts";
 
 // A recovery first writes its whole plan to recovery_item and then queues it. The range is searched by event time, but
@@ -75,6 +76,20 @@ export async function takeStep(
   id: bigint,
   tenantLimits: TenantLimits,
 ): Promise<number> {
+  const [seen] = await orm(db.pool)
+    .select({
+      recovery: recoveries,
+      subscription: subscriptions,
+      mustWait: isOverBudget(sql`subscription.tenant`),
+    })
+    .from(recoveries)
+    .innerJoin(subscriptions, eq(subscriptions.key, recoveries.subscription))
+    .where(and(eq(recoveries.id, id), IS_RUNNING, isNull(subscriptions.deletedAt)));
+  if (seen?.mustWait) return Infinity;
+  const searched =
+    seen?.recovery.planned === false
+      ? await searchPage(db, store, seen.subscription, seen.recovery, seen.recovery.cursor)
+      : undefined;
   let changedQueue: number | undefined;
   const waitMs = await transaction(db, async (tx) => {
     const idleMs = sql<number>`date_part('epoch', clock_timestamp() - ${recoveries.updatedAt}) * 1000`;
@@ -85,8 +100,10 @@ export async function takeStep(
       .for("no key update", { skipLocked: true });
     if (row === undefined) return Infinity;
     const { found } = row;
+    // Another worker has planned the page that was searched.
+    if (searched !== undefined && found.steps !== seen!.recovery.steps) return Infinity;
     if (found.planned && found.cancelled > 0n && row.idleMs < SETTLE_MS) return SETTLE_MS - row.idleMs;
-    const step = await advance(tx, store, found, tenantLimits);
+    const step = await advance(tx, store, found, searched, tenantLimits);
     if (typeof step === "number") return step;
     await orm(tx)
       .update(recoveries)
@@ -127,18 +144,19 @@ async function advance(
   tx: Tx,
   store: EventStore<Tx>,
   recovery: RecoveryRow,
+  searched: Listed | undefined,
   tenantLimits: TenantLimits,
 ): Promise<Step | number> {
-  const [row] = await orm(tx)
-    .select({ subscription: subscriptions, mustWait: isOverBudget(sql`subscription.tenant`) })
+  const [subscription] = await orm(tx)
+    .select()
     .from(subscriptions)
     .where(eq(subscriptions.key, recovery.subscription));
-  if (row?.subscription.deletedAt !== null) return CANCELLED;
-  const { subscription, mustWait } = row;
-  if (mustWait) return Infinity;
+  if (subscription?.deletedAt !== null) return CANCELLED;
   const current = await beginPass(tx, recovery);
   if (current === undefined) return STORING_POLL_MS;
-  const step = await (current.planned ? queue(tx, store, current) : plan(tx, store, subscription, current));
+  const step = await (current.planned
+    ? queue(tx, store, current)
+    : plan(tx, store, subscription, current, searched));
   if (subscription.tenant !== null)
     await spendBudgets(tx, new Map([[subscription.tenant, WRITTEN_BYTES.row + step.bytes]]), tenantLimits);
   return step;
@@ -160,8 +178,9 @@ async function plan(
   store: EventStore<Tx>,
   subscription: SubscriptionRow,
   recovery: RecoveryRow,
+  searched: Listed | undefined,
 ): Promise<Step> {
-  const { items, next, read } = await planPage(tx, store, subscription, recovery, recovery.cursor);
+  const { items, next, read } = await planPage(tx, store, subscription, recovery, recovery.cursor, searched);
   const step = await (recovery.mode === "CANCEL" ? cancel : save)(tx, recovery, items);
   const { unstored, passStartedAt } = recovery;
   const planned = next === undefined && unstored === 0n;

@@ -21,7 +21,7 @@ export const ADMIN: Group<AdminConfig, WithPool<AdminConfig>> = {
       default: "4",
       unit: "connections",
       description:
-        "The maximum number of connections to WEIR_DATABASE_URL that a server uses for its admin services. If PostgreSQL allows fewer than 50 connections, the default is 2 of the 3 that the server shares.",
+        "The maximum number of connections to WEIR_DATABASE_URL that a server uses for its admin services. They count towards WEIR_DATABASE_CONNECTIONS.",
     },
     statementTimeoutMs: {
       name: "WEIR_ADMIN_STATEMENT_TIMEOUT",

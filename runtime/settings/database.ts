@@ -5,6 +5,7 @@ import { buildWithPool, type Group, type WithPool } from "./setting.ts";
 export interface DatabaseConfig {
   readonly url: string;
   readonly ca: string | undefined;
+  readonly connections: number | undefined;
   readonly poolSize: number;
   readonly connectTimeoutMs: number;
   readonly statementTimeoutMs: number;
@@ -35,13 +36,20 @@ export const DATABASE: Group<DatabaseConfig, WithPool<DatabaseConfig>> = {
       description:
         "One or more certificate authorities, as PEM text. It turns on TLS and counts like sslrootcert in every PostgreSQL URL, including those of the replica and the outboxes.",
     },
+    connections: {
+      name: "WEIR_DATABASE_CONNECTIONS",
+      schema: integer(6, 10_000),
+      unit: "connections",
+      description:
+        "The most connections that this process opens to WEIR_DATABASE_URL. If unset, it is 7 for `weir serve`. A server or worker gets enough to fill all its pools, or 6 and 8 if PostgreSQL allows fewer than 50 connections. Setting a pool's size raises these defaults.",
+    },
     poolSize: {
       name: "WEIR_DATABASE_POOL",
       schema: integer(1, 1_000),
       default: "6",
       unit: "connections",
       description:
-        "The maximum number of connections that a worker uses for storing, maintenance and redrives. The deliver role has WEIR_DELIVERY_DATABASE_POOL, and a server does not use this setting. If PostgreSQL allows fewer than 50 connections, the default is 3.",
+        "The maximum number of connections that a worker uses for storing, maintenance and redrives. The deliver role has WEIR_DELIVERY_DATABASE_POOL, and a server does not use this setting. They count towards WEIR_DATABASE_CONNECTIONS.",
     },
     connectTimeoutMs: {
       name: "WEIR_DATABASE_CONNECT_TIMEOUT",

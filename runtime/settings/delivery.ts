@@ -26,8 +26,7 @@ export const DELIVERY: Group<DeliveryConfig, WithPool<DeliveryConfig>> = {
       schema: integer(2, 1_000),
       default: "4",
       unit: "connections",
-      description:
-        "The most connections of the deliver role. They are separate, so delivery cannot delay storing. If PostgreSQL allows fewer than 50 connections, the default is 2.",
+      description: "The most connections of the deliver role. They count towards WEIR_DATABASE_CONNECTIONS.",
     },
     leaseMs: {
       name: "WEIR_DELIVERY_LEASE",

@@ -31,7 +31,7 @@ export const SEARCH: Group<SearchConfig, WithPool<SearchConfig>> = {
       default: "8",
       unit: "connections",
       description:
-        "The maximum number of connections that a server uses for searches, exports and lagging tails. It is raised to WEIR_SEARCH_EXPORTS + WEIR_TAIL_READS + 1 if that is more. PostgreSQL needs up to 50 MB per connection for cached plans, and more with years of events. If PostgreSQL allows fewer than 50 connections, the default is 2 of the 3 that the server shares.",
+        "The maximum number of connections that a server uses for searches, exports and lagging tails. It is raised to WEIR_SEARCH_EXPORTS + WEIR_TAIL_READS + 1 if that is more. PostgreSQL needs up to 50 MB per connection for cached plans, and more with years of events. They count towards WEIR_DATABASE_CONNECTIONS.",
     },
     statementTimeoutMs: {
       name: "WEIR_READ_DATABASE_STATEMENT_TIMEOUT",

@@ -43,7 +43,7 @@ export interface Group<V, C = V> {
   build(values: V, report: Report, given: ReadonlySet<string>): C | undefined;
 }
 
-/** A configuration with a pool, whose default size depends on how many connections PostgreSQL allows. */
+/** A configuration with a pool, whose size raises the default budget of connections if it is set. */
 export type WithPool<V> = V & { readonly isPoolSizeSet: boolean };
 
 /** The `build` of a group that has a setting `poolSize`. */

@@ -15,14 +15,13 @@ const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
 /** Shows and repairs deliveries, and serves pull clients. */
 export function deliveriesFeature(context: ServerContext): FeatureParts {
   const { config, resources, adminDatabase, schema, stopping } = context;
-  const pullDatabase = openPool(context, "pull", { settings: QUEUE_SETTINGS, probes: adminDatabase.probes });
+  const pullDatabase = openPool(context, "pull", { settings: QUEUE_SETTINGS });
   const pulls = createSharedSemaphore(
     { ...PULL_QUEUE, concurrency: serverPools(config).pull.poolSize },
     config.tenants.tenantsOnly,
   );
   const service = {
     ...createRecordMethods(context, context.storeOn(adminDatabase)),
-    // A dry run searches while it holds a connection of the admin pool, so it needs another pool for that.
     ...createRecoveryMethods(context, context.storeOn(context.readDatabase)),
     ...createPullMethods({
       database: pullDatabase,

@@ -15,7 +15,7 @@ import {
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { findOlderProcesses } from "#postgres/db/version-gate.ts";
 import { type PlanCursor } from "#postgres/recoveries/listing.ts";
-import { addToCounts, planPage, type PlanPage } from "#postgres/recoveries/plan.ts";
+import { addToCounts, planPage, type PlanPage, searchPage } from "#postgres/recoveries/plan.ts";
 import {
   cancelRecovery,
   getRecovery,
@@ -106,8 +106,9 @@ export function createRecoveryMethods(
     do {
       signal.throwIfAborted();
       const from: PlanCursor = cursor;
+      const searched = await searchPage(database, store, subscription, range, from);
       const page: PlanPage = await transaction(database, (tx) =>
-        planPage(tx, store, subscription, range, from),
+        planPage(tx, store, subscription, range, from, searched),
       );
       counts = addToCounts(counts, page.items);
       if (range.mode === "UNDO_CANCEL") undone.push(...page.items.map(({ sequence }) => sequence));

@@ -1,6 +1,6 @@
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
-import { type ServerContext, shareReadPool } from "../context.ts";
+import { openPool, READING, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createExportAdmission } from "./export-admission.ts";
@@ -10,11 +10,11 @@ import { createSearchService } from "./service.ts";
 /** Reads stored events: search, export, overview, and the journey of an event (../journey). */
 export function searchFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, schema, readDatabase: database } = context;
-  const { concurrency, queue, queueWaitMs, exports, exportStatementTimeoutMs } = config.search;
+  const { concurrency, queue, queueWaitMs, exports } = config.search;
   const { tenantsOnly } = config.tenants;
   const semaphore = createSharedSemaphore({ concurrency, queue, waitMs: queueWaitMs }, tenantsOnly);
   context.resources.use(telemetry.observe("weir.search.waiting", () => [[{}, semaphore.waiting]]));
-  const exportDatabase = shareReadPool(context, "export", exportStatementTimeoutMs);
+  const exportDatabase = openPool(context, "export", READING);
   const store = context.storeOn(database);
   const search = createSearchService({
     database,

@@ -44,8 +44,11 @@ async function listProblems(sources: StatusServiceOptions, signal: AbortSignal):
     return [{ part: "postgresql", title: "PostgreSQL rejects writes", detail }];
   }
   const slots = await readSlots(database.probes, SLOTS_TIMEOUT_MS);
-  if (slots.free > 0) return checkWork(sources, signal);
-  const detail = `${describeShortage(slots)} ${SLOTS_REMEDY}`;
+  // A pooler's limit shows only in its refusals.
+  const refusal = database.refusal?.();
+  if (slots.free > 0 && refusal === undefined) return checkWork(sources, signal);
+  const cause = slots.free > 0 ? `A connection was refused: ${refusal!.message}.` : describeShortage(slots);
+  const detail = `${cause} ${SLOTS_REMEDY}`;
   const shortage = { part: "postgresql", title: `PostgreSQL ${NO_SLOTS}`, detail };
   // They may need a new connection.
   return [shortage, ...(await checkWork(sources, signal).catch(() => []))];

@@ -1,6 +1,6 @@
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
 import { erasureVersion } from "#postgres/erasures/erasures.ts";
-import { type ServerContext, shareReadPool } from "../context.ts";
+import { openPool, READING, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createTailReader } from "./reader.ts";
 import { createTailService } from "./service.ts";
@@ -10,7 +10,7 @@ import { readingReplicas } from "./stored.ts";
 export function tailFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, resources, schema } = context;
   const topic = context.eventsTopic.name;
-  const store = context.storeOn(shareReadPool(context, "tail", config.tail.statementTimeoutMs));
+  const store = context.storeOn(openPool(context, "tail", READING));
   const live = context.storeOn(context.progressDatabase);
   const hasReplica = config.search.databaseUrl !== undefined;
   const reader = createTailReader({

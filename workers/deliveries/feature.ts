@@ -1,7 +1,4 @@
 import { createDestinations } from "#destinations/index.ts";
-import { sessionSettingsOf } from "#event-store/installation.ts";
-import { createDatabase, type Database } from "#postgres/db/pool.ts";
-import { workerPools } from "#postgres/db/budget/pools.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
 import { UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
@@ -25,23 +22,10 @@ export function deliverFeature(context: WorkerContext): {
   readonly role: Role;
   readonly scheduler: LocalScheduler;
 } {
-  const { config, resources, telemetry, tracer, workerId, profile } = context;
+  const { config, resources, telemetry, tracer, workerId, budget } = context;
   const settings = config.delivery;
   const log = context.log.scope("deliver");
-  const own = resources.use(
-    createDatabase({
-      ...workerPools(config).deliver,
-      settings: { ...QUEUE_SETTINGS, ...sessionSettingsOf(config.opensearch.cluster) },
-      profile,
-      logger: log,
-    }),
-  );
-  const db: Database = {
-    ...own,
-    get probes() {
-      return profile.isNormal ? own.probes : context.db.probes;
-    },
-  };
+  const db = budget.open("deliver", { settings: QUEUE_SETTINGS });
   const destinations = resources.use(createDestinations(config.webhooks));
   const lanes = {
     FAST: createSlotPool(settings.fastSlots, RESERVED_SLOTS),

@@ -28,7 +28,7 @@ export function createErasureTask(context: WorkerContext): PeriodicTask {
     connectTimeoutMs,
     timeoutMs,
     log,
-    host: context.outboxHost,
+    host: { url: config.database.url, pool: db.pool },
   };
   const outboxes = new Map(
     config.outbox.outboxes.map((each) => [each.id, resources.use(openOutboxDatabase({ ...each, ...pool }))]),

@@ -20,6 +20,7 @@ export function relayFeature(context: WorkerContext): Role {
   const { config, telemetry, tracer, resources, workerId } = context;
   const { outboxes, listen, ...settings } = config.outbox;
   const [events] = context.eventLog.topics;
+  const host = { url: config.database.url, pool: context.budget.open("relay").pool };
   const relays = outboxes.map(({ id, url }) => {
     const log = context.log.scope(`relay.${id}`);
     const db = openOutboxDatabase({
@@ -31,7 +32,7 @@ export function relayFeature(context: WorkerContext): Role {
       connectTimeoutMs: config.database.connectTimeoutMs,
       timeoutMs: config.producer.publishTimeoutMs + CLAIM_MARGIN_MS,
       log,
-      host: context.outboxHost,
+      host,
     });
     const listener = url === config.database.url ? context.db.listener : createListener(url, log);
     const { name: topic, partitions } = events;

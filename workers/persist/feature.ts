@@ -11,7 +11,8 @@ import { createPersistRole } from "./role.ts";
 
 /** The persist role: consumes the events topic and stores it. */
 export function persistFeature(context: WorkerContext, scheduler: LocalScheduler | undefined): Role {
-  const { config, telemetry, tracer, workerId, db, store, eventLog, producer } = context;
+  const { config, telemetry, tracer, workerId, eventLog, producer } = context;
+  const { db, store } = context.storing;
   const [events, deadLetters] = eventLog.topics;
   const group = config.workers.persistGroup;
   const log = context.log.scope("persist");

@@ -14,15 +14,22 @@ import { createIndexTerms } from "./merge-terms.ts";
 import { createRollUp, type RollUpOptions } from "./roll-up.ts";
 
 /** Options for {@link createStoreMaintenance}. `intervalMs` is that of the rollups. */
-export interface MaintenanceOptions extends RollUpOptions, Omit<HistoryOptions, "now"> {}
+export interface MaintenanceOptions extends RollUpOptions, Omit<HistoryOptions, "now"> {
+  /** The pool on which it creates the partitions that storing waits for. Default: `db`. */
+  readonly storingDb?: Database;
+}
 
 const DAY_MS = 86_400_000;
 
 /** Looks after the table partitions, the rollups, the row groups and the term index. */
 export function createStoreMaintenance(options: MaintenanceOptions): StoreMaintenance<Tx> {
-  const { db, telemetry, retention } = options;
+  const { db, storingDb = db, telemetry, retention } = options;
   const log = options.log.scope("maintain");
-  const history = createHistoryPartitions({ ...options, log: options.log.scope("partitions") });
+  const history = createHistoryPartitions({
+    ...options,
+    db: storingDb,
+    log: options.log.scope("partitions"),
+  });
   const rollUp = createRollUp({ ...options, log });
   let seen: Readonly<Record<"defaultRows" | "ahead" | "detached", number>> | undefined;
 

@@ -1,6 +1,6 @@
 import type pg from "pg";
 
-import { queryRow, withOwnConnection } from "../connection.ts";
+import { queryRow } from "../connection.ts";
 
 /** How many connections PostgreSQL gives a role in a database, by the strictest of the server's, database's and role's limits. */
 export interface Slots {
@@ -9,12 +9,9 @@ export interface Slots {
   readonly free: number;
 }
 
-/** With fewer slots than this, a process uses the small profile of its pools. */
-export const SMALL_BELOW = 50;
-
 /** What to do about too few slots. */
 export const SLOTS_REMEDY =
-  "Raise max_connections and any limit on the role or database, close other connections, or run fewer processes or smaller pools (docs/scaling.md).";
+  "Raise max_connections and any limit of the role, database or pooler, close other connections, run fewer processes, or lower WEIR_DATABASE_CONNECTIONS (docs/scaling.md).";
 
 /** Says in a sentence that no slot is free. */
 export function describeShortage({ allowed }: Slots): string {
@@ -41,9 +38,4 @@ select min(allowed) as allowed, min(allowed - used)::int as free from (
 /** Reads the slots on any connection, which counts as used. */
 export function readSlots(db: Pick<pg.ClientBase, "query">, timeoutMs: number): Promise<Slots> {
   return queryRow(db, READ_SLOTS, timeoutMs);
-}
-
-/** Like {@link readSlots}, on a connection of its own. */
-export function connectAndReadSlots(url: string, timeoutMs: number): Promise<Slots> {
-  return withOwnConnection(url, "weir connecting", timeoutMs, (client) => readSlots(client, timeoutMs));
 }

@@ -138,7 +138,7 @@ describe("a migrated database", () => {
     await asSuperuser(`alter role ${database.name} connection limit 60`);
     expect(await check("connection limit")).toEqual(finding("ok", "allows 60 connections"));
     const findings = await diagnose(database.url, { WEIR_DATABASE_POOL: "40" });
-    expect(findings["PostgreSQL connection limit"]).toEqual(finding("problem", "worker up to 47", "Raise"));
+    expect(findings["PostgreSQL connection limit"]).toEqual(finding("problem", "worker up to 45", "Raise"));
   });
 
   it("counts few enough connections for three servers and three workers in a default PostgreSQL", async () => {

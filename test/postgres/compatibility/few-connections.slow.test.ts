@@ -8,13 +8,13 @@ import { type Finding } from "#runtime/finding.ts";
 
 import { startCommand } from "../../cli/command.ts";
 import { readStatus } from "../../cli/status.ts";
-import { type DeliveryFixture, millis, startDeliveryFixture } from "../../deliveries/fixture.ts";
-import { startReceiver } from "../../deliveries/receiver.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
 import { rejectionOf } from "../../server/clients.ts";
 import { sketch, toMessage } from "../../server/events.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { logOf } from "../../support/weir.ts";
 import { diagnose } from "./diagnose.ts";
+import { runMixedLoad } from "./mixed-load.ts";
 import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "./owned-database.ts";
 
 /** A plan with 20 connections, less 3 for superusers, 2 for a migration and 1 for psql. */
@@ -45,7 +45,7 @@ async function runDoctor(): Promise<readonly Finding[]> {
   return (JSON.parse(stdout) as { findings: Finding[] }).findings;
 }
 
-test("the doctor adds up the small pools, and those whose size is set", async () => {
+test("the doctor adds up the budgets, which pool settings raise", async () => {
   const check = async (more = {}) =>
     (await diagnose(database.url, { ...env, ...more }))["PostgreSQL connection limit"];
   expect(await check()).toMatchObject({
@@ -55,49 +55,18 @@ test("the doctor adds up the small pools, and those whose size is set", async ()
   const pools = { WEIR_DATABASE_POOL: "6", WEIR_READ_DATABASE_POOL: "8" };
   expect(await check(pools)).toMatchObject({
     status: "problem",
-    message: expect.stringMatching(/up to 14, .* up to 11\./),
+    message: expect.stringMatching(/up to 12, .* up to 10\./),
+  });
+  expect(await check({ WEIR_DATABASE_CONNECTIONS: "10" })).toMatchObject({
+    status: "note",
+    message: expect.stringContaining("do not fit"),
   });
 });
 
 test("a server and a worker do all their work at once within the limit", async () => {
-  const { weir, clients } = fixture;
+  const { weir } = fixture;
   const worker = await weir.startWorker();
-  await using receiver = await startReceiver();
-  const hook = await fixture.webhook({ url: receiver.url });
-  const filter = `source = "${hook.source}"`;
-  const { name: subscription } = await fixture.pull({}, { filter });
-  const [rounds, producers, total] = [20, 4, 20 * (4 * 5 + 5)];
-  const inParallel = (count: number, work: (id: string) => Promise<unknown>) =>
-    Array.from({ length: count }, async (_, lane) => {
-      for (let round = 0; round < rounds; round++) await work(`${lane}-${round}`);
-    });
-  const pulled = new Set<string>();
-  async function pull(): Promise<void> {
-    while (pulled.size < total) {
-      const { deliveries } = await clients.deliveries.pullDeliveries({ subscription, wait: millis(200) });
-      if (deliveries.length === 0) continue;
-      await clients.deliveries.ackDeliveries({ subscription, ackIds: deliveries.map(({ ackId }) => ackId) });
-      for (const { event } of deliveries) pulled.add(event!.cloudEvent!.id);
-    }
-  }
-  async function tail(): Promise<void> {
-    let count = 0;
-    for await (const { message } of clients.tail.tailEvents({
-      filter,
-      start: { case: "last", value: total },
-    }))
-      if (message.case === "batch" && (count += message.value.events.length) === total) return;
-  }
-  const record = `select weir.record_event('com.example.test', '${hook.source}') from generate_series(1, 5)`;
-  await Promise.all([
-    ...inParallel(producers, (id) => hook.publish(...[1, 2, 3, 4, 5].map((each) => `${id}-${each}`))),
-    ...inParallel(1, () => asSuperuser(record)),
-    ...inParallel(6, () => clients.search.searchEvents({ filter })),
-    ...inParallel(2, () => Array.fromAsync(clients.search.exportEvents({ filter }))),
-    ...inParallel(2, () => hook.deliveries()),
-    ...[pull, pull, pull, tail, tail].map((work) => work()),
-  ]);
-  await expect.poll(() => new Set(receiver.eventIds()).size).toBe(total);
+  await runMixedLoad(fixture, database.superuserUrl, 20);
   expect(JSON.stringify([weir.log(), logOf(worker)])).not.toContain("too many connections");
 
   await limitTo(LIMIT + 3);

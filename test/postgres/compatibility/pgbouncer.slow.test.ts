@@ -33,6 +33,14 @@ describe.skipIf(isSkipped)("PgBouncer in session mode", () => {
     await expect(db.pool.query("select 1")).rejects.toThrow("needs one spare connection");
   });
 
+  it("checks the mode once, so that a pool can use every connection", async () => {
+    await using full = await startPgBouncer(database.url, { pool_mode: "session", default_pool_size: 3 });
+    await using db = openDatabase(full.url);
+    const clients = await Array.fromAsync([1, 2, 3], () => db.pool.connect());
+    for (const client of clients) client.release();
+    expect(db.countConnections().idle).toBe(3);
+  });
+
   it.concurrent("stores, finds and delivers events", { timeout: 120_000 }, async ({ expect }) => {
     expect(await runRoundTrip(pooler.url)).toEqual(EXPECTED_ROUND_TRIP);
     expect((await diagnose(pooler.url))["PostgreSQL pooler"]?.message).toBe("The pooler is in session mode.");

@@ -4,10 +4,9 @@ import { createServer } from "node:net";
 import type pg from "pg";
 import { expect, test, vi } from "vitest";
 
-import { classify, QueryTimeoutError } from "#postgres/db/errors.ts";
+import { classify } from "#postgres/db/errors.ts";
 import { createListener } from "#postgres/db/listener.ts";
-import { countConnections, probe, sharePool } from "#postgres/db/pool.ts";
-import { read } from "#postgres/db/read.ts";
+import { probe } from "#postgres/db/pool.ts";
 
 import { silentLogger } from "../../support/logger.ts";
 import { createProxy, openDatabase, useDatabase } from "../fixture.ts";
@@ -112,21 +111,6 @@ test("disposing is idempotent, and later queries fail", async () => {
   expect(await failureOf(db.pool.query("select 1"))).toBeInstanceOf(Error);
 });
 
-test("a share reads on the pool's connection under its own limits, and leaves the pool's in place", async () => {
-  const limits = { applicationName: "owner", statementTimeoutMs: 30_000 };
-  await using db = openDatabase(suite.url, { ...limits, poolSize: 1 });
-  const text = `${BACKEND}, current_setting('application_name') as name, current_setting('statement_timeout') as timeout`;
-  const [before] = await read(db, { text });
-
-  const patient = sharePool(db, limits, { applicationName: "patient", statementTimeoutMs: 60_000 });
-  expect(await read(patient, { text })).toEqual([{ ...before, name: "patient", timeout: "1min" }]);
-  const hasty = sharePool(db, limits, { applicationName: "hasty", statementTimeoutMs: 100 });
-  await expect(read(hasty, { text: "select pg_sleep(60)" })).rejects.toThrow(QueryTimeoutError);
-
-  expect(await read(db, { text })).toMatchObject([{ name: "owner", timeout: "30s" }]);
-  expect(countConnections(hasty)).toEqual({ idle: 0, used: 0, waiting: 0 });
-});
-
 test("listeners share one connection, hear only their own channel, and all resume after it is lost", async () => {
   const listen = (channel: string) => {
     const heard: (string | undefined)[] = [];
@@ -190,10 +174,10 @@ test.concurrent("an exhausted pool is unavailable to callers, but does not fail 
   // The timeout also applies to opening the connection.
   const client = await vi.waitFor(() => db.pool.connect(), { timeout: 30_000 });
   expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
-  expect(countConnections(db)).toEqual({ idle: 0, used: 1, waiting: 0 });
+  expect(db.countConnections()).toEqual({ idle: 0, used: 1, waiting: 0 });
   await expect.poll(() => probe(db)).toBeUndefined();
   client.release();
-  expect(countConnections(db)).toEqual({ idle: 1, used: 0, waiting: 0 });
+  expect(db.countConnections()).toEqual({ idle: 1, used: 0, waiting: 0 });
 });
 
 test.concurrent("a listener replaces a connection that has gone silent", async ({ expect }) => {

@@ -6,7 +6,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { attributeTerms } from "#core/search/terms.ts";
 import { estimateRows } from "#event-store/postgres/search/planner/estimates.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
-import { countConnections, type Database } from "#postgres/db/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
@@ -94,6 +94,6 @@ test("statistics are refreshed while nobody searches", async () => {
     sketches(0, 2_000, () => ({ time: new Date().toISOString() })),
   );
   await once(db.pool, "acquire");
-  await expect.poll(() => countConnections(db).used).toBe(0);
+  await expect.poll(() => db.countConnections().used).toBe(0);
   expect((await storeStatistics(db)).periods).toMatchObject([{ rows: 2_000 }]);
 });

@@ -1,0 +1,155 @@
+import { callbackify } from "node:util";
+import pg from "pg";
+
+import { type Config } from "#runtime/config.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Observation, type Telemetry } from "#runtime/telemetry.ts";
+
+import { listenOn } from "../listener.ts";
+import { createNotifiers } from "../notifier.ts";
+import {
+  CLIENT_GRACE_MS,
+  closePools,
+  createPool,
+  createProbes,
+  type Database,
+  type DatabaseOptions,
+  settingsOf,
+  spansOf,
+} from "../pool.ts";
+import { type Borrower, createLender, type LenderOptions } from "./lender.ts";
+import { type PoolName, type PoolPlan, type PoolPlans } from "./pools.ts";
+import { SharedClient } from "./shared-client.ts";
+import { budgetSize, CONTROL_CONNECTIONS, fullSize, type ProcessKind, reservationsOf } from "./size.ts";
+import { readSlots } from "./slots.ts";
+
+/** What a pool's user adds to its plan. */
+export type PoolOptions = Pick<DatabaseOptions, "readOnly" | "settings" | "tracer">;
+
+/** All connections of a process to Weir's database. Disposing of it closes them, and ends its pools. */
+export interface Budget extends AsyncDisposable {
+  /** Opens a planned pool. Pools that are opened under the same name share its limits. */
+  open(name: PoolName, options?: PoolOptions): Database;
+}
+
+/** Options for {@link createBudget}. */
+export interface BudgetOptions {
+  readonly kind: ProcessKind;
+  readonly pools: PoolPlans;
+  readonly config: Pick<Config, "database">;
+  /** PostgreSQL settings for every connection. */
+  readonly settings: Readonly<Record<string, string>>;
+  readonly log: Logger;
+}
+
+/** Connects on first use. The pools on a read replica are outside the budget, and have their full sizes. */
+export function createBudget(options: BudgetOptions): Budget {
+  const { kind, pools, config } = options;
+  const { url, connectTimeoutMs } = config.database;
+  const log = options.log.scope("postgres");
+  const onReplica = Object.values(pools).filter((plan) => plan.url !== url);
+  const primary = openServer({ ...options, log }, (pools.write ?? pools.admin)!, async (client) => {
+    const { allowed } = await readSlots(client, connectTimeoutMs);
+    const connections = budgetSize(kind, pools, config.database, allowed);
+    log.debug("The budget of connections is set", { connections, allowed });
+    return connections;
+  });
+  const replica =
+    onReplica[0] && openServer({ ...options, log }, onReplica[0], () => Promise.resolve(fullSize(onReplica)));
+  return {
+    open: (name, own) => (pools[name]!.url === url ? primary : replica!).open(name, own),
+    async [Symbol.asyncDispose]() {
+      await Promise.all([primary[Symbol.asyncDispose](), replica?.[Symbol.asyncDispose]()]);
+    },
+  };
+}
+
+/**
+ * Holds the connections to the server of the pool `main`. A lent connection is named after its pool. The control
+ * connection always has the name of `main`, so the version gate finds the process whatever it is doing.
+ */
+function openServer(
+  { pools, settings, log: logger }: BudgetOptions,
+  main: PoolPlan,
+  findSize: LenderOptions["findSize"],
+): Budget {
+  const common = { ...main, settings, logger };
+  const probes = createProbes(common);
+  const listener = listenOn(probes, logger);
+  const lender = createLender({
+    createSource: () => createPool({ ...common, poolSize: 1, Client: SharedClient }),
+    findSize: async (client) => (await findSize(client)) - CONTROL_CONNECTIONS,
+    reservations: reservationsOf(Object.values(pools).filter(({ url }) => url === main.url)),
+    logger,
+  });
+  const prefixes = new Map<string, string>();
+  const opened = new AsyncDisposableStack();
+  opened.defer(() => closePools([probes, lender], logger));
+
+  function toBorrower(name: PoolName, options: PoolOptions): Borrower {
+    const plan = pools[name]!;
+    const whole = plan.partOf ?? name;
+    const key = JSON.stringify(options.settings ?? {});
+    if (!prefixes.has(key)) prefixes.set(key, `${prefixes.size}:`);
+    const session = {
+      settings: settingsOf({ ...plan, ...options }),
+      prefix: prefixes.get(key)!,
+      queryTimeoutMs: plan.statementTimeoutMs + CLIENT_GRACE_MS,
+      pipeline: plan.pipeline === true,
+    };
+    return { ...plan, name, whole: { name: whole, poolSize: pools[whole]!.poolSize }, session };
+  }
+
+  return {
+    open(name, options = {}) {
+      const borrower = toBorrower(name, options);
+      const pool = new BorrowingPool(() => lender.lend(borrower), borrower.session.queryTimeoutMs);
+      return opened.use({
+        pool,
+        probes,
+        listener,
+        notifierOf: createNotifiers(pool),
+        dropConnections: () => lender.drop(borrower),
+        countConnections: () => lender.count(borrower),
+        wouldConnect: () => lender.wouldConnect(borrower),
+        refusal: lender.refusal,
+        ...(options.tracer && { startSpan: spansOf(options.tracer, main.url) }),
+        [Symbol.asyncDispose]: () => (pool.ending ? Promise.resolve() : pool.end()),
+      });
+    },
+    [Symbol.asyncDispose]: () => opened.disposeAsync(),
+  };
+}
+
+type Connected = (error: Error | undefined, client: pg.PoolClient | undefined, done: () => void) => void;
+
+/** A pool whose connections come from `borrow`. */
+class BorrowingPool extends pg.Pool {
+  readonly #borrow: () => Promise<pg.PoolClient>;
+
+  constructor(borrow: () => Promise<pg.PoolClient>, queryTimeoutMs: number) {
+    super({ query_timeout: queryTimeoutMs });
+    this.#borrow = borrow;
+  }
+
+  override connect(): Promise<pg.PoolClient>;
+  override connect(callback: Connected): void;
+  override connect(callback?: Connected): Promise<pg.PoolClient> | void {
+    if (callback === undefined) return this.#borrow();
+    callbackify(this.#borrow)((error, client?: pg.PoolClient) =>
+      callback(error ?? undefined, client, () => client?.release()),
+    );
+  }
+}
+
+/** Reports a pool's connections in the gauge weir.database.connections, until the result is disposed of. */
+export function observePool(
+  telemetry: Telemetry,
+  pool: Observation<"weir.database.connections">[0]["pool"],
+  database: Database,
+): Disposable {
+  return telemetry.observe("weir.database.connections", () => {
+    const counts = database.countConnections();
+    return (["idle", "used", "waiting"] as const).map((state) => [{ pool, state }, counts[state]]);
+  });
+}

@@ -1,0 +1,241 @@
+import type pg from "pg";
+
+import { type Logger } from "#runtime/log.ts";
+
+import { isOutOfSlots, NO_SLOTS, POOL_TIMEOUT } from "../errors.ts";
+import { type ConnectionCounts } from "../pool.ts";
+import { type PoolName, type PoolPlan } from "./pools.ts";
+import { type Session, type SharedClient } from "./shared-client.ts";
+import { SLOTS_REMEDY } from "./slots.ts";
+
+/** A pool, as the lender sees it. */
+export interface Borrower extends PoolPlan {
+  readonly name: PoolName;
+  /** The pool that it is part of, or else itself. */
+  readonly whole: { readonly name: PoolName; readonly poolSize: number };
+  readonly session: Session;
+}
+
+/** Lends a fixed number of connections to pools. Callers are served in order, apart from those whose pool must wait. */
+export interface Lender {
+  /** Returns a connection that has the pool's settings. Rejects if none becomes free in time. */
+  lend(borrower: Borrower): Promise<pg.PoolClient>;
+  /** Counts a pool together with its parts. An idle connection counts for the pool that used it last. */
+  count(borrower: Borrower): ConnectionCounts;
+  /** Whether the pool's next caller would open a connection, and would not wait for one. */
+  wouldConnect(borrower: Borrower): boolean;
+  /** Destroys the connections that the pool is using, and the idle ones that it would get next. */
+  drop(borrower: Borrower): void;
+  /** The error with which a connection was refused for lack of slots, if that has just happened. */
+  readonly refusal: () => Error | undefined;
+  end(): Promise<unknown>;
+}
+
+/** Options for {@link createLender}. */
+export interface LenderOptions {
+  /** Creates a pool of one {@link SharedClient}, which opens, expires and replaces that connection. */
+  readonly createSource: () => pg.Pool;
+  /** Returns how many connections there are to lend. It is given the first one. */
+  readonly findSize: (client: pg.ClientBase) => Promise<number>;
+  readonly reservations: ReadonlySet<string>;
+  readonly logger: Logger;
+}
+
+/** One of the connections, which need not be open. */
+interface Connection {
+  readonly source: pg.Pool;
+  client?: pg.PoolClient;
+  /** Settles once `client` has closed. */
+  closed?: Promise<unknown>;
+  user?: Borrower | undefined;
+  lastUser?: Borrower;
+}
+
+interface Waiter {
+  readonly borrower: Borrower;
+  readonly grant: (connection: Connection) => void;
+}
+
+const MAX_WAITING = 10_000;
+const RETRY_REFUSED_MS = 1_000;
+const REPORT_REFUSED_MS = 10_000;
+
+const isOpen = ({ source }: Connection): boolean => source.totalCount > 0;
+const isFree = ({ user }: Connection): boolean => user === undefined;
+
+/** Creates a lender, which connects on first use. */
+export function createLender({ createSource, findSize, reservations, logger }: LenderOptions): Lender {
+  const connections = [createConnection(createSource())];
+  const waiters = new Set<Waiter>();
+  let size: number | undefined;
+  let openingFirst: Promise<void> | undefined;
+  let refused: { readonly error: Error; readonly at: number } | undefined;
+  let isBackingOff = false;
+
+  const refusal = (): Error | undefined =>
+    refused && performance.now() - refused.at < REPORT_REFUSED_MS ? refused.error : undefined;
+  const countUsers = (matches: (user: Borrower) => boolean): number =>
+    connections.reduce((sum, { user }) => sum + Number(user !== undefined && matches(user)), 0);
+
+  function mayBorrow({ name, whole, poolSize, isSlow, reservation }: Borrower): boolean {
+    const shared = connections.length - reservations.size;
+    // Two, so that one statement that waits for a lock does not stop its pool.
+    const limit = Math.min(poolSize, isSlow ? Math.max(1, shared - 1) : Math.max(2, shared));
+    if (countUsers((user) => user.name === name) >= limit) return false;
+    if (countUsers((user) => user.whole.name === whole.name) >= whole.poolSize) return false;
+    const keptForOthers = [...reservations].filter(
+      (other) => other !== reservation && countUsers((user) => user.reservation === other) === 0,
+    );
+    return connections.filter(isFree).length > keptForOthers.length;
+  }
+
+  /** Takes another pool's connection last, because that means changing its settings and preparing statements again. */
+  function choose(borrower: Borrower): Connection | undefined {
+    if (!mayBorrow(borrower)) return undefined;
+    const free = connections.filter(isFree);
+    const idle = free.filter(isOpen);
+    return (
+      idle.find(({ lastUser }) => lastUser === undefined || lastUser.whole.name === borrower.whole.name) ??
+      (isBackingOff ? undefined : free.find((each) => !isOpen(each))) ??
+      idle.at(-1)
+    );
+  }
+
+  function serveWaiters(): void {
+    const blocked = new Set<Borrower>();
+    for (const { borrower, grant } of waiters) {
+      const connection = blocked.has(borrower) ? undefined : choose(borrower);
+      if (connection === undefined) blocked.add(borrower);
+      else grant(connection);
+    }
+  }
+
+  function take(borrower: Borrower, deadline: number): Connection | Promise<Connection> {
+    const assign = (connection: Connection): Connection =>
+      Object.assign(connection, { user: borrower, lastUser: borrower });
+    const chosen = choose(borrower);
+    if (chosen !== undefined) return assign(chosen);
+    if (waiters.size >= MAX_WAITING) throw new Error(POOL_TIMEOUT);
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(
+        () => {
+          waiters.delete(waiter);
+          reject(refusal() ?? new Error(POOL_TIMEOUT));
+        },
+        Math.max(0, deadline - performance.now()),
+      ).unref();
+      const waiter: Waiter = {
+        borrower,
+        grant(connection) {
+          waiters.delete(waiter);
+          clearTimeout(timer);
+          resolve(assign(connection));
+        },
+      };
+      waiters.add(waiter);
+    });
+  }
+
+  /** Keeps the most recently used connections first, so that those that are not needed become idle and close. */
+  function giveBack(connection: Connection): void {
+    connection.user = undefined;
+    connections.unshift(...connections.splice(connections.indexOf(connection), 1));
+    serveWaiters();
+  }
+
+  async function connect(connection: Connection): Promise<pg.PoolClient & SharedClient> {
+    // The server counts a connection until it has closed.
+    if (!isOpen(connection)) await connection.closed;
+    try {
+      return (await connection.source.connect()) as pg.PoolClient & SharedClient;
+    } catch (error) {
+      if (isOutOfSlots(error)) backOff(error as Error);
+      throw error;
+    }
+  }
+
+  function backOff(error: Error): void {
+    if (refusal() === undefined) logger.warn(`PostgreSQL ${NO_SLOTS}. ${SLOTS_REMEDY}`, { error });
+    refused = { error, at: performance.now() };
+    if (isBackingOff) return;
+    isBackingOff = true;
+    setTimeout(() => {
+      isBackingOff = false;
+      serveWaiters();
+    }, RETRY_REFUSED_MS).unref();
+  }
+
+  /** The first connection opens alone, which leaves room for the second one that the check of a pooler needs. */
+  async function openFirst(): Promise<void> {
+    const client = await connect(connections[0]!);
+    try {
+      size ??= await findSize(client);
+    } finally {
+      client.release(size === undefined);
+    }
+    while (connections.length < size) connections.push(createConnection(createSource()));
+  }
+
+  async function prepare(connection: Connection, borrower: Borrower): Promise<pg.PoolClient> {
+    const client = await connect(connection);
+    const release = client.release.bind(client);
+    await client.adopt(borrower.session, borrower.connectTimeoutMs).catch((error: unknown) => {
+      release(true);
+      throw error;
+    });
+    client.release = (error) => {
+      release(error);
+      giveBack(connection);
+    };
+    return client;
+  }
+
+  return {
+    refusal,
+    async lend(borrower) {
+      const { connectTimeoutMs, statementTimeoutMs, isSlow } = borrower;
+      const deadline = performance.now() + connectTimeoutMs + (isSlow ? statementTimeoutMs : 0);
+      if (connections.every((each) => isFree(each) && !isOpen(each)))
+        openingFirst ??= openFirst().finally(() => (openingFirst = undefined));
+      if (openingFirst !== undefined) await openingFirst;
+      for (;;) {
+        const connection = await take(borrower, deadline);
+        try {
+          return await prepare(connection, borrower);
+        } catch (error) {
+          giveBack(connection);
+          // After a refusal, the caller can still have its turn on a connection that is open.
+          if (!isOutOfSlots(error) || !connections.some(isOpen)) throw error;
+        }
+      }
+    },
+    count({ name }) {
+      const isOwn = (user: Borrower): boolean => user.name === name || user.whole.name === name;
+      return {
+        idle: connections.filter((each) => isFree(each) && isOpen(each) && each.lastUser?.whole.name === name)
+          .length,
+        used: countUsers(isOwn),
+        waiting: [...waiters].filter(({ borrower }) => isOwn(borrower)).length,
+      };
+    },
+    wouldConnect(borrower) {
+      if (!connections.some(isOpen)) return true;
+      const next = choose(borrower);
+      return next !== undefined && !isOpen(next) && refusal() === undefined;
+    },
+    drop({ whole }) {
+      for (const { user, client } of connections)
+        if (user === undefined || user.whole.name === whole.name) client?.connection.stream.destroy();
+    },
+    end: () => Promise.all(connections.map(({ source }) => source.end())),
+  };
+}
+
+function createConnection(source: pg.Pool): Connection {
+  const connection: Connection = { source };
+  source.on("connect", (client) => {
+    connection.client = client;
+    connection.closed = new Promise<void>((resolve) => void client.once("end", resolve));
+  });
+  return connection;
+}

@@ -1,0 +1,46 @@
+import pg from "pg";
+
+import { Client } from "../client.ts";
+import { withTimeout } from "../connection.ts";
+import { REQUIRED_SETTINGS } from "../session.ts";
+
+/** How a pool needs its connections to be set up. */
+export interface Session {
+  readonly settings: Readonly<Record<string, string>>;
+  /** Precedes the names of prepared statements. It is short, because PostgreSQL cuts a name off after 63 bytes. */
+  readonly prefix: string;
+  readonly queryTimeoutMs: number;
+  readonly pipeline: boolean;
+}
+
+/** A connection that serves pools with different settings in turn. */
+export class SharedClient extends Client {
+  declare readonly connectionParameters: { query_timeout: number | undefined };
+  declare pipeline: boolean;
+  #session: Session | undefined;
+
+  /** Takes on a pool's settings, which costs a round trip only if they differ from those of its last user. */
+  async adopt(session: Session, timeoutMs: number): Promise<void> {
+    if (session === this.#session) return;
+    const [before, after] = [this.#session?.settings ?? {}, session.settings];
+    const changed = Object.keys({ ...before, ...after }).filter((name) => before[name] !== after[name]);
+    const statements = changed.map((name) => {
+      const value = after[name] ?? REQUIRED_SETTINGS[name];
+      return value === undefined ? `reset ${name}` : `set ${name} = ${pg.escapeLiteral(value)}`;
+    });
+    // This also waits for what the last user has left in the pipeline, before the mode changes.
+    if (changed.length > 0 || this.pipeline) await this.query(withTimeout(statements.join("; "), timeoutMs));
+    this.connectionParameters.query_timeout = session.queryTimeoutMs;
+    this.pipeline = session.pipeline;
+    this.#session = session;
+  }
+
+  // A prepared statement keeps its plan when the planner's settings change, so each set of settings prepares its own.
+  override query = ((statement: string | pg.QueryConfig, ...rest: unknown[]): unknown => {
+    const isNamed = typeof statement !== "string" && statement.name !== undefined;
+    const own = isNamed
+      ? { ...statement, name: `${this.#session?.prefix ?? ""}${statement.name}` }
+      : statement;
+    return super.query(...([own, ...rest] as [pg.QueryConfig]));
+  }) as pg.Client["query"];
+}

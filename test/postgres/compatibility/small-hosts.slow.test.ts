@@ -1,0 +1,101 @@
+import { describe, expect, test } from "vitest";
+
+import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
+import { migrate } from "#event-store/setup.ts";
+
+import { readStatus } from "../../cli/status.ts";
+import { SECRET_KEY } from "../../deliveries/customers.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
+import { createServiceFolder, startLocalPostgres } from "../../support/local-services.ts";
+import { silentLogger } from "../../support/logger.ts";
+import { diagnose } from "./diagnose.ts";
+import { runMixedLoad } from "./mixed-load.ts";
+import { createOwnedDatabase, type OwnedDatabase, queryOnce } from "./owned-database.ts";
+import { isSkipped, startPgBouncer } from "./pgbouncer.ts";
+
+const POOLER = { pool_mode: "session", max_client_conn: 15 };
+
+/** A migrated database with an outbox, on a PostgreSQL of its own. */
+async function startHost(stack: AsyncDisposableStack, maxConnections: number): Promise<OwnedDatabase> {
+  const { folder, remove } = createServiceFolder("weir-small-host-");
+  stack.defer(remove);
+  const postgres = await startLocalPostgres(folder, {
+    fsync: "off",
+    max_connections: String(maxConnections),
+  });
+  stack.defer(postgres.stop);
+  const database = await createOwnedDatabase({}, postgres.urlOf("postgres"));
+  await migrate({ url: database.url, logger: silentLogger });
+  await queryOnce(database.url, OUTBOX_INSTALL_SQL);
+  return database;
+}
+
+function start(databaseUrl: string, serve: boolean): Promise<DeliveryFixture> {
+  const env = {
+    WEIR_OUTBOXES: `local=${databaseUrl}`,
+    WEIR_SECRET_KEYS: SECRET_KEY,
+    WEIR_PERSIST_GROUP: "persist",
+  };
+  return startDeliveryFixture({ databaseUrl, eventLog: "postgres", env, serve, workers: !serve });
+}
+
+/** Starts a second `weir serve` while the first is busy, and stops the first while the second is. Returns their logs. */
+async function deploy(url: string, { superuserUrl }: OwnedDatabase): Promise<string> {
+  await using old = await start(url, true);
+  await runMixedLoad(old, superuserUrl, 5);
+  const starting = start(url, true);
+  await using _stopping = { [Symbol.asyncDispose]: async () => (await starting)[Symbol.asyncDispose]() };
+  const [next] = await Promise.all([starting, runMixedLoad(old, superuserUrl, 5)]);
+  await runMixedLoad(next, superuserUrl, 5);
+  await Promise.all([runMixedLoad(next, superuserUrl, 5), old.weir.server.stop()]);
+  return JSON.stringify([old.weir.log(), next.weir.log()]);
+}
+
+const SHORTAGE = /connection slots|too many c|no more connections|timeout exceeded/;
+
+test(
+  "with max_connections = 20, no call fails while one `weir serve` replaces another",
+  { timeout: 120_000 },
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const database = await startHost(stack, 20);
+    expect(await deploy(database.url, database)).not.toMatch(SHORTAGE);
+  },
+);
+
+describe.skipIf(isSkipped)("behind a pooler for 15 clients", { timeout: 120_000 }, () => {
+  test("no call fails while one `weir serve` replaces another", async () => {
+    await using stack = new AsyncDisposableStack();
+    const database = await startHost(stack, 60);
+    const pooler = stack.use(await startPgBouncer(database.url, POOLER));
+    expect(await deploy(pooler.url, database)).not.toMatch(SHORTAGE);
+  });
+
+  test("a server and a worker name the cause and the setting, and so does the doctor", async () => {
+    await using stack = new AsyncDisposableStack();
+    const database = await startHost(stack, 60);
+    const pooler = stack.use(await startPgBouncer(database.url, POOLER));
+    const remedy = expect.stringContaining("WEIR_DATABASE_CONNECTIONS");
+    expect((await diagnose(pooler.url))["PostgreSQL connection limit"]).toMatchObject({
+      status: "note",
+      remedy,
+    });
+
+    const { weir, clients } = stack.use(await start(pooler.url, false));
+    async function statusUnderLoad(): Promise<string | undefined> {
+      await Promise.all(Array.from({ length: 8 }, () => clients.search.searchEvents({})));
+      return (await readStatus(weir)).problems["postgresql"];
+    }
+    await expect.poll(statusUnderLoad, { timeout: 30_000 }).toMatch(/no free connection slots/);
+    expect(JSON.stringify(weir.log())).toMatch(
+      /max_client_conn.*no free connection slots.*WEIR_DATABASE_CONNECTIONS/,
+    );
+    await expect
+      .poll(async () => (await diagnose(pooler.url))["PostgreSQL connection"])
+      .toMatchObject({
+        status: "problem",
+        message: expect.stringMatching(/no free connection slots.*max_client_conn/),
+        remedy,
+      });
+  });
+});
