@@ -210,6 +210,49 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
     expect(workers).toMatchObject({ WEIR_CONSOLE: "true", WEIR_PRODUCER_QUEUE: "1000000" });
   });
 
+  test("fits PostgreSQL's default limit while every pod runs beside its replacement", async () => {
+    const deployments = Object.values(await render()).filter(({ kind }) => kind === "Deployment");
+    const connections = deployments.map(
+      (each) => 2 * each.spec.replicas * Number(environmentOf(each)["WEIR_DATABASE_CONNECTIONS"]),
+    );
+    // Three of the 100 are reserved for superusers.
+    expect(connections.reduce((sum, each) => sum + each)).toBeLessThanOrEqual(97);
+  });
+
+  test("leaves the number of connections to values that set it, or the size of a pool", async () => {
+    const values = {
+      server: { settings: { WEIR_DATABASE_CONNECTIONS: 30 } },
+      workers: { settings: { WEIR_DATABASE_POOL: 20 } },
+    };
+    expect(await settingsOf("server", values)).toHaveProperty("WEIR_DATABASE_CONNECTIONS", "30");
+    expect(await settingsOf("workers", values)).not.toHaveProperty("WEIR_DATABASE_CONNECTIONS");
+  });
+
+  test("tells no replicas from an unset number", async () => {
+    const manifests = await render({ server: { replicas: 0 }, workers: { replicas: null } });
+    expect(manifests["Deployment/weir-server"].spec.replicas).toBe(0);
+    expect(manifests["Deployment/weir-workers"].spec).not.toHaveProperty("replicas");
+  });
+
+  test("adds labels, variables and security settings to every pod", async () => {
+    const variable = { name: "WEIR_DATABASE_URL", valueFrom: { secretKeyRef: { name: "db", key: "uri" } } };
+    const manifests = await render({
+      podLabels: { team: "events" },
+      env: [variable],
+      podSecurityContext: { fsGroup: 2_000 },
+      securityContext: { readOnlyRootFilesystem: false },
+    });
+    for (const name of ["Job/weir-migrate", "Deployment/weir-server", "Deployment/weir-workers"]) {
+      const { metadata, spec } = manifests[name].spec.template;
+      expect(metadata.labels).toMatchObject({ team: "events", "app.kubernetes.io/name": "weir" });
+      expect(spec.containers[0].env[0]).toEqual(variable);
+      expect(spec).toMatchObject({
+        securityContext: { fsGroup: 2_000, runAsNonRoot: true },
+        containers: [{ securityContext: { readOnlyRootFilesystem: false, allowPrivilegeEscalation: false } }],
+      });
+    }
+  });
+
   test("delays stopping a server, unless the settings say otherwise", async () => {
     expect(await settingsOf("server")).toMatchObject({ WEIR_STOP_DELAY: "5s" });
     const values = { settings: { WEIR_STOP_DELAY: "8s" } };
@@ -258,6 +301,10 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
     [{ image: { repository: "" } }, "Set image.repository"],
     [{ image: { ...required.image, tag: 1.1 } }, "Put image.tag in quotes"],
     [{ settings: { WEIR_PORT: 80 } }, "The chart sets WEIR_PORT"],
+    [{ env: [{ name: "WEIR_PORT", value: "80" }] }, "The chart sets WEIR_PORT"],
+    [{ env: [{ name: "WEIR_STOP_DELAY", value: "1s" }] }, "WEIR_STOP_DELAY is set twice"],
+    [{ env: [{ name: "WEIR_SECRET_KEYS", value: "x" }] }, "Move these settings to the Secret"],
+    [{ podLabels: { "app.kubernetes.io/name": "x" } }, "Remove it from podLabels"],
     [{ server: { replica: 3 } }, /server.*replica\b.*not allowed/],
   ])("explains what is wrong with %j", async (values, message) => {
     await expect(render(values)).rejects.toThrow(message);

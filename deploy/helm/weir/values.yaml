@@ -13,6 +13,8 @@ existingSecret: ""
 settings:
   # Time for load balancers to stop sending requests to a terminating server.
   WEIR_STOP_DELAY: 5s
+#  The most connections of each pod. It is 12 unless you set it, or the size of a pool, here.
+#  WEIR_DATABASE_CONNECTIONS: 12
 #  Without brokers, the event log is in PostgreSQL. Set them here, because the migration job records the choice.
 #  WEIR_KAFKA_BROKERS: kafka-1:9092,kafka-2:9092,kafka-3:9092
 #  With WEIR_OPENSEARCH_URL in the Secret, OpenSearch keeps the events (docs/opensearch.md).
@@ -25,6 +27,7 @@ settings:
 #  WEIR_RETENTION_DROP: true
 
 server:
+  # null leaves the number to an autoscaler. The same holds for the workers and the portal.
   replicas: 2
   # The disruption budget.
   maxUnavailable: 1
@@ -43,7 +46,7 @@ workers:
     limits: { memory: 1Gi }
 
 # Servers for the public internet, which accept only tenant tokens and serve only the portal and the URLs of sources
-# (docs/tenants.md). With at least one replica, they get a Service of their own for your Ingress or Gateway.
+# (docs/tenants.md). Unless replicas is 0, they get a Service of their own for your Ingress or Gateway.
 portal:
   replicas: 0
   maxUnavailable: 1
@@ -78,6 +81,12 @@ podMonitor:
 terminationGracePeriodSeconds: 30
 serviceAccountName: ""
 podAnnotations: {}
+podLabels: {}
+# Variables in Kubernetes' own form, for `valueFrom`. A setting can refer to one as $(NAME).
+env: []
+# For the pod and for its container. They are merged over defaults that meet the restricted Pod Security Standard.
+podSecurityContext: {}
+securityContext: {}
 # For settings that name files, such as certificates.
 volumes: []
 volumeMounts: []

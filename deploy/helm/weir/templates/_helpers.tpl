@@ -2,7 +2,7 @@
 
 {{/* The components that have a Deployment, separated by spaces. */}}
 {{- define "weir.deployed" -}}
-server workers{{ if (.Values.portal).replicas }} portal{{ end }}
+server workers{{ if and .Values.portal (ne (toJson .Values.portal.replicas) "0") }} portal{{ end }}
 {{- end }}
 
 {{- define "weir.name" -}}
@@ -30,18 +30,34 @@ labels:
 {{- $fixed := dict "WEIR_HOST" "0.0.0.0" "WEIR_PORT" "8080" "WEIR_METRICS_PORT" "9100" "WEIR_WORKERS_PORT" "9100" "WEIR_SERVER_PROCESSES" "1" -}}
 {{- if eq .component "portal" }}{{ $_ := set $fixed "WEIR_TENANTS_ONLY" "true" }}{{ end -}}
 {{- $settings := mergeOverwrite (dict) .root.Values.settings (get .root.Values .component).settings -}}
-{{- $secrets := list -}}
-{{- range $name, $_ := $settings -}}
-  {{- if hasKey $fixed $name -}}
-    {{- fail (printf "The chart sets %s. Remove it from settings." $name) -}}
+{{- $env := dict -}}
+{{- range .root.Values.env -}}
+  {{- if or (hasKey $settings .name) (hasKey $env .name) -}}
+    {{- fail (printf "%s is set twice. Keep it once, in env or in settings." .name) -}}
   {{- end -}}
-  {{- if regexMatch "_(PASSWORD|SECRET|SECRET_KEYS|DATABASE_URL|OPENSEARCH_URL|OUTBOXES|WEBHOOK_PROXY|HEADERS)$" $name -}}
+  {{- $_ := set $env .name . -}}
+{{- end -}}
+{{- $names := keys $settings $env | sortAlpha -}}
+{{- /* Terminating pods keep their connections, so an upgrade can double the default four pods. 8 x 12 fit PostgreSQL's 100. */ -}}
+{{- if not (regexMatch "_DATABASE_(CONNECTIONS|POOL)\\b" (join " " $names)) -}}
+  {{- $_ := set $settings "WEIR_DATABASE_CONNECTIONS" 12 -}}
+{{- end -}}
+{{- $secrets := list -}}
+{{- range $name := $names -}}
+  {{- if hasKey $fixed $name -}}
+    {{- fail (printf "The chart sets %s. Remove it from your values." $name) -}}
+  {{- end -}}
+  {{- if and (not (dig $name "valueFrom" nil $env)) (regexMatch "_(PASSWORD|SECRET|SECRET_KEYS|DATABASE_URL|OPENSEARCH_URL|OUTBOXES|WEBHOOK_PROXY|HEADERS)$" $name) -}}
     {{- $secrets = append $secrets $name -}}
   {{- end -}}
 {{- end -}}
 {{- if $secrets -}}
   {{- fail (printf "Move these settings to the Secret that existingSecret names: %s" (join ", " $secrets)) -}}
 {{- end -}}
+{{- /* These come first, so that a setting can refer to one as $(NAME). */ -}}
+{{- range .root.Values.env }}
+- {{ toJson . }}
+{{- end }}
 {{- range $name, $value := merge $fixed $settings }}
 - name: {{ $name }}
   {{- /* `quote` alone would write a large number as 1e+06. */}}
@@ -65,9 +81,15 @@ labels:
 {{/* A pod template. It ends inside its only container, so that a caller can add ports and probes. */}}
 {{- define "weir.pod" -}}
 {{- $values := .root.Values -}}
+{{- $selector := include "weir.selector" . | fromYaml -}}
+{{- range $name, $_ := $values.podLabels -}}
+  {{- if hasKey $selector $name }}{{ fail (printf "The chart sets %s. Remove it from podLabels." $name) }}{{ end -}}
+{{- end -}}
+{{- /* These are not in values.yaml, whose new defaults `helm upgrade --reuse-values` ignores. */ -}}
+{{- $podSecurity := fromYaml "{ runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }" -}}
+{{- $security := fromYaml "{ allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }" -}}
 metadata:
-  labels:
-    {{- include "weir.selector" . | nindent 4 }}
+  labels: {{ merge $selector (default (dict) $values.podLabels) | toJson }}
   annotations: {{ toJson $values.podAnnotations }}
 spec:
   restartPolicy: {{ eq .component "migrate" | ternary "Never" "Always" }}
@@ -76,9 +98,7 @@ spec:
   automountServiceAccountToken: false
   {{- /* A Service named weir would otherwise add variables with Weir's prefix. */}}
   enableServiceLinks: false
-  securityContext:
-    runAsNonRoot: true
-    seccompProfile: { type: RuntimeDefault }
+  securityContext: {{ mergeOverwrite $podSecurity (default (dict) $values.podSecurityContext) | toJson }}
   imagePullSecrets: {{ toJson $values.image.pullSecrets }}
   volumes: {{ toJson $values.volumes }}
   nodeSelector: {{ toJson $values.nodeSelector }}
@@ -103,8 +123,5 @@ spec:
         {{- include "weir.env" . | trim | nindent 8 }}
       resources: {{ toJson (get $values .component).resources }}
       volumeMounts: {{ toJson $values.volumeMounts }}
-      securityContext:
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities: { drop: [ALL] }
+      securityContext: {{ mergeOverwrite $security (default (dict) $values.securityContext) | toJson }}
 {{- end }}

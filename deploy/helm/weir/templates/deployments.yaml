@@ -6,7 +6,10 @@ kind: Deployment
 metadata:
   {{- include "weir.metadata" $context | nindent 2 }}
 spec:
-  replicas: {{ (get $.Values $component).replicas }}
+  {{- $replicas := (get $.Values $component).replicas }}
+  {{- if not (kindIs "invalid" $replicas) }}
+  replicas: {{ $replicas }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "weir.selector" $context | nindent 6 }}
