@@ -47,7 +47,7 @@ labels:
   {{- if hasKey $fixed $name -}}
     {{- fail (printf "The chart sets %s. Remove it from your values." $name) -}}
   {{- end -}}
-  {{- if and (not (dig $name "valueFrom" nil $env)) (regexMatch "_(PASSWORD|SECRET|SECRET_KEYS|DATABASE_URL|OPENSEARCH_URL|OUTBOXES|WEBHOOK_PROXY|HEADERS)$" $name) -}}
+  {{- if and (not (dig $name "valueFrom" nil $env)) (regexMatch "_(PASSWORD|SECRET|SECRET_KEYS|ADMIN_KEY|DATABASE_URL|OPENSEARCH_URL|OUTBOXES|WEBHOOK_PROXY|HEADERS)$" $name) -}}
     {{- $secrets = append $secrets $name -}}
   {{- end -}}
 {{- end -}}
