@@ -24,7 +24,7 @@ import { startCheckingReceiver } from "./webhook-receiver.ts";
 
 const SERVERS: readonly Part[] = ["server", "second server"];
 /** Workers are killed less often, because each kill stops their partitions for a session of 10 seconds. */
-const SHARED: readonly Part[] = [...SERVERS, "worker", "PostgreSQL", ...SERVERS, "second worker"];
+const SHARED: readonly Part[] = [...SERVERS, "worker", "PostgreSQL", ...SERVERS, "second worker", "network"];
 const times = (count: number, part: Part): readonly Part[] => Array.from({ length: count }, () => part);
 
 /** The faults of a long run on each event log. One that is listed several times is that much more frequent. */
@@ -78,6 +78,7 @@ export async function tortureCluster(options: ClusterOptions): Promise<ClusterRe
   await using platform = await startPlatform({
     eventLog: options.eventLog,
     replicated: true,
+    proxied: options.parts.includes("network"),
     env: SETTINGS,
     postgresSettings: { ...POSTGRES_SETTINGS, ...options.postgresSettings },
   });

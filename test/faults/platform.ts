@@ -17,17 +17,18 @@ import { type PostgresOptions, postgresUrl, startPostgres } from "../../dev/data
 import { environment } from "../dev/launcher.ts";
 import { openCluster } from "../kafka/cluster-fixture.ts";
 import { type OwnBroker, startOwnCluster } from "../kafka/own-broker.ts";
+import { startLossyLink } from "../postgres/lossy-link.ts";
 import { startLocalOpenSearch } from "../support/local-services.ts";
 import { type SCRIPTS, startProcess } from "../support/process.ts";
 import { startBalancer } from "./balancer.ts";
-import { freeze } from "./kills.ts";
+import { freeze, poll } from "./kills.ts";
 import { queryOnce } from "./query.ts";
 import { startReplicatedPostgres } from "./standby.ts";
 
 /** The nodes of a platform with the `opensearch` option. */
 export const NODES = ["OpenSearch 1", "OpenSearch 2", "OpenSearch 3"] as const;
-/** A part that can be killed, or a {@link ClusterFault}. */
-export type Part = OwnPart | (typeof NODES)[number] | ClusterFault;
+/** A part that can be killed, a {@link ClusterFault}, or a silent cut of every connection to PostgreSQL. */
+export type Part = OwnPart | (typeof NODES)[number] | ClusterFault | "network";
 /** What only a platform with the `replicated` option can suffer. "primary" is a kill of PostgreSQL with a failover. */
 type ClusterFault = "frozen broker" | "stalled standby" | "primary";
 type OwnPart = (typeof STOP_ORDER)[number];
@@ -86,6 +87,8 @@ export interface PlatformOptions {
   readonly eventLog?: EventLogKind | undefined;
   /** Whether to run two servers and two workers on three brokers or, without Kafka, on a PostgreSQL with a synchronous standby. */
   readonly replicated?: boolean;
+  /** Whether Weir reaches PostgreSQL through a proxy, which the fault "network" needs. */
+  readonly proxied?: boolean;
   /** Additional settings for each PostgreSQL. */
   readonly postgresSettings?: Readonly<Record<string, string>>;
 }
@@ -124,6 +127,7 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
   const binaries = await postgresBinaries(user, join(tmpdir(), "weir-postgresql"));
   const databaseUrl = postgresUrl(postgresPort, password, "postgres");
   const applicationUrl = postgresUrl(applicationPort, password, "postgres");
+  const link = options.proxied === true ? stack.use(await startLossyLink(databaseUrl)) : undefined;
   const env = {
     ...environment(),
     WEIR_KAFKA_CLIENT: process.env["WEIR_KAFKA_CLIENT"] ?? "",
@@ -133,7 +137,7 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
       kafka?.nodes.map(({ address }) => address).join() ?? (hasKafka ? `127.0.0.1:${kafkaPort}` : ""),
     // The default is lower while a broker is missing.
     ...(kafka && { WEIR_TOPIC_REPLICATION: "3" }),
-    WEIR_DATABASE_URL: databaseUrl,
+    WEIR_DATABASE_URL: link?.url ?? databaseUrl,
     WEIR_JWT_ALGORITHM: "HS256",
     WEIR_JWT_SECRET: secret,
     WEIR_LOG_FORMAT: "json",
@@ -217,6 +221,19 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     await kafka!.untilInSync(loadConfig(["topics"], {}).topics.events);
   }
 
+  /** Cuts during the next COPY, if one comes soon, and waits until PostgreSQL has none of those sessions. */
+  async function cutNetwork(): Promise<void> {
+    const ports = (await Promise.race([link!.cutAfter("PGCOPY"), sleep(2_000)])) ?? link!.cut();
+    const dead = `select from pg_stat_activity where client_port = any ('{${ports.join()}}')`;
+    // The dead sessions and their replacements can take every slot.
+    const areGone = (): Promise<true | undefined> =>
+      queryOnce(databaseUrl, dead).then(
+        (rows) => rows.length === 0 || undefined,
+        () => undefined,
+      );
+    await poll("the dead sessions to end", areGone);
+  }
+
   const owned = stack.move();
   return {
     baseUrl: `http://127.0.0.1:${front}`,
@@ -243,6 +260,7 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
       if (part === "broker" && kafka)
         return await hitBroker((broker) => broker.kill().then(() => broker.start()));
       if (part === "stalled standby") return await pair!.stall(randomInt(500, 3_000));
+      if (part === "network") return await cutNetwork();
       if (part === "primary") return await pair!.failOver(1_000);
       if (part === "PostgreSQL" && pair) return await pair.restart();
       const child = running.get(part)!;

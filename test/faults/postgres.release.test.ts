@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 
-import { runCluster } from "./suites.ts";
+import { runCluster, testClusterFaults } from "./suites.ts";
+
+testClusterFaults({ eventLog: "postgres", events: 2_000, parts: ["server", "network", "worker"] });
 
 test("the run finds the acknowledged events that a failover to an asynchronous standby loses", async () => {
   const postgresSettings = { synchronous_standby_names: "" };
