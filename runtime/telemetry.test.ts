@@ -20,6 +20,13 @@ const samples = (body: string): readonly string[] =>
   body.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
 
 describe("createTelemetry", () => {
+  it("adds up the readers of a gauge, such as the two producers of `weir serve`", async () => {
+    await using telemetry = createTelemetry(keepErrors([]));
+    for (const queued of [5, 2]) telemetry.observe("weir.producer.queue.records", () => [[{}, queued]]);
+    await telemetry.page();
+    expect(samples((await telemetry.page()).body)).toEqual(["weir_producer_queue_records 7"]);
+  });
+
   it("shows counters, histograms and gauges on one page in Prometheus' format", async () => {
     await using telemetry = createTelemetry(keepErrors([]));
     telemetry.count("weir.dead_letters", { reason: "MALFORMED" });

@@ -28,7 +28,8 @@ export interface Telemetry extends AsyncDisposable {
   record<N extends keyof Histograms>(name: N, labels: Histograms[N], value: number): void;
   /**
    * Registers a reader for a gauge. `read` is called at every collection, must be fast, and omits values that it does
-   * not know. A gauge may have several readers, each with its own labels. Disposing of the result removes the reader.
+   * not know. A gauge may have several readers, and values with the same labels are added up.
+   * Disposing of the result removes the reader.
    */
   observe<N extends keyof Gauges>(name: N, read: () => Iterable<Observation<N>>): Disposable;
   /** The metrics in Prometheus' text format. */
@@ -67,9 +68,15 @@ export function createTelemetry(log: Logger, push?: MetricPush): Telemetry {
     const mine = new Set<() => Iterable<readonly [Attributes, number]>>();
     readers.set(name, mine);
     meter.createObservableGauge(name, { unit, description: help }).addCallback((result) => {
+      const totals = new Map<string, number>();
       for (const read of mine) {
         try {
-          for (const [labels, value] of read()) result.observe(value, labels);
+          for (const [labels, value] of read()) {
+            const key = JSON.stringify(labels);
+            const total = (totals.get(key) ?? 0) + value;
+            totals.set(key, total);
+            result.observe(total, labels);
+          }
         } catch (error) {
           log.error("A gauge could not be read", { gauge: name, error });
         }
