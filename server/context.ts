@@ -28,6 +28,7 @@ import { createKeyVerifier, type KeyVerifier } from "./keys/verifier.ts";
 import { openOutboxes, type Outboxes } from "./outbox/outboxes.ts";
 import { createAdminLimiter, type AdminLimiter } from "./rpc/admin-limiter.ts";
 import { createErrorMapper, type ErrorMapper } from "./rpc/error-mapper.ts";
+import { createLinkBase, type LinkBaseOf } from "./rpc/link-base.ts";
 import { createLoadedSources, type LoadedSources } from "./sources/loaded.ts";
 import { loadWebhookDefaults } from "./subscriptions/webhook-defaults.ts";
 import { createSharedSemaphore } from "./tenants/shares.ts";
@@ -105,6 +106,7 @@ export interface ServerContext extends ServerProcess {
   readonly webhookDefaults: Webhook;
   readonly publicTypes: PublicTypes;
   readonly viewerOf: ViewerOf;
+  readonly linkBaseOf: LinkBaseOf;
   readonly mapError: ErrorMapper;
   /** Aborted with a SHUTTING_DOWN error when the server begins to stop. */
   readonly streamsEnd: AbortSignal;
@@ -198,6 +200,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     webhookDefaults,
     publicTypes,
     viewerOf: createViewerOf(adminDatabase, publicTypes),
+    linkBaseOf: createLinkBase(config.tenants.publicUrl, log),
     mapError: createErrorMapper(log.scope("request"), config.http.readLimitBytes),
     streamsEnd: streamsEnd.signal,
   };

@@ -16,11 +16,13 @@ export function describeSources(sources: readonly Source[]): string {
     time(source.health?.lastAcceptTime) || "never",
     urlForProvider(source),
   ]);
-  return table(
+  const warning = sources[0]?.urlWarning;
+  const list = table(
     ["ID ", "PROVIDER ", "ACCEPTED", "REJECTED", "LAST ACCEPTED ", "URL "],
     rows,
     "No sources. Create one with: weir sources create ID --provider stripe",
   );
+  return warning ? list + describeWarnings([warning]) : list;
 }
 
 /** Formats a source's settings, and what it has received. */
@@ -34,6 +36,7 @@ export function describeSource(source: Source): string {
     ["Source", source.name],
     ["Description", source.description],
     ["URL", urlForProvider(source)],
+    ["Warning", source.urlWarning],
     ["Verify token", source.verifyToken],
     ["Secret", source.lacksSecret ? "none yet, so every event is rejected" : ""],
     ["Provider", describeScheme(source.scheme!)],
@@ -70,7 +73,7 @@ export function describeRejections(rejections: readonly Rejection[]): string {
   return table(titles, rows, "No rejected requests. A new one appears within a few seconds.");
 }
 
-/** Formats the server's warnings about a secret. */
+/** Formats the server's warnings. */
 export function describeWarnings(warnings: readonly string[]): string {
   return warnings.map((warning) => `Warning: ${warning}\n`).join("");
 }

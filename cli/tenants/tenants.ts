@@ -105,6 +105,8 @@ export function define(command: WeirCommand): void {
           description: options.description ?? "",
         });
         await print([response], `${response[printed]}\n`);
+        if (printed === "portalUrl" && response.urlWarning !== "")
+          process.stderr.write(`Warning: ${response.urlWarning}\n`);
         process.stderr.write(`${response.token!.name} works until ${time(response.token!.expireTime)}.\n`);
       },
     );

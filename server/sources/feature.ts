@@ -28,6 +28,7 @@ export function sourcesFeature(context: ServerContext): FeatureParts {
     publicUrl: config.tenants.publicUrl,
   });
   const service = createSourceService({
+    linkBaseOf: context.linkBaseOf,
     database,
     withPermit: context.adminLimiter,
     keyring,

@@ -35,6 +35,7 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { nextPageToken, readPage } from "../rpc/id-pages.ts";
+import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
 import { createPlaceholder, createVerifyToken, decryptSecrets, type SourceSecrets } from "./secrets.ts";
 import { applyMask, readSettings } from "./validation.ts";
@@ -44,8 +45,9 @@ export interface SourceServiceOptions {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
   readonly keyring: Keyring;
-  /** Where providers reach Weir. Default: the address of each call. */
+  /** Where providers reach Weir, if the settings say. */
   readonly publicUrl: string | undefined;
+  readonly linkBaseOf: LinkBaseOf;
   /** Applies a change in this process at once. Others notice it by themselves. Never rejects. */
   readonly refresh: () => Promise<unknown>;
   /** Rejects while a process that lacks the feature is running. */
@@ -64,8 +66,10 @@ const QUERY_IN_IDS: GatedFeature = "new sources that sign their URL";
 export function createSourceService(options: SourceServiceOptions): ServiceImpl<typeof SourceService> {
   const { database, withPermit, keyring, publicUrl, refresh, passGate } = options;
 
-  const show = (found: FoundSource, context: HandlerContext): Source =>
-    toSourceMessage(found, publicUrl ?? new URL(context.url).origin, decryptSecrets(keyring, found.source));
+  function show(found: FoundSource, context: HandlerContext): Source {
+    const { url, warning = "" } = options.linkBaseOf(context);
+    return { ...toSourceMessage(found, url, decryptSecrets(keyring, found.source)), urlWarning: warning };
+  }
 
   async function find(id: string, context: HandlerContext): Promise<FoundSource> {
     return existing(await withPermit(context, (signal) => findSource(database, id, signal)), id);

@@ -10,6 +10,7 @@ export function tenantsFeature(context: ServerContext): FeatureParts {
     withPermit: context.adminLimiter,
     tokens: context.tenantTokens,
     config: context.config.tenants,
+    linkBaseOf: context.linkBaseOf,
     webhookDefaults: context.webhookDefaults,
   });
   return { rpcServices: [rpcService(TenantService, ["postgresql"], service)] };

@@ -25,6 +25,7 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { nextPageToken, readPage } from "../rpc/id-pages.ts";
+import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { checkLabel, readChanges, toTenantMessage, toTokenMessage } from "./mappers.ts";
 import { generateSecret, type TenantTokens } from "./tokens.ts";
@@ -35,6 +36,7 @@ export interface TenantServiceOptions {
   readonly withPermit: AdminLimiter;
   readonly tokens: Pick<TenantTokens, "refresh">;
   readonly config: TenantsConfig;
+  readonly linkBaseOf: LinkBaseOf;
   readonly webhookDefaults: Webhook;
 }
 
@@ -75,8 +77,8 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       };
       const token = toTokenMessage(await withPermit(context, () => createToken(database, values)));
       context.values.get(auditKey)!.outcome = { token: token.name };
-      const base = config.publicUrl ?? new URL(context.url).origin;
-      return { token, secret, portalUrl: `${base}/portal/#token=${secret}` };
+      const { url, warning = "" } = options.linkBaseOf(context);
+      return { token, secret, portalUrl: `${url}/portal/#token=${secret}`, urlWarning: warning };
     },
 
     async listTenantTokens(request, context) {

@@ -98,6 +98,7 @@ function Endpoint({ source }: { readonly source: Source }) {
     <Panel title="URL" description="Give it to the provider.">
       <div className="stack">
         <CodeBlock label="URL of the inbound webhook" text={urlForProvider(source)} />
+        {source.urlWarning && <Notice tone="warning">{source.urlWarning}</Notice>}
         {describeReach(source) && <p className="muted">{describeReach(source)}</p>}
         <Details
           items={[

@@ -11,7 +11,7 @@ import { Count, idOf } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
 import { href, useParams } from "../lib/url-state.ts";
 import { Button, CopyButton } from "../ui/button.tsx";
-import { EmptyState } from "../ui/feedback.tsx";
+import { EmptyState, Notice } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
@@ -76,6 +76,7 @@ function SourceList() {
     { refetchInterval: 5000 },
   );
   const [isCreating, setCreating] = useState(false);
+  const urlWarning = query.data?.sources[0]?.urlWarning;
   return (
     <Page
       title="Inbound webhooks"
@@ -92,6 +93,7 @@ function SourceList() {
         </Button>
       }
     >
+      {urlWarning && <Notice tone="warning">{urlWarning}</Notice>}
       <Panel flush query={query}>
         {({ sources, nextPageToken }) => (
           <>

@@ -3,6 +3,7 @@ import { type ComponentProps } from "react";
 
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
+import { API_URL } from "../api/environment.ts";
 import { useMissingScope } from "../auth/session.ts";
 
 type Props = { readonly tenant: string } & Pick<ComponentProps<typeof ActionButton>, "size" | "variant">;
@@ -29,11 +30,12 @@ async function openPortal(parent: string): Promise<void> {
   if (tab === null) throw new Error("The browser blocked the new tab. Allow pop-ups for this site.");
   tab.opener = null;
   try {
-    const { portalUrl } = await api.tenants.createTenantToken({
+    const { portalUrl, urlWarning } = await api.tenants.createTenantToken({
       parent,
       description: "Opened from the console",
     });
-    tab.location.replace(portalUrl);
+    // If the server is unsure of its address, the one that serves this page is known to work.
+    tab.location.replace(urlWarning ? `${API_URL}/portal/${new URL(portalUrl).hash}` : portalUrl);
   } catch (error) {
     tab.close();
     throw error;

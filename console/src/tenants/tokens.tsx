@@ -12,7 +12,7 @@ import { useMissingScope } from "../auth/session.ts";
 import { Button } from "../ui/button.tsx";
 import { CodeBlock, Details } from "../ui/details.tsx";
 import { ShownOnceDialog } from "../ui/dialog.tsx";
-import { EmptyState } from "../ui/feedback.tsx";
+import { EmptyState, Notice } from "../ui/feedback.tsx";
 import { Checkbox, Select, TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
 import { Panel } from "../ui/panel.tsx";
@@ -107,6 +107,7 @@ function CreateDialog({ parent, onClose }: { readonly parent: string; readonly o
   if (created !== undefined) {
     return (
       <ShownOnceDialog title="Save the token" description="It is shown only once." onSaved={onClose}>
+        {created.urlWarning && <Notice tone="warning">{created.urlWarning}</Notice>}
         <Details
           items={[
             ["Portal", <CodeBlock label="Portal link" text={created.portalUrl} />],
