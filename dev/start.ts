@@ -13,7 +13,7 @@ import { createJournal, stopLeftovers } from "./process/journal.ts";
 import { cacheFolder } from "./broker/jars.ts";
 import { thisMachine } from "./broker/choose-runtime.ts";
 import { acquireLock, type Lock } from "./launcher/lock.ts";
-import { panel } from "./launcher/panel.ts";
+import { panel, type PanelFacts, productionPanel } from "./launcher/panel.ts";
 import { type NamedPort, requireFree } from "./launcher/check-ports.ts";
 import { choosePorts, startDemo, startPlatform } from "./launcher/platform.ts";
 import { findOpenSearchJava } from "./search/runtime.ts";
@@ -105,22 +105,25 @@ async function launch(): Promise<void> {
       writeEnvFile(envFile, { ...env, WEIR_URL: url, WEIR_WORKERS_URL: workersUrl }, overridden);
       if (isDemo)
         await startDemo({ dataFolder, journal, supervisor }, { ...env, WEIR_URL: url, WEIR_TOKEN: token });
-      write(
-        panel({
-          command: pasteableCommand(),
-          isDemo,
-          url,
-          hasConsole: config.console.enabled,
-          workersUrl,
-          token,
-          tokenLife: "24 hours",
-          oneCopy: eventLog.kind === "kafka" && !hasBrokers,
-          problems,
-          resetFolder: external.length === 0 ? dataFolder : undefined,
-          logs,
-          envFile,
-        }),
-      );
+      const facts: PanelFacts = {
+        command: pasteableCommand(),
+        isDemo,
+        url,
+        hasConsole: config.console.enabled,
+        workersUrl,
+        token,
+        tokenLife: "24 hours",
+        oneCopy: eventLog.kind === "kafka" && !hasBrokers,
+        problems,
+        resetFolder: external.length === 0 ? dataFolder : undefined,
+        logs,
+        envFile,
+      };
+      const hasExternalDatabase = external.some(({ name }) => name === "PostgreSQL");
+      const isProduction =
+        process.env["NODE_ENV"] === "production" &&
+        (hasExternalDatabase || Boolean(process.env["DATABASE_URL"]));
+      write(isProduction ? productionPanel(facts, hasExternalDatabase) : panel(facts));
       if (!supervisor.signal.aborted) await once(supervisor.signal, "abort");
       supervisor.signal.throwIfAborted();
     } catch (error) {

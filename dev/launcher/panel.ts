@@ -23,6 +23,23 @@ export interface PanelFacts {
   readonly envFile: string;
 }
 
+/** The final output on a host that looks like production. It has no token, because such a host keeps the output as a log. */
+export function productionPanel(facts: PanelFacts, hasExternalDatabase: boolean): string {
+  const ignored = hasExternalDatabase
+    ? ""
+    : "  It ignores DATABASE_URL, and keeps its database on this machine's disk.\n";
+  return `
+  Weir is running at ${facts.url}
+${describeProblems(facts)}
+  This command is for development, but NODE_ENV is production, so it prints no token.
+${ignored}  In production, run \`weir serve\` instead (in a clone, \`npm run serve\`). See docs/running.md.
+
+  Logs: ${facts.logs}
+  Ctrl-C stops everything.
+
+`;
+}
+
 /** Returns the launcher's final output: the URLs, a token, and two commands to paste into another terminal. */
 export function panel(facts: PanelFacts): string {
   const copies = facts.oneCopy

@@ -1,0 +1,1 @@
+web: node cli/weir.mjs serve --host 0.0.0.0
