@@ -14,6 +14,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   persist: () => import("./persist/run.ts"),
   pipeline: () => import("./pipeline/run.ts"),
   search: () => import("./search/run.ts"),
+  serve: () => import("./pipeline/serve.ts"),
   small: () => import("./pipeline/small.ts"),
   store: () => import("./pipeline/store.ts"),
   tail: () => import("./tail/run.ts"),

@@ -45,12 +45,13 @@ export function cpuSince(
 
 /**
  * Starts a version and waits until all of it is ready. Without a broker, its event log is in PostgreSQL. It may post to
- * loopback. Disposing of it removes its data.
+ * loopback. Disposing of it removes its data. With `serve`, one `weir serve` is both `server` and `workers`.
  */
 export async function install(
   version: Version,
   broker: BenchBroker | undefined,
   settings: Readonly<Record<string, string>> = {},
+  { serve = false }: { readonly serve?: boolean } = {},
 ): Promise<Installation> {
   await using stack = new AsyncDisposableStack();
   const { folder, remove } = createServiceFolder("weir-bench-");
@@ -85,7 +86,7 @@ export async function install(
     WEIR_STOP_DELAY: "0s",
     ...settings,
   };
-  const start = async (name: "server" | "workers"): Promise<Child> => {
+  const start = async (name: "serve" | "server" | "workers"): Promise<Child> => {
     const child = await startChild({
       name,
       command: process.execPath,
@@ -97,8 +98,9 @@ export async function install(
     stack.defer(() => child.stop());
     return child;
   };
-  await promisify(execFile)(process.execPath, ["workers/setup.ts"], { cwd: version.root, env });
-  const [server, workers] = [await start("server"), await start("workers")];
+  if (!serve) await promisify(execFile)(process.execPath, ["workers/setup.ts"], { cwd: version.root, env });
+  const server = await start(serve ? "serve" : "server");
+  const workers = serve ? server : await start("workers");
   await Promise.all([untilReady(port, ""), untilReady(workersPort, "")]);
   const client = new pg.Client(env.WEIR_DATABASE_URL);
   await client.connect();
@@ -106,7 +108,7 @@ export async function install(
   const token = await benchToken(secret);
   const pids = {
     server: server.pid,
-    workers: workers.pid,
+    ...(!serve && { workers: workers.pid }),
     postgres: Number.parseInt(readFileSync(join(folder, "postgres", "postmaster.pid"), "utf8")),
     ...(broker?.pid !== undefined && { kafka: broker.pid }),
   };

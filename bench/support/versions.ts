@@ -15,7 +15,7 @@ export interface Version {
   /** The folder with its source. */
   readonly root: string;
   /** The Node.js flags of a process. */
-  readonly nodeFlags: (name: "server" | "workers") => readonly string[];
+  readonly nodeFlags: (name: "serve" | "server" | "workers") => readonly string[];
   readonly postgresSettings: Readonly<Record<string, string>>;
 }
 
