@@ -377,6 +377,7 @@ describe("secrets", () => {
     );
     expect(new Set<string>(secrets.map((setting) => setting.name))).toEqual(
       new Set([
+        "WEIR_ADMIN_KEY",
         "WEIR_DATABASE_URL",
         "WEIR_JWT_SECRET",
         "WEIR_KAFKA_KEY_PASSWORD",

@@ -42,7 +42,11 @@ export function loadConfig<G extends keyof Config>(
   env: Environment = process.env,
 ): Pick<Config, G> {
   const problems: ConfigProblem[] = [];
-  const report: Report = (name, problem) => problems.push({ name, problem });
+  const report: Report = (name, problem) =>
+    problems.push({
+      name,
+      problem: adopted.has(name) ? `(from ${name.slice(PREFIX.length)}) ${problem}` : problem,
+    });
   // Read each group once, so that no problem is reported twice.
   const entries = [...new Set(groups)].map(
     (group) => [group, readGroup(env, SETTINGS[group], report)] as const,
@@ -77,6 +81,28 @@ export function loadExportConfig(tracing: Config["tracing"]): ExportConfig {
 /** Returns WEIR_TOKEN, which is not a setting but the token that the CLI sends. Undefined if it is unset or empty. */
 export function clientToken(): string | undefined {
   return process.env["WEIR_TOKEN"]?.trim() || undefined;
+}
+
+/** The settings that {@link adoptHostVariables} has set. */
+const adopted = new Set<string>();
+
+/**
+ * Makes PORT and DATABASE_URL, which hosting platforms set, stand in for WEIR_PORT and WEIR_DATABASE_URL where those are
+ * unset. The database may then be an application's, so it must pass `checkChosenDatabase` before it is used.
+ */
+export function adoptHostVariables(): void {
+  for (const setting of [SETTINGS.http.settings.port, SETTINGS.database.settings.url]) {
+    const value = process.env[setting.name.slice(PREFIX.length)]?.trim();
+    if (!value || settingText(setting) !== undefined) continue;
+    process.env[setting.name] = value;
+    adopted.add(setting.name);
+  }
+}
+
+/** Which variable names the database. Undefined if there was no choice, because DATABASE_URL is unset. */
+export function chosenDatabaseVariable(): "DATABASE_URL" | "WEIR_DATABASE_URL" | undefined {
+  if (!process.env["DATABASE_URL"]?.trim()) return undefined;
+  return adopted.has("WEIR_DATABASE_URL") ? "DATABASE_URL" : "WEIR_DATABASE_URL";
 }
 
 /** Runs synchronous work with an environment variable unset, for libraries that read the environment themselves. */

@@ -1,6 +1,6 @@
-/** Whether a URL's host name is this machine, so that a request to it needs no TLS. */
+/** Whether a host name or address is this machine, so that a request to it needs no TLS. */
 export function isLoopbackHost(hostname: string): boolean {
-  return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
+  return /^(localhost|127(\.\d+){3}|::1|\[::1\])$/.test(hostname);
 }
 
 /** Reads a response body as UTF-8. Returns undefined, and reads no further, if it exceeds `maxBytes`. */

@@ -45,9 +45,18 @@ const CREDENTIALS =
 /** Matches the secrets of API keys and tenant tokens. */
 const ISSUED_TOKENS = /weir_(?:ak_|tt_x?)[0-9a-f]{16,}/g;
 
+const chosenKeys: string[] = [];
+
+/** Makes {@link hideIssuedTokens} also replace a key that the operator chose, which no pattern can recognise. */
+export function hideKey(secret: string): void {
+  chosenKeys.push(JSON.stringify(secret).slice(1, -1), secret);
+}
+
 /** Replaces the secrets of API keys and tenant tokens in a text. */
 export function hideIssuedTokens(text: string): string {
-  return text.replace(ISSUED_TOKENS, "[hidden]");
+  return chosenKeys
+    .reduce((rest, key) => rest.replaceAll(key, "[hidden]"), text)
+    .replace(ISSUED_TOKENS, "[hidden]");
 }
 
 /** Replaces bearer tokens, JWTs, the tokens that Weir issues and the passwords of URLs in a text. */

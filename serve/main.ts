@@ -3,7 +3,8 @@ import { once } from "node:events";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createBudget } from "#postgres/db/budget/budget.ts";
 import { servePools } from "#postgres/db/budget/pools.ts";
-import { groupsInUse } from "#runtime/config.ts";
+import { adoptHostVariables, groupsInUse } from "#runtime/config.ts";
+import { isLoopbackHost } from "#runtime/http.ts";
 import { runProcess } from "#runtime/process.ts";
 import { OperatorError } from "#runtime/service.ts";
 
@@ -18,6 +19,7 @@ import { createWorkers } from "../workers/workers.ts";
 
 // `weir serve`
 
+adoptHostVariables();
 await runProcess({
   name: "serve",
   needs: groupsInUse([...PREPARE_SETTINGS, ...SERVER_SETTINGS, ...WORKER_SETTINGS]),
@@ -43,7 +45,11 @@ await runProcess({
     );
     const workers = await createWorkers({ ...process, budget, log: log.scope("workers") });
     const features = [...FEATURES, ...workers.roles.map(reportRole)];
-    const server = await createServer({ ...process, budget, log: log.scope("server") }, features);
+    // A hosting platform puts the one port on the internet.
+    const protectsMetrics = !isLoopbackHost(config.process.host);
+    const server = await createServer({ ...process, budget, log: log.scope("server") }, features, {
+      protectsMetrics,
+    });
     // Services stop in reverse order, so the workers still store while the server finishes its calls.
     return [...workers.services, ...server];
   },
@@ -52,6 +58,9 @@ await runProcess({
 /** Shows a role's trouble in /readyz. It is only a note, because a process that cannot store can still accept events. */
 function reportRole(role: Role): Feature {
   return () => ({
-    note: () => (role.unhealthyReason === undefined ? role.note : `${role.name}: ${role.unhealthyReason}`),
+    note() {
+      const text = role.unhealthyReason ?? role.note;
+      return text && `${role.name}: ${text}`;
+    },
   });
 }

@@ -180,6 +180,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     apiKeys: createKeyVerifier({
       load: () => loadKeys(adminDatabase),
       onUse: keyUses.note,
+      adminKey: config.admin.key,
       hasJwt: config.jwt !== undefined,
       log: log.scope("keys"),
     }),

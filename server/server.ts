@@ -1,5 +1,6 @@
 import { INBOUND_PATH } from "#core/sources/name.ts";
 import { createChoiceWatch } from "#event-store/watch.ts";
+import { hideKey } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
 import { createAuthorize } from "./auth/auth.ts";
@@ -20,15 +21,26 @@ import { createTenantLimiter } from "./tenants/limiter.ts";
 import { rejectOthers } from "./tenants/tokens.ts";
 import { createTopicSetup } from "./topic-setup.ts";
 
+/** Options of {@link createServer}. */
+export interface ServerOptions {
+  /** Whether /metrics on the main port needs the scope admin.read. Default: it needs no token. */
+  readonly protectsMetrics?: boolean;
+}
+
 /**
  * Assembles the server from its features and returns its services in start order. The log and PostgreSQL may be
  * unavailable: the server starts anyway, reports what is missing, and recovers by itself.
  */
-export async function createServer(process: ServerProcess, features: readonly Feature[]): Promise<Service[]> {
+export async function createServer(
+  process: ServerProcess,
+  features: readonly Feature[],
+  { protectsMetrics = false }: ServerOptions = {},
+): Promise<Service[]> {
   const { config, log, telemetry, tracer, resources } = process;
   const { http } = config;
   const { tenantsOnly } = config.tenants;
   const jwt = tenantsOnly ? undefined : config.jwt;
+  if (config.admin.key !== undefined) hideKey(config.admin.key);
 
   // First, so that an unusable token key fails the start before any client is created.
   const keys =
@@ -106,13 +118,10 @@ export async function createServer(process: ServerProcess, features: readonly Fe
   };
   const serving = { drainTimeoutMs: config.process.drainTimeoutMs, shutdown, log: listener.log };
   const featureRoutes = parts.flatMap((part) => part.httpRoutes ?? []);
+  const metricsRoute = { ...health.metricsRoute, ...(protectsMetrics && { scope: "admin.read" as const }) };
   const mainRoutes = tenantsOnly
     ? [...featureRoutes.filter(({ path }) => path.startsWith("/portal")), ...health.publicRoutes]
-    : [
-        ...featureRoutes,
-        ...health.statusRoutes,
-        ...(http.metricsPort === undefined ? [health.metricsRoute] : []),
-      ];
+    : [...featureRoutes, ...health.statusRoutes, ...(http.metricsPort === undefined ? [metricsRoute] : [])];
   const reference = openApiRoute({ methods: rpc.methods, routes: mainRoutes, tenantsOnly });
   // The public server receives providers' webhooks too, but its API reference is for tenants.
   const undocumented = tenantsOnly ? featureRoutes.filter(({ path }) => path.startsWith(INBOUND_PATH)) : [];

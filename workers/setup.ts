@@ -1,4 +1,4 @@
-import { ConfigError, loadConfig } from "#runtime/config.ts";
+import { adoptHostVariables, ConfigError, loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 
 import { PREPARE_SETTINGS, prepareInstallation } from "./prepare.ts";
@@ -20,6 +20,7 @@ async function setup(): Promise<readonly string[]> {
 }
 
 // `npm run migrate`
+adoptHostVariables();
 const errors = await setup();
 for (const error of errors) process.stderr.write(`${error}\n`);
 // Exit explicitly, in case a library left a timer or socket open.

@@ -93,7 +93,10 @@ function handle<Options, Args extends unknown[]>(
   scopes: string,
   run: (context: Context<Options>, ...args: Args) => Promise<void>,
 ): void {
-  const local = new Option("--local", "use the database in $WEIR_DATABASE_URL, without a server or a token");
+  const local = new Option(
+    "--local",
+    "use the database in $WEIR_DATABASE_URL or $DATABASE_URL, without a server or a token",
+  );
   handleWithClient(
     command.addOption(local.conflicts(["url", "token"])),
     scopes,

@@ -2,6 +2,7 @@ import { Option } from "commander";
 
 import { type WeirCommand } from "../command/command.ts";
 import { type CommandEntry } from "../command/program.ts";
+import { UsageError } from "../command/usage-error.ts";
 import { execScript } from "./exec.ts";
 
 const SETTINGS = "Settings are environment variables: weir config lists them.";
@@ -114,7 +115,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
 function defineServe(serve: WeirCommand): void {
   serve
     .description(
-      `Migrate the database, and then run the server and the workers in one process. ${STOPPING} ${SETTINGS}`,
+      `Migrate the database, and then run the server and the workers in one process. The database is $WEIR_DATABASE_URL, or else $DATABASE_URL if that database has no tables or is already Weir's. ${STOPPING} ${SETTINGS}`,
     )
     .option(
       "--host <address>",
@@ -124,6 +125,10 @@ function defineServe(serve: WeirCommand): void {
     .exitCodes({ 0: "stopped on request", 1: "invalid settings, or a failure" })
     .handler(() => {
       const { host, port } = serve.opts<{ host?: string; port?: string }>();
+      // An empty setting counts as unset, so an empty shell variable would silently select the default.
+      if (host?.trim() === "") throw new UsageError("--host needs an address, such as 0.0.0.0.");
+      if (port !== undefined && !(/^\d+$/.test(port) && Number(port) <= 65_535))
+        throw new UsageError("--port needs a number from 0 to 65535.");
       return execScript("serve", "serve/main.ts", [], {
         ...(host !== undefined && { WEIR_HOST: host }),
         ...(port !== undefined && { WEIR_PORT: port }),

@@ -11,6 +11,7 @@ import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";
 import { describeUnsupportedProcesses } from "../db/version-gate.ts";
+import { checkChosenDatabase } from "./chosen-database.ts";
 import { describeTooOld, TOO_OLD_REMEDY } from "./minimum-version.ts";
 
 /** Options for {@link applyMigrations}. */
@@ -74,6 +75,7 @@ end $$`;
  * @throws MigrationError if a file fails. Also, before anything changes, if the database is unsupported, is ahead of the
  * code or has another application's schema under one of Weir's names, if an applied file has changed, or if files are
  * pending while a process below the minimum version is connected.
+ * @throws ForeignDatabaseError as {@link checkChosenDatabase} does.
  */
 export async function applyMigrations(
   options: MigrationOptions,
@@ -90,6 +92,8 @@ export async function applyMigrations(
   try {
     await client.connect();
     await setUp(client, url, store.settings);
+    const database = await checkChosenDatabase(client, url);
+    if (database !== undefined) logger.info("Using the database", { database });
     // Checked before the lock too, so that a restart does not wait for the rest of a newer version's migrations.
     if ((await findPending(client, migrations, options)) === "newer") return [];
     await lock(client, options.lockWaitMs ?? 60_000);

@@ -1,8 +1,9 @@
-import { duration, integer } from "./schemas.ts";
+import { duration, integer, text } from "./schemas.ts";
 import { buildWithPool, type Group, type WithPool } from "./setting.ts";
 
-/** Limits of the admin services. Times are in milliseconds. */
+/** The admin key, and the limits of the admin services. Times are in milliseconds. */
 export interface AdminConfig {
+  readonly key: string | undefined;
   readonly poolSize: number;
   readonly statementTimeoutMs: number;
   readonly concurrency: number;
@@ -15,6 +16,19 @@ export interface AdminConfig {
 export const ADMIN: Group<AdminConfig, WithPool<AdminConfig>> = {
   title: "Server: administration",
   settings: {
+    key: {
+      name: "WEIR_ADMIN_KEY",
+      schema: text
+        .refine(
+          (key) => /^[!-~]{32,}$/.test(key),
+          "must be at least 32 printable ASCII characters without spaces, such as the output of: openssl rand -hex 32",
+        )
+        .refine((key) => !/^weir_tt_/i.test(key), "must not begin with weir_tt_, as tenant tokens do"),
+      secret: true,
+      unit: "text",
+      description:
+        "While this is set, it works as an API key with every scope, except on a server for tenants only. It is never stored. Use at least 32 random characters, without spaces.",
+    },
     poolSize: {
       name: "WEIR_ADMIN_DATABASE_POOL",
       schema: integer(1, 1_000),

@@ -27,7 +27,7 @@ export const DATABASE: Group<DatabaseConfig, WithPool<DatabaseConfig>> = {
       unit: "URL",
       secret: true,
       description:
-        "The database URL, such as postgres://user:password@host:5432/weir. Add ?sslmode=verify-full for TLS.",
+        "The database URL, such as postgres://user:password@host:5432/weir. Add ?sslmode=verify-full for TLS. If unset, the commands serve, migrate, doctor and keys --local read DATABASE_URL.",
     },
     ca: {
       name: "WEIR_DATABASE_CA",

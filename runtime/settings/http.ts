@@ -43,14 +43,15 @@ export const HTTP: Group<Values, HttpConfig> = {
       schema: port,
       default: "8080",
       unit: "port",
-      description: "The single port for Connect, gRPC, gRPC-Web and HTTP. 0 lets the system choose.",
+      description:
+        "The single port for Connect, gRPC, gRPC-Web and HTTP. 0 lets the system choose. If unset, `weir serve` reads PORT.",
     },
     metricsPort: {
       name: "WEIR_METRICS_PORT",
       schema: port,
       unit: "port",
       description:
-        "A separate port for /metrics. If unset, /metrics is served on WEIR_PORT. Several processes use consecutive ports, starting at this one.",
+        "A separate port for /metrics. If unset, /metrics is served on WEIR_PORT, where `weir serve` asks for the scope admin.read unless it listens on loopback. Several processes use consecutive ports, starting at this one.",
     },
     tlsCertificate: {
       name: "WEIR_TLS_CERT_FILE",

@@ -25,7 +25,6 @@ const OPEN_SERVICES: ReadonlySet<string> = new Set([
 const OPEN_PATHS: ReadonlySet<string> = new Set([
   "/healthz",
   "/readyz",
-  "/metrics",
   "/openapi.json",
   "/",
   "/console",
@@ -103,7 +102,9 @@ export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): Readonl
   const listed = [...routes].map((route) => {
     const describe = (problem: string): string => `${route.method} ${route.path} ${problem}`;
     const isHandshake = route.method === "OPTIONS" && route.path === "/v1/events";
-    return { subject: route, scope: route.scope, open: isHandshake || OPEN_PATHS.has(route.path), describe };
+    const isOpenMetrics = route.path === "/metrics" && route.scope === undefined;
+    const open = isHandshake || isOpenMetrics || OPEN_PATHS.has(route.path);
+    return { subject: route, scope: route.scope, open, describe };
   });
   return resolveAccess(listed, "add a scope to the route");
 }

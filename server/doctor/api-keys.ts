@@ -12,14 +12,14 @@ import { createKeyVerifier, FIRST_KEY } from "../keys/verifier.ts";
 const check = "API keys";
 const SOON_MS = 14 * 86_400_000;
 
-/** Whether a token has the form of an API key, even if it was copied with its "Bearer". */
-export function isApiKey(token: string | undefined): boolean {
-  return token?.includes(API_KEY_PREFIX) === true;
+/** Whether a token is the admin key or has the form of an API key, even if it was copied with its "Bearer". */
+export function isApiKey(token: string | undefined, admin: Config["admin"]): boolean {
+  return token !== undefined && (token.includes(API_KEY_PREFIX) || token === admin.key);
 }
 
 /** Checks that somebody can call the server, and verifies the sample token unless it is for the JWT settings to judge. */
 export async function checkApiKeys(
-  { database, tenants }: Pick<Config, "database" | "tenants">,
+  { database, tenants, admin }: Pick<Config, "database" | "tenants" | "admin">,
   token: string | undefined,
 ): Promise<Finding[]> {
   if (tenants.tenantsOnly) return [];
@@ -28,11 +28,16 @@ export async function checkApiKeys(
   // The PostgreSQL checks report a database that is unavailable or not migrated.
   const keys = await loadKeys(db).catch((error: unknown) => (isUndefinedObject(error) ? [] : undefined));
   if (keys === undefined) return [];
-  const isOurs = token !== undefined && (isApiKey(token) || !hasJwt);
-  return [...describeKeys(keys, hasJwt), ...(isOurs ? [await checkSampleKey(keys, token)] : [])];
+  const isOurs = token !== undefined && (isApiKey(token, admin) || !hasJwt);
+  const hasAdminKey = admin.key !== undefined;
+  return [
+    ...(hasAdminKey ? [{ check, status: "ok", message: "WEIR_ADMIN_KEY is set." } as const] : []),
+    ...describeKeys(keys, hasJwt || hasAdminKey),
+    ...(isOurs ? [await checkSampleKey(keys, token, admin.key)] : []),
+  ];
 }
 
-function describeKeys(keys: readonly LoadedKey[], hasJwt: boolean): Finding[] {
+function describeKeys(keys: readonly LoadedKey[], hasOtherTokens: boolean): Finding[] {
   const msLeft = ({ expiresAt }: KeyRow): number =>
     expiresAt === null ? Infinity : Number(expiresAt / 1_000n) - Date.now();
   const valid = keys.map(({ key }) => key).filter((key) => msLeft(key) > 0);
@@ -41,7 +46,7 @@ function describeKeys(keys: readonly LoadedKey[], hasJwt: boolean): Finding[] {
     const message = "Nobody can call the server, because there is no valid API key and no WEIR_JWT_ setting.";
     const remedy =
       keys.length === 0 ? FIRST_KEY : `Create a key with \`${weirCommand("keys create ID --local")}\`.`;
-    return hasJwt ? [] : [{ check, status: "note", message, remedy }];
+    return hasOtherTokens ? [] : [{ check, status: "note", message, remedy }];
   }
   const expiring = valid.filter((key) => msLeft(key) < SOON_MS).map(({ id }) => id);
   if (expiring.length === 0) return [{ check, status: "ok", message: `Valid keys: ${valid.length}.` }];
@@ -49,10 +54,14 @@ function describeKeys(keys: readonly LoadedKey[], hasJwt: boolean): Finding[] {
   return [{ check, status: "note", message, remedy: "Give their users new keys." }];
 }
 
-async function checkSampleKey(keys: readonly LoadedKey[], token: string): Promise<Finding> {
+async function checkSampleKey(
+  keys: readonly LoadedKey[],
+  token: string,
+  adminKey: string | undefined,
+): Promise<Finding> {
   const check = "Sample token";
   const load = () => Promise.resolve(keys);
-  const verifier = createKeyVerifier({ load, onUse() {}, hasJwt: true, log: silentLogger });
+  const verifier = createKeyVerifier({ load, onUse() {}, hasJwt: true, adminKey, log: silentLogger });
   // As for publishing, because another check reports the hold after a restore.
   const result = await verifier.authenticateOr(undefined)(`Bearer ${token}`, "events.write");
   if ("reason" in result) {

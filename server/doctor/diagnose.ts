@@ -9,7 +9,9 @@ import { type Finding } from "#runtime/finding.ts";
 import { RESTORE_CHECKS } from "../restores/diagnose.ts";
 import { checkApiKeys } from "./api-keys.ts";
 import { checkAuditLog } from "./audit-log.ts";
+import { reportChosenDatabase } from "./chosen-database.ts";
 import { checkIssuerClock } from "./issuer-clock.ts";
+import { isHealthy } from "./report.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
 import { checkLogChoice, checkStore, DATABASE_CHECKS } from "#event-store/diagnose.ts";
 import { checkTokens } from "./tokens.ts";
@@ -22,6 +24,8 @@ const TURNS_MS = 5_000;
 export async function diagnose(sampleToken: string | undefined): Promise<readonly Finding[]> {
   // Before any connection is opened, so that loading does not use up its timeout. The log's check reports a failure.
   await run("Event log", ["kafka"], (config) => loadEventLogLibraries(config).then(() => []));
+  const chosen = await run("Database", ["database"], reportChosenDatabase);
+  if (!isHealthy(chosen)) return [...checkSettings(), ...chosen];
   const postgres = run(
     "PostgreSQL",
     ["database", "kafka", "search", "tail", "admin", "delivery", "outbox"],
@@ -31,16 +35,19 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
   const findings = await Promise.all([
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
+    Promise.resolve(chosen),
     postgres,
     inTurn(() => run("Event log", ["database", "kafka", "opensearch"], checkLogChoice)),
     inTurn(() => run("Event store", ["database", "opensearch"], checkStore)),
     inTurn(() => run("Webhooks", ["database", "webhooks"], checkWebhooks)),
     inTurn(() => run("Outboxes", ["outbox"], diagnoseOutboxes)),
     inTurn(() => run("Event log", [], async () => diagnoseEventLog(await findUsedLog()))),
-    inTurn(() => run("API keys", ["database", "tenants"], (config) => checkApiKeys(config, sampleToken))),
+    inTurn(() =>
+      run("API keys", ["database", "tenants", "admin"], (config) => checkApiKeys(config, sampleToken)),
+    ),
     inTurn(() => run("Audit log", ["database", "maintenance"], checkAuditLog)),
     run("Issuer clock", ["jwt"], checkIssuerClock),
-    run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),
+    run("Tokens", ["jwt", "http", "admin"], (config) => checkTokens(config, sampleToken)),
   ]);
   return findings.flat();
 }

@@ -1,4 +1,4 @@
-import { clientToken } from "#runtime/config.ts";
+import { adoptHostVariables, clientToken } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { diagnose } from "./diagnose.ts";
@@ -13,6 +13,7 @@ if (args.some((argument) => argument !== "--json")) {
   process.exit(2);
 }
 
+adoptHostVariables();
 const findings = await diagnose(clientToken());
 const report = args.length > 0 ? formatJson(findings) : formatText(findings);
 // Exit explicitly, in case a library left a timer or socket open.

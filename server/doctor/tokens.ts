@@ -14,7 +14,7 @@ const check = "Token keys";
 
 /** Checks that tokens can be verified, and verifies the sample token unless it is an API key. */
 export async function checkTokens(
-  { jwt, http }: Pick<Config, "jwt" | "http">,
+  { jwt, http, admin }: Pick<Config, "jwt" | "http" | "admin">,
   token: string | undefined,
 ): Promise<Finding[]> {
   let keys: TokenKeys;
@@ -29,7 +29,7 @@ export async function checkTokens(
     await checkKeys(jwt, keys),
     ...checkAudience(jwt),
     ...checkHeaderLimit(http),
-    ...(isApiKey(token) ? [] : [await checkSampleToken(jwt, keys, token)]),
+    ...(isApiKey(token, admin) ? [] : [await checkSampleToken(jwt, keys, token)]),
   ];
 }
 

@@ -6,8 +6,9 @@ import { Code, ConnectError, createContextValues, createHandlerContext } from "@
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
+import { checkChosenDatabase, ForeignDatabaseError } from "#postgres/schema/chosen-database.ts";
 import { compareSchema, listMigrations } from "#postgres/schema/migrate.ts";
-import { ConfigError, loadConfig } from "#runtime/config.ts";
+import { adoptHostVariables, chosenDatabaseVariable, ConfigError, loadConfig } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { hideCredentials, silentLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
@@ -36,9 +37,9 @@ async function run({ method: name, request }: LocalCall): Promise<unknown> {
     applicationName: "weir keys",
     logger: silentLogger,
   });
-  const { pending } = await compareSchema({ probes: database.pool }).catch((error: unknown) => {
-    throw new OperatorError(`Cannot use the database in WEIR_DATABASE_URL: ${messageOf(error)}`);
-  });
+  const chosen = await checkChosenDatabase(database.pool, config.database.url).catch(rejectDatabase);
+  if (chosen !== undefined) process.stderr.write(`Using the database ${chosen}.\n`);
+  const { pending } = await compareSchema({ probes: database.pool }).catch(rejectDatabase);
   if (pending.length > 0)
     throw new OperatorError(
       `The database lacks ${listMigrations(pending)}. Run \`${weirCommand("migrate")}\` first.`,
@@ -64,6 +65,12 @@ async function run({ method: name, request }: LocalCall): Promise<unknown> {
   return create(method.output, response as never);
 }
 
+function rejectDatabase(error: unknown): never {
+  if (error instanceof ForeignDatabaseError) throw error;
+  const variable = chosenDatabaseVariable() ?? "WEIR_DATABASE_URL";
+  throw new OperatorError(`Cannot use the database in ${variable}: ${messageOf(error)}`);
+}
+
 /** A failed connection to a name with several addresses has no message of its own. */
 function messageOf(error: unknown): string {
   if (error instanceof AggregateError) return messageOf(error.errors[0]);
@@ -72,6 +79,7 @@ function messageOf(error: unknown): string {
   return hideCredentials(error instanceof Error ? error.message : String(error));
 }
 
+adoptHostVariables();
 const result = await run(deserialize(await buffer(process.stdin)) as LocalCall).then(
   (response) => ({ response }),
   (error: unknown) =>

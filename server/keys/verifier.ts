@@ -11,6 +11,7 @@ import { type Access } from "../auth/scopes.ts";
 import { digestOf, secretReader } from "../auth/secrets.ts";
 import { KEY_HELD } from "../restores/check.ts";
 import { type Failure } from "../rpc/errors.ts";
+import { toAdminKey } from "./admin-key.ts";
 
 /** Verifies API keys against a copy of all of them. Its service keeps the copy current. */
 export interface KeyVerifier {
@@ -37,11 +38,13 @@ export interface KeyVerifierOptions {
   readonly onUse: (digest: string) => void;
   /** Whether the server also accepts JSON Web Tokens. If not, it says how to create the first key. */
   readonly hasJwt: boolean;
+  /** The value of WEIR_ADMIN_KEY. Verifying it needs no database, and a restore does not hold it. */
+  readonly adminKey?: string | undefined;
   readonly log: Logger;
 }
 
 /** Says how to get in to an installation that has neither keys nor an identity provider. */
-export const FIRST_KEY: string = `Create the first API key with \`${weirCommand("keys create admin --local")}\`, which needs WEIR_DATABASE_URL.`;
+export const FIRST_KEY: string = `Create the first API key with \`${weirCommand("keys create admin --local")}\`, which needs WEIR_DATABASE_URL. Without a shell, set WEIR_ADMIN_KEY on the server.`;
 
 const UNKNOWN: Failure = {
   code: Code.Unauthenticated,
@@ -56,18 +59,24 @@ const EXPIRED: Failure = {
 
 /** Returns the key in an Authorization header, if the header has the form of one. */
 const secretIn = secretReader(API_KEY_PREFIX);
+const BEARER = /^Bearer +(\S+) *$/i;
 
 /** Each key's caller, by its hash in hex. */
 type Keys = ReadonlyMap<string, { readonly caller: Caller; readonly isHeld: boolean }>;
 
 /** Creates the verifier of a server. */
-export function createKeyVerifier({ load, onUse, hasJwt, log }: KeyVerifierOptions): KeyVerifier {
+export function createKeyVerifier({ load, onUse, hasJwt, adminKey, log }: KeyVerifierOptions): KeyVerifier {
+  const admin =
+    adminKey === undefined
+      ? undefined
+      : { digest: digestOf(adminKey), caller: toCaller(toAdminKey(adminKey)) };
+  const needsStoredKey = !hasJwt && admin === undefined;
   const calls = createCallWatch();
   const keys = createLastLoaded<Keys>({
     name: "API keys",
     async load() {
       const rows = await load();
-      if (rows.length === 0 && !hasJwt && keys.last?.size !== 0)
+      if (rows.length === 0 && needsStoredKey && keys.last?.size !== 0)
         log.warn("Nobody can call this server, because there is no API key and no WEIR_JWT_ setting", {
           remedy: FIRST_KEY,
         });
@@ -81,10 +90,11 @@ export function createKeyVerifier({ load, onUse, hasJwt, log }: KeyVerifierOptio
   });
 
   async function verify(digest: string, access: Access | undefined): Promise<Caller | Failure> {
+    if (digest === admin?.digest) return admin.caller;
     const isPublishing = access === "events.write";
     // A key that is not in the copy may have been created a moment ago, on another server.
     const found = (isPublishing ? keys.last : keys.current)?.get(digest) ?? (await keys.reload()).get(digest);
-    if (found === undefined) return keys.last?.size === 0 && !hasJwt ? withoutKeys(UNKNOWN) : UNKNOWN;
+    if (found === undefined) return keys.last?.size === 0 && needsStoredKey ? withoutKeys(UNKNOWN) : UNKNOWN;
     if (found.caller.expiresAt <= Date.now()) return EXPIRED;
     if (found.isHeld && !isPublishing) return KEY_HELD;
     onUse(digest);
@@ -100,7 +110,7 @@ export function createKeyVerifier({ load, onUse, hasJwt, log }: KeyVerifierOptio
       reason: header ? "TOKEN_INVALID" : "TOKEN_MISSING",
       message: `${problem} Send an API key in the Authorization header, after "Bearer".`,
     };
-    return keys.last?.size === 0 ? withoutKeys(failure) : failure;
+    return keys.last?.size === 0 && admin === undefined ? withoutKeys(failure) : failure;
   };
 
   return {
@@ -108,6 +118,9 @@ export function createKeyVerifier({ load, onUse, hasJwt, log }: KeyVerifierOptio
     authenticateOr:
       (others = rejectOthers) =>
       (header, access) => {
+        // Comparing hashes takes a time that says nothing about the key.
+        if (admin !== undefined && digestOf(BEARER.exec(header ?? "")?.[1] ?? "") === admin.digest)
+          return Promise.resolve(admin.caller);
         const secret = secretIn(header);
         return secret === undefined ? others(header, access) : verify(digestOf(secret), access);
       },

@@ -6,7 +6,8 @@ import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
 import { button, expectText, rows } from "./admin.ts";
 import { expectAccessible, HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
 
-const suite = useConsole({ workers: false, env: WITHOUT_JWT });
+const WEIR_ADMIN_KEY = "an-admin-key-that-has-no-prefix-0123456789";
+const suite = useConsole({ workers: false, env: { ...WITHOUT_JWT, WEIR_ADMIN_KEY } });
 
 test("a key signs in, creates a key with some of its own scopes, and deletes it", async () => {
   const token = await createApiKey(suite.weir, { id: "admin", scopes: ["keys.write", "events.write"] });
@@ -78,4 +79,11 @@ test("a sign-in reaches other tabs only if it is to be remembered, and until sig
   await button(third, "Sign out").click();
   await signInPage(third).waitFor();
   await signInPage(await newTab()).waitFor();
+});
+
+test("the key in WEIR_ADMIN_KEY signs in, with every scope", async () => {
+  const page = await suite.open("keys", { token: WEIR_ADMIN_KEY });
+  await button(page, "New key").click();
+  const scopes = page.getByRole("group", { name: "Scopes" }).locator(".checkbox");
+  await expect.poll(() => scopes.allInnerTexts()).toContain("events.erase");
 });

@@ -279,7 +279,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/running.md": [
     ...notRun("It installs globally. test/dev/package.release.test.ts installs into a folder.", "npm pack"),
-    ...notRun("It only sets variables.", "WEIR_SECRET_KEYS"),
+    ...notRun("It has placeholders. test/dev/package.slow.test.ts does the same.", "WEIR_SECRET_KEYS"),
+    ...runBy("test/dev/package.slow.test.ts", "subscriptions create first"),
     { has: "weir server", before: `${SETTINGS}; export WEIR_PORT=0`, isEndless: true, prints: /Listening/ },
     { has: "keys create first", before: SETTINGS, prints: /^weir_ak_\w+$/m },
     { has: "doctor --json", before: SETTINGS, replace: { "…": "$WEIR_TOKEN" }, prints: /"ok": ?true/ },

@@ -230,7 +230,7 @@ test("without JWT settings, a server rejects every JWT and says how to create th
 
 test("weir doctor says how to create the first key, and verifies a key without showing it", async () => {
   await using database = await createTestDatabase();
-  const config = loadConfig(["database", "tenants"], { WEIR_DATABASE_URL: database.url });
+  const config = loadConfig(["database", "tenants", "admin"], { WEIR_DATABASE_URL: database.url });
   expect(await checkApiKeys(config, undefined)).toMatchObject([
     { status: "note", remedy: expect.stringContaining("keys create admin --local") as string },
   ]);

@@ -157,6 +157,7 @@ describe("npm run check, for code and packages,", () => {
       "postgres",
       "server",
       "workers",
+      "serve",
       "sdk",
       "cli",
       "bench",

@@ -111,7 +111,7 @@ test.each([
   [{ scope: "api/events.read" }, {}, "WEIR_JWT_SCOPE_CLAIMS=scope and WEIR_JWT_SCOPE_PREFIX=api/"],
   [{ realm_access: { roles: ["admin.read"] } }, {}, "WEIR_JWT_SCOPE_CLAIMS=realm_access.roles and no"],
 ])("says what to do about a sample token with %j and %j", async (claims, env, remedy) => {
-  const config = loadConfig(["jwt", "http"], { ...issuer.env, ...env });
+  const config = loadConfig(["jwt", "http", "admin"], { ...issuer.env, ...env });
   const findings = await checkTokens(config, await issuer.token(claims));
   expect(findings.at(-1)).toMatchObject({ status: "problem", remedy: expect.stringContaining(remedy) });
 });
@@ -119,7 +119,7 @@ test.each([
 test("points out a trailing slash on the issuer, and does not suggest waiting", async () => {
   const env = { ...issuer.env, WEIR_JWKS_URL: "", WEIR_JWT_ISSUER: `${issuer.url}/` };
   const findings = JSON.stringify(
-    await checkTokens(loadConfig(["jwt", "http"], env), await issuer.token({})),
+    await checkTokens(loadConfig(["jwt", "http", "admin"], env), await issuer.token({})),
   );
   expect(findings).toMatch(/the metadata names the issuer.*trailing slash/);
   expect(findings).not.toMatch(/For now|Retry later/);

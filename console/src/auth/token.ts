@@ -39,9 +39,10 @@ export function forgetDevice(): void {
 /** Finds out whose a token is, or sets `signInError`. A stored key is forgotten only if the server rejects it. */
 async function describe(token: string): Promise<Session | undefined> {
   try {
-    const found = /^weir_ak_\w+$/.test(token)
-      ? await (await import("./api-key.ts")).describeKey(token)
-      : decodeJwt(token);
+    // WEIR_ADMIN_KEY has no prefix.
+    const mayBeKey = /^(weir_ak_\w+|[!-~]{32,})$/.test(token);
+    const found =
+      decodeJwt(token) ?? (mayBeKey ? await (await import("./api-key.ts")).describeKey(token) : undefined);
     signInError.set(
       found
         ? undefined

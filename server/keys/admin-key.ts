@@ -1,0 +1,17 @@
+import { type KeyRow } from "#postgres/keys/keys.ts";
+import { SCOPES } from "../auth/scopes.ts";
+import { digestOf } from "../auth/secrets.ts";
+
+/** Describes the key in WEIR_ADMIN_KEY like a stored one. */
+export function toAdminKey(secret: string): KeyRow {
+  return {
+    // No stored key can have this id, because theirs are in lower case.
+    id: "WEIR_ADMIN_KEY",
+    hash: Buffer.from(digestOf(secret), "hex"),
+    scopes: [...SCOPES],
+    description: "From the server's settings",
+    createdAt: BigInt(Date.now()) * 1_000n,
+    expiresAt: null,
+    lastUsedAt: null,
+  };
+}
