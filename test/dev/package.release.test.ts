@@ -1,4 +1,4 @@
-import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { chmodSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { expectEventually, INSTALL_MS, start, START_MS, WEIR } from "./installed.ts";
-import { copyRepository, install, ROOT, shell } from "./package.ts";
+import { installTarball, shell } from "./package.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
 const [repository, project] = [join(folder, "repository"), join(folder, "tarball")];
@@ -14,10 +14,7 @@ const [repository, project] = [join(folder, "repository"), join(folder, "tarball
 beforeAll(async () => {
   // Otherwise, when the tests run as root, PostgreSQL's files go to a fallback folder.
   chmodSync(folder, 0o711);
-  await copyRepository(repository);
-  symlinkSync(join(ROOT, "node_modules"), join(repository, "node_modules"));
-  const tarball = await shell(repository, "npm pack --silent");
-  await install(project, `--ignore-scripts ../repository/${tarball}`);
+  await installTarball(repository, project);
 }, INSTALL_MS);
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }), INSTALL_MS);
@@ -52,50 +49,6 @@ describe("the package, installed from a tarball without install scripts", () => 
       expect(launcher.exit()).toEqual({ code: 0, signal: null });
     },
   );
-
-  it("has the SDK, with types", async () => {
-    const script = `
-      const { createWeirClient } = await import("@weir/platform/sdk");
-      const { createWeirAdminClient } = await import("@weir/platform/sdk/admin");
-      console.log(typeof createWeirClient, typeof createWeirAdminClient);`;
-    expect(await shell(project, `node --input-type=module -e '${script}'`)).toBe("function function");
-    expect(globSync("node_modules/@weir/platform/dist/sdk/index.d.ts", { cwd: project })).toHaveLength(1);
-  });
-
-  it("has only the manual of the Python package", () => {
-    const cwd = join(project, "node_modules/@weir/platform");
-    expect(globSync("{,dist/}sdk/python/*", { cwd })).toEqual(["sdk/python/README.md"]);
-  });
-
-  it("depends on every library that it loads, even lazily", () => {
-    const installed = join(project, "node_modules/@weir/platform");
-    const { dependencies } = JSON.parse(readFileSync(join(installed, "package.json"), "utf8")) as {
-      readonly dependencies: object;
-    };
-    // The samples are text for receivers, with imports of their own.
-    const exclude = ["dist/console/**", "dist/core/signatures/samples/**"];
-    const files = globSync("dist/**/*.js", { cwd: installed, exclude });
-    const library = /(?:\sfrom |\b(?:import|require)\()"((?:@[\w-]+\/)?\w[\w.-]*)(?:\/[^"]*)?"[;)]/g;
-    const loaded = new Set(
-      files.flatMap((file) =>
-        [...readFileSync(join(installed, file), "utf8").matchAll(library)].map(([, name]) => name!),
-      ),
-    );
-    expect(loaded).toContain("pino-pretty");
-    expect([...loaded].filter((name) => !(name in dependencies))).toEqual([]);
-  });
-
-  it("has the manual, which its messages refer to", () => {
-    expect(globSync("node_modules/@weir/platform/docs/settings.md", { cwd: project })).toHaveLength(1);
-  });
-
-  it("has the licences of the console's fonts", () => {
-    const licences = readFileSync(
-      join(project, "node_modules/@weir/platform/dist/console/dist/licenses.md"),
-      "utf8",
-    );
-    expect(licences.match(/^SIL OPEN FONT LICENSE Version/gm)).toHaveLength(2);
-  });
 });
 
 describe("the workspaces", () => {

@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 
@@ -39,4 +39,12 @@ export async function install(folder: string, args: string): Promise<void> {
   mkdirSync(folder);
   writeFileSync(join(folder, "package.json"), "{}");
   await shell(folder, `npm install --prefer-offline --no-audit --no-fund --loglevel=error ${args}`);
+}
+
+/** Packs a copy of the working tree in `repository`, and installs the tarball in a new `project` without install scripts. */
+export async function installTarball(repository: string, project: string): Promise<void> {
+  await copyRepository(repository);
+  symlinkSync(join(ROOT, "node_modules"), join(repository, "node_modules"));
+  const tarball = await shell(repository, "npm pack --silent");
+  await install(project, `--ignore-scripts '${join(repository, tarball)}'`);
 }

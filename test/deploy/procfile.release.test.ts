@@ -1,0 +1,23 @@
+import { mkdtempDisposableSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, dirname, join } from "node:path";
+import { test } from "vitest";
+
+import { INSTALL_MS } from "../dev/installed.ts";
+import { copyRepository, shell, USER_ENV } from "../dev/package.ts";
+import { expectFirstWebhook } from "../serve/first-webhook.ts";
+import { read } from "./files.ts";
+
+test("the Procfile serves after the steps of a Node.js buildpack", { timeout: INSTALL_MS }, async () => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), "weir-buildpack-"));
+  await copyRepository(folder.path);
+  const env = {
+    NODE_ENV: "production",
+    PATH: `${dirname(process.execPath)}${delimiter}${USER_ENV["PATH"]}`,
+    npm_config_prefer_offline: "true",
+    npm_config_audit: "false",
+  };
+  await shell(folder.path, "npm ci --include=dev && npm run build && npm prune --omit=dev", env);
+  const serve = /^web: (.*)/m.exec(read("../Procfile"))![1]!;
+  await expectFirstWebhook({ cwd: folder.path, weir: "cli/weir.mjs", serve, env });
+});

@@ -1,0 +1,64 @@
+import { globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { expectFirstWebhook } from "../serve/first-webhook.ts";
+import { INSTALL_MS, START_MS, WEIR } from "./installed.ts";
+import { installTarball, shell } from "./package.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
+const project = join(folder, "tarball");
+
+beforeAll(() => installTarball(join(folder, "repository"), project), INSTALL_MS);
+afterAll(() => rmSync(folder, { recursive: true, force: true }), INSTALL_MS);
+
+describe("the package, installed from a tarball without install scripts", () => {
+  it("takes `weir serve` from an empty database to a webhook", { timeout: START_MS * 2 }, async () => {
+    await expectFirstWebhook({ cwd: project, weir: WEIR, serve: `${WEIR} serve` });
+  });
+
+  it("has the SDK, with types", async () => {
+    const script = `
+      const { createWeirClient } = await import("@weir/platform/sdk");
+      const { createWeirAdminClient } = await import("@weir/platform/sdk/admin");
+      console.log(typeof createWeirClient, typeof createWeirAdminClient);`;
+    expect(await shell(project, `node --input-type=module -e '${script}'`)).toBe("function function");
+    expect(globSync("node_modules/@weir/platform/dist/sdk/index.d.ts", { cwd: project })).toHaveLength(1);
+  });
+
+  it("has only the manual of the Python package", () => {
+    const cwd = join(project, "node_modules/@weir/platform");
+    expect(globSync("{,dist/}sdk/python/*", { cwd })).toEqual(["sdk/python/README.md"]);
+  });
+
+  it("depends on every library that it loads, even lazily", () => {
+    const installed = join(project, "node_modules/@weir/platform");
+    const { dependencies } = JSON.parse(readFileSync(join(installed, "package.json"), "utf8")) as {
+      readonly dependencies: object;
+    };
+    // The samples are text for receivers, with imports of their own.
+    const exclude = ["dist/console/**", "dist/core/signatures/samples/**"];
+    const files = globSync("dist/**/*.js", { cwd: installed, exclude });
+    const library = /(?:\sfrom |\b(?:import|require)\()"((?:@[\w-]+\/)?\w[\w.-]*)(?:\/[^"]*)?"[;)]/g;
+    const loaded = new Set(
+      files.flatMap((file) =>
+        [...readFileSync(join(installed, file), "utf8").matchAll(library)].map(([, name]) => name!),
+      ),
+    );
+    expect(loaded).toContain("pino-pretty");
+    expect([...loaded].filter((name) => !(name in dependencies))).toEqual([]);
+  });
+
+  it("has the manual, which its messages refer to", () => {
+    expect(globSync("node_modules/@weir/platform/docs/settings.md", { cwd: project })).toHaveLength(1);
+  });
+
+  it("has the licences of the console's fonts", () => {
+    const licences = readFileSync(
+      join(project, "node_modules/@weir/platform/dist/console/dist/licenses.md"),
+      "utf8",
+    );
+    expect(licences.match(/^SIL OPEN FONT LICENSE Version/gm)).toHaveLength(2);
+  });
+});
