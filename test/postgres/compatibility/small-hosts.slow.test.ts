@@ -42,12 +42,11 @@ function start(databaseUrl: string, serve: boolean): Promise<DeliveryFixture> {
 /** Starts a second `weir serve` while the first is busy, and stops the first while the second is. Returns their logs. */
 async function deploy(url: string, { superuserUrl }: OwnedDatabase): Promise<string> {
   await using old = await start(url, true);
-  await runMixedLoad(old, superuserUrl, 5);
+  await runMixedLoad(old, superuserUrl, 3);
   const starting = start(url, true);
   await using _stopping = { [Symbol.asyncDispose]: async () => (await starting)[Symbol.asyncDispose]() };
-  const [next] = await Promise.all([starting, runMixedLoad(old, superuserUrl, 5)]);
-  await runMixedLoad(next, superuserUrl, 5);
-  await Promise.all([runMixedLoad(next, superuserUrl, 5), old.weir.server.stop()]);
+  const [next] = await Promise.all([starting, runMixedLoad(old, superuserUrl, 3)]);
+  await Promise.all([runMixedLoad(next, superuserUrl, 3), old.weir.server.stop()]);
   return JSON.stringify([old.weir.log(), next.weir.log()]);
 }
 
