@@ -1,7 +1,7 @@
 import { cpSync, globSync, mkdirSync, mkdtempDisposableSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
-import { expect, test } from "vitest";
+import { test } from "vitest";
 
 import { INSTALL_MS } from "../dev/installed.ts";
 import { copyRepository, shell, USER_ENV } from "../dev/package.ts";
