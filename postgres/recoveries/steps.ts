@@ -101,7 +101,7 @@ export async function takeStep(
     if (row === undefined) return Infinity;
     const { found } = row;
     // Another worker has planned the page that was searched.
-    if (searched !== undefined && found.steps !== seen!.recovery.steps) return Infinity;
+    if (searched !== undefined && found.updatedAt !== seen!.recovery.updatedAt) return Infinity;
     if (found.planned && found.cancelled > 0n && row.idleMs < SETTLE_MS) return SETTLE_MS - row.idleMs;
     const step = await advance(tx, store, found, searched, tenantLimits);
     if (typeof step === "number") return step;
