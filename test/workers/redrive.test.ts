@@ -46,6 +46,8 @@ test.concurrent("replays and marks every dead letter once and in order, except t
 test.concurrent("starts a new redrive without waiting for the next poll", async ({ expect }) => {
   await using bench = await openBench();
   await letters(bench, 1);
+  // On a busy machine, connecting can exceed the second that a lease's renewal gets, and the retry would wait for the poll.
+  await expect.poll(() => bench.db.probes.query("select"), soon).toBeDefined();
   await using _running = run(bench, { pollMs: 3_600_000 });
   // The first may be found by the poll at the start, and the second by the one after LISTEN.
   for (let count = 0; count < 3; count++) {
