@@ -195,16 +195,24 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function connectionRemedy(error: unknown, variable: string): string {
+/** What to do if PostgreSQL rejects the user or the database in the URL that `variable` holds. Undefined for other errors. */
+export function accessRemedy(error: unknown, variable: string): string | undefined {
   const code = error instanceof pg.DatabaseError ? error.code : undefined;
   if (code?.startsWith("28")) return `Check the user, password and sslmode in ${variable}, and pg_hba.conf.`;
   if (code === "3D000") return `Create the database, or correct its name in ${variable}.`;
-  if (code === "55000")
+  return isPermissionDenied(error)
+    ? `Make the user in ${variable} the database's owner (docs/postgresql.md).`
+    : undefined;
+}
+
+function connectionRemedy(error: unknown, variable: string): string {
+  if (error instanceof pg.DatabaseError && error.code === "55000")
     return "The database is closed to connections. Unless it is under maintenance, connect to another one and run `alter database NAME allow_connections true`.";
   if (isOutOfSlots(error)) return SLOTS_REMEDY;
   if (messageOf(error).includes("unsupported startup parameter"))
     return `The pooler rejects this parameter. Remove it from ${variable}, and unset PGOPTIONS.`;
   return (
+    accessRemedy(error, variable) ??
     tlsRemedy(error, variable) ??
     `Check ${variable}, including its TLS parameters, and that this machine can reach the server.`
   );

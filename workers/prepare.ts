@@ -9,7 +9,8 @@ import { describeConflict } from "#event-store/log-choice.ts";
 import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
 import { classify, isOutOfSlots } from "#postgres/db/errors.ts";
 import { TlsError } from "#postgres/db/tls.ts";
-import { type Config } from "#runtime/config.ts";
+import { accessRemedy } from "#postgres/diagnose.ts";
+import { chosenDatabaseVariable, type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type EventLogKind, eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
@@ -155,7 +156,10 @@ async function withRetries(
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
       if (error instanceof TlsError) return `Cannot connect to PostgreSQL: ${message}`;
-      if (!isTransient(error)) return message;
+      if (!isTransient(error)) {
+        const remedy = accessRemedy(error, chosenDatabaseVariable() ?? "WEIR_DATABASE_URL");
+        return remedy === undefined ? message : `${message}. ${remedy}`;
+      }
       const lacksTopics = error instanceof TopicsMissingError;
       if (performance.now() >= deadline)
         return lacksTopics

@@ -8,6 +8,13 @@ import { listUsedKeys } from "#postgres/subscriptions/missing-keys.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
+const NO_KEYS: Finding = {
+  check: "Secret keys",
+  status: "note",
+  message: "WEIR_SECRET_KEYS is not set, so no webhook or source can be created.",
+  remedy: "Set it on every process to the same output of `openssl rand -base64 32`, and keep that key.",
+};
+
 /** Checks that these settings can decrypt the secrets of every webhook and source, and that the running workers' keys and clocks are right. */
 export async function checkWebhooks({
   database,
@@ -23,7 +30,8 @@ export async function checkWebhooks({
       checkWorkers(db),
     ].map((check) => check.catch(() => [])),
   );
-  return findings.flat();
+  const all = findings.flat();
+  return keys.length > 0 || all.some(({ check }) => check === NO_KEYS.check) ? all : [NO_KEYS, ...all];
 }
 
 function checkKeys(
@@ -31,7 +39,7 @@ function checkKeys(
   keys: readonly string[],
   owner: "webhook" | "source",
 ): Finding[] {
-  const check = "Secret keys";
+  const { check } = NO_KEYS;
   const { keyIds } = createKeyring(keys);
   if (used.length === 0) return [];
   if (used.every((id) => keyIds.some((own) => Buffer.compare(id, own) === 0)))

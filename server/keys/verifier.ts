@@ -103,7 +103,7 @@ export function createKeyVerifier({ load, onUse, hasJwt, adminKey, log }: KeyVer
 
   const rejectOthers: Authenticate = async (header) => {
     const problem = header
-      ? "The token is not an API key, and this server accepts no JSON Web Tokens, because it has no WEIR_JWT_ setting."
+      ? `The token is ${admin ? "neither WEIR_ADMIN_KEY nor" : "not"} an API key, and this server accepts no JSON Web Tokens, because it has no WEIR_JWT_ setting.`
       : "The request has no token.";
     const failure: Failure = {
       code: Code.Unauthenticated,

@@ -96,6 +96,7 @@ test("reports every problem with a remedy, and exits with 1", async () => {
     "Sample token",
   ]);
   expect(stdout).toMatch(/^6 problems, \d+ notes?\.$/m);
+  expect(stdout).toMatch(/^note +Secret keys: WEIR_SECRET_KEYS is not set/m);
   expect(stdout).not.toContain(denied.password);
   expect(stdout).toContain("did you mean WEIR_JWT_AUDIENCE?");
   expect(stdout).toContain(`grant delete on weir.outbox to ${role};`);

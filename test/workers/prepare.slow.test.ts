@@ -142,7 +142,7 @@ test("does not retry permanent errors, and reports both services", async () => {
   });
   const errors = await preparing;
   expect(errors).toEqual([
-    expect.stringContaining('"no_such_database" does not exist'),
+    expect.stringContaining('"no_such_database" does not exist. Create the database'),
     expect.stringContaining(`${topics.events} has 5 partitions and 2 are configured`),
   ]);
 });
