@@ -5,7 +5,7 @@ import { hasKafkaTag, whyNoKafka } from "./test/support/kafka.ts";
 import { REPEAT_ON_KAFKA, type Tier, tierOf } from "./test/support/tiers.ts";
 
 const folders =
-  "{core,runtime,postgres,event-log,event-store,destinations,json-schema,server,workers,sdk,cli,console,dev}";
+  "{core,runtime,postgres,postgres-client,event-log,event-store,destinations,json-schema,server,workers,sdk,cli,console,dev}";
 const files = globSync([`${folders}/**/*.test.ts`, "test/**/*.test.ts"], {
   cwd: import.meta.dirname,
   exclude: ["**/node_modules"],

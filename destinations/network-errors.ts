@@ -1,4 +1,4 @@
-import { isUntrustedCertificate } from "#runtime/certificates.ts";
+import { isUntrustedCertificate } from "#core/tls.ts";
 
 /** What to tell the owner of a webhook, by the pattern of an error's code or, where TLS hides the code, its message. */
 const EXPLANATIONS: readonly (readonly [pattern: RegExp, explanation: string])[] = [

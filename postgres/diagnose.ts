@@ -1,14 +1,14 @@
 import { type TLSSocket } from "node:tls";
 import pg from "pg";
 
+import { Client } from "#postgres-client/client.ts";
+import { TlsError, tlsRemedy } from "#postgres-client/tls.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { silentLogger } from "#runtime/log.ts";
 
-import { Client } from "./db/client.ts";
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
 import { isOutOfSlots, isPermissionDenied, NO_SLOTS } from "./db/errors.ts";
-import { TlsError, tlsRemedy } from "./db/tls.ts";
 import { createDatabase, type Database } from "./db/pool.ts";
 import { type PoolSettings } from "./db/budget/pools.ts";
 import { judgeBudgets } from "./db/budget/diagnose.ts";

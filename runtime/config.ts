@@ -1,7 +1,6 @@
 import { weirCommand } from "./installation.ts";
 import { type ExportConfig, resolveExportConfig } from "./telemetry/export-config.ts";
 import { SETTINGS } from "./settings.ts";
-import { type Schema } from "./settings/schemas.ts";
 import { type AnyGroup, type Report, type Setting } from "./settings/setting.ts";
 
 /** Environment variables by name, as in `process.env`. */
@@ -120,19 +119,6 @@ export function withoutVariable<T>(name: string, work: () => T): T {
 export function settingText(setting: Setting, env: Environment = process.env): string | undefined {
   const value = env[setting.name];
   return value === undefined || value.trim() === "" ? undefined : value;
-}
-
-/**
- * Reads one optional setting, without the rest of its group.
- *
- * @throws ConfigError if it is invalid.
- */
-export function loadSetting<T>(
-  setting: Omit<Setting, "schema"> & { readonly schema: Schema<T> },
-): T | undefined {
-  const read = setting.schema.optional().safeParse(settingText(setting));
-  if (read.success) return read.data;
-  throw new ConfigError(read.error.issues.map(({ message }) => ({ name: setting.name, problem: message })));
 }
 
 function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {

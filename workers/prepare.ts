@@ -8,7 +8,7 @@ import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { describeConflict } from "#event-store/log-choice.ts";
 import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
 import { classify, isOutOfSlots } from "#postgres/db/errors.ts";
-import { TlsError } from "#postgres/db/tls.ts";
+import { TlsError } from "#postgres-client/tls.ts";
 import { accessRemedy } from "#postgres/diagnose.ts";
 import { chosenDatabaseVariable, type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";

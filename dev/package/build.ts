@@ -11,7 +11,7 @@ const root = resolve(import.meta.dirname, "../..");
 const dist = join(root, "dist");
 
 const FOLDERS =
-  "cli core destinations dev event-log event-store examples/demo json-schema migrations postgres runtime sdk serve server workers".split(
+  "cli core destinations dev event-log event-store examples/demo json-schema migrations postgres postgres-client runtime sdk serve server workers".split(
     " ",
   );
 const NOT_SHIPPED = [

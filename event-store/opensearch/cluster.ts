@@ -1,7 +1,7 @@
 import type * as Library from "@opensearch-project/opensearch";
 
 import { StoreTimeoutError } from "#core/store/store.ts";
-import { isUntrustedCertificate } from "#runtime/certificates.ts";
+import { isUntrustedCertificate } from "#core/tls.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { ClusterUnavailableError, type Failure, toError } from "./errors.ts";

@@ -1,6 +1,6 @@
 import type pg from "pg";
 
-import { Client } from "./client.ts";
+import { Client } from "#postgres-client/client.ts";
 
 /**
  * What is between the client and PostgreSQL: nothing that takes part in the protocol, a pooler that gives the client a

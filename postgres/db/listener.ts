@@ -1,10 +1,10 @@
 import { callbackify } from "node:util";
 import pg from "pg";
 
+import { Client } from "#postgres-client/client.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Activity } from "#runtime/periodic.ts";
 
-import { Client } from "./client.ts";
 import { inspectConnection } from "./connection.ts";
 import { guardSession } from "./dead-sessions.ts";
 import { UnsupportedDatabaseError } from "./errors.ts";

@@ -2,10 +2,10 @@ import { setTimeout as delay } from "node:timers/promises";
 import { callbackify } from "node:util";
 import pg from "pg";
 
+import { Client } from "#postgres-client/client.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
 
-import { Client } from "./client.ts";
 import { conditionOf } from "./errors.ts";
 import { createListener, type Listener } from "./listener.ts";
 import { createNotifiers, type Notifier } from "./notifier.ts";

@@ -2,10 +2,10 @@ import { setTimeout as delay } from "node:timers/promises";
 import { callbackify } from "node:util";
 import pg from "pg";
 
+import { Client } from "#postgres-client/client.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
-import { Client } from "../db/client.ts";
 import { guardSession } from "../db/dead-sessions.ts";
 import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
 import { transaction, type Tx } from "../db/tx.ts";

@@ -1,14 +1,14 @@
 import type pg from "pg";
 
 import { IS_CURRENT_SQL } from "#core/outbox/install-sql.ts";
+import { Client } from "#postgres-client/client.ts";
+import { TlsError, tlsRemedy } from "#postgres-client/tls.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type OutboxLocation } from "#runtime/settings/outbox.ts";
 
-import { Client } from "../db/client.ts";
 import { inspectConnection } from "../db/connection.ts";
-import { TlsError, tlsRemedy } from "../db/tls.ts";
 import { OutboxError } from "./database.ts";
 import { listWatchedTables } from "./watches.ts";
 

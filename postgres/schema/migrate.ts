@@ -4,9 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import type pg from "pg";
 
+import { Client } from "#postgres-client/client.ts";
 import { type Logger } from "#runtime/log.ts";
 
-import { Client } from "../db/client.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";

@@ -1,3 +1,5 @@
+import { skipsVerification } from "#core/tls.ts";
+
 import { certificates, duration, integer, url } from "./schemas.ts";
 import { buildWithPool, type Group, type WithPool } from "./setting.ts";
 
@@ -9,11 +11,6 @@ export interface DatabaseConfig {
   readonly poolSize: number;
   readonly connectTimeoutMs: number;
   readonly statementTimeoutMs: number;
-}
-
-/** Whether a URL's `sslmode` verifies nothing, even with an authority. `isLibpq` is its parameter `uselibpqcompat`. */
-export function skipsVerification(mode: string | undefined, isLibpq: boolean): boolean {
-  return mode === "disable" || mode === (isLibpq ? "prefer" : "no-verify");
 }
 
 /** The settings behind {@link DatabaseConfig}. */

@@ -2,6 +2,8 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 
+import { CERTIFICATES_RULE, readCertificates } from "#core/tls.ts";
+
 /** Parses a setting's text into its value. Its error messages never contain a secret. */
 export type Schema<T> = z.ZodType<T, string>;
 
@@ -28,27 +30,11 @@ export const ratio: Schema<number> = z
   .regex(/^(0|1|0?\.\d{1,15}|1\.0{1,15})$/, "must be a number from 0 to 1, such as 0.05")
   .transform(Number);
 
-/** One or more certificates in PEM. Their line breaks may be written as \n or as spaces, as one-line fields leave them. */
+/** One or more certificates in PEM. */
 export const certificates: Schema<string> = z
   .string()
-  .transform((value) => {
-    const blocks = value
-      .replaceAll(/\\[nr]/g, "")
-      .split("-----BEGIN CERTIFICATE-----")
-      .slice(1);
-    try {
-      // TLS would skip a damaged certificate, and all that follow it, without an error.
-      return blocks
-        .map((block) => new X509Certificate(Buffer.from(block.split("-")[0]!, "base64")).toString())
-        .join("");
-    } catch {
-      return "";
-    }
-  })
-  .refine(
-    (value) => value !== "",
-    "must be the whole text of one or more certificates, each from -----BEGIN CERTIFICATE----- on, and not a file name",
-  );
+  .transform((value) => readCertificates(value, X509Certificate))
+  .refine((value) => value !== "", CERTIFICATES_RULE);
 
 /** A TCP port; 0 lets the system choose one. */
 export const port: Schema<number> = integer(0, 65_535);

@@ -1,4 +1,4 @@
-import { isUntrustedCertificate } from "#runtime/certificates.ts";
+import { isUntrustedCertificate } from "#core/tls.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { isLoopbackHost } from "#runtime/http.ts";

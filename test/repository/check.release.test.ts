@@ -154,6 +154,7 @@ describe("npm run check, for code and packages,", () => {
       "event-store",
       "destinations",
       "json-schema",
+      "postgres-client",
       "postgres",
       "server",
       "workers",

@@ -1,6 +1,7 @@
 import pg from "pg";
 
-import { Client } from "../client.ts";
+import { Client } from "#postgres-client/client.ts";
+
 import { withTimeout } from "../connection.ts";
 import { REQUIRED_SETTINGS } from "../session.ts";
 

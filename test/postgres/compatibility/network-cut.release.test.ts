@@ -1,7 +1,7 @@
 import { test } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
-import { Client } from "#postgres/db/client.ts";
+import { Client } from "#postgres-client/client.ts";
 import { isOutOfSlots } from "#postgres/db/errors.ts";
 
 import { startDeliveryFixture } from "../../deliveries/fixture.ts";

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { describe, test } from "vitest";
 
-import { Client } from "#postgres/db/client.ts";
+import { Client } from "#postgres-client/client.ts";
 import { openOutboxDatabase } from "#postgres/outbox/database.ts";
 
 import { silentLogger } from "../../support/logger.ts";

@@ -1,7 +1,7 @@
 import type pg from "pg";
 import { describe, test } from "vitest";
 
-import { Client } from "#postgres/db/client.ts";
+import { Client } from "#postgres-client/client.ts";
 import { runPipeline } from "#postgres/db/pipeline.ts";
 
 import { openDatabase } from "../fixture.ts";

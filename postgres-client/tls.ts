@@ -2,8 +2,7 @@ import { readFileSync } from "node:fs";
 import { type ConnectionOptions, createSecureContext, getCACertificates, type SecureContext } from "node:tls";
 import type pg from "pg";
 
-import { isUntrustedCertificate } from "#runtime/certificates.ts";
-import { skipsVerification } from "#runtime/settings/database.ts";
+import { isUntrustedCertificate, skipsVerification } from "#core/tls.ts";
 
 /** pg reads these from a URL, and then ignores its option `ssl`. */
 const PARAMETERS = ["ssl", "sslmode", "sslrootcert", "sslcert", "sslkey", "sslnegotiation"];

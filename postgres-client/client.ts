@@ -1,7 +1,7 @@
+import { X509Certificate } from "node:crypto";
 import pg from "pg";
 
-import { loadSetting } from "#runtime/config.ts";
-import { DATABASE } from "#runtime/settings/database.ts";
+import { CERTIFICATES_RULE, readCertificates } from "#core/tls.ts";
 
 import { resolveTls, TlsError, tlsRemedy } from "./tls.ts";
 
@@ -19,7 +19,7 @@ export class Client extends pg.Client {
     let tls: pg.ClientConfig | undefined;
     let invalid: Error | undefined;
     try {
-      tls = resolveTls(connectionString, loadSetting(DATABASE.settings.ca));
+      tls = resolveTls(connectionString, readAuthorities());
     } catch (error) {
       invalid = error as Error;
     }
@@ -48,4 +48,12 @@ export class Client extends pg.Client {
     setTimeout(() => this.connection.stream.destroy(), END_TIMEOUT_MS).unref();
     return callback === undefined ? super.end() : super.end(callback);
   }
+}
+
+function readAuthorities(): string | undefined {
+  const text = process.env["WEIR_DATABASE_CA"]?.trim();
+  if (!text) return undefined;
+  const pem = readCertificates(text, X509Certificate);
+  if (pem === "") throw new Error(`WEIR_DATABASE_CA ${CERTIFICATES_RULE}`);
+  return pem;
 }
