@@ -1,4 +1,5 @@
 import { type Reason } from "../../core/reason.ts";
+import { brand } from "../brand.ts";
 import { type WeirError } from "../rpc/error.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 
@@ -16,6 +17,10 @@ export type PublishReason = Reason | "BUFFER_FULL" | "CLOSED" | "UNREACHABLE" | 
 
 /** The error that `publish` rejects with. */
 export class PublishError extends Error {
+  static {
+    brand(this, "PublishError");
+  }
+
   override readonly name = "PublishError";
   readonly reason: PublishReason;
   /**

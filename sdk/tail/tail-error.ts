@@ -1,8 +1,13 @@
 import { type Reason } from "../../core/reason.ts";
+import { brand } from "../brand.ts";
 import { type WeirError } from "../rpc/error.ts";
 
 /** Ends a tail when reconnecting would not help, because the request, token or cursor is invalid. */
 export class TailError extends Error {
+  static {
+    brand(this, "TailError");
+  }
+
   override readonly name = "TailError";
   /**
    * Weir's reason, such as INVALID_FILTER, SCOPE_MISSING or CURSOR_EXPIRED, or undefined if the error did not come from

@@ -1,3 +1,5 @@
+import { brand } from "../brand.ts";
+
 /** Why a request was rejected. */
 export type WebhookErrorReason =
   | "HEADERS_INVALID"
@@ -7,6 +9,10 @@ export type WebhookErrorReason =
 
 /** The request is not a recent webhook signed with one of the given secrets. The message is safe to send back. */
 export class WebhookError extends Error {
+  static {
+    brand(this, "WebhookError");
+  }
+
   override readonly name = "WebhookError";
   readonly reason: WebhookErrorReason;
 
