@@ -11,7 +11,7 @@ import { StatusService } from "./gen/weir/admin/v1/status_pb.ts";
 import { OverviewService } from "./gen/weir/v1/overview_pb.ts";
 import { SourceService } from "./gen/weir/v1/source_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
-import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { AccountingService, AuditService, ConsumerAdminService, DeadLetterAdminService, OverviewService };
 export { type GetStorageResponse, type LossPeriod } from "./gen/weir/admin/v1/accounting_pb.ts";
@@ -90,8 +90,7 @@ export interface WeirAdminClient {
  * Creates a client for Weir's admin services. The token needs the scope `admin.read`, and `admin.write` to change
  * anything. Long reads, such as auditLog, need a longer `timeoutMs`.
  *
- * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
- * timeoutMs is NaN.
+ * Throws a TypeError for an invalid option.
  *
  * @example
  * ```ts
@@ -99,7 +98,7 @@ export interface WeirAdminClient {
  * const { deadLetters } = await admin.deadLetters.listDeadLetters({ reason: "MALFORMED" });
  * ```
  */
-export function createWeirAdminClient(options: WeirClientOptions): WeirAdminClient {
+export function createWeirAdminClient(options: ClientOptions): WeirAdminClient {
   const transport = createTransport(options);
   return {
     accounting: createClient(AccountingService, transport),

@@ -18,7 +18,7 @@ import { type Event } from "./gen/weir/v1/event_pb.ts";
 import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
 import { createPublisher, type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
 import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
-import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 import type { TailOptions } from "./tail/follow.ts";
 import type { WeirTenantClient } from "./tenants.ts";
 
@@ -145,8 +145,7 @@ export interface WeirClient<Events = unknown>
  * fetch. Nothing is sent until a method is called, and only publishers need closing. A failed call rejects with a
  * ConnectError, which `weirErrorOf` decodes. Only `publish`, publishers, tails and `consume` retry automatically.
  *
- * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
- * timeoutMs is NaN.
+ * Throws a TypeError for an invalid option.
  *
  * @example
  * ```ts
@@ -154,10 +153,10 @@ export interface WeirClient<Events = unknown>
  * await weir.publish({ source: "/shop", type: "com.acme.order.placed", data: { amount: 120 } });
  * ```
  */
-export function createWeirClient<Events = unknown>(options: WeirClientOptions): WeirClient<Events>;
+export function createWeirClient<Events = unknown>(options: ClientOptions): WeirClient<Events>;
 /** Without `Events`, `type` and `data` are not checked. */
-export function createWeirClient(options: WeirClientOptions): WeirClient;
-export function createWeirClient(options: WeirClientOptions): WeirClient {
+export function createWeirClient(options: ClientOptions): WeirClient;
+export function createWeirClient(options: ClientOptions): WeirClient {
   const transport = createTransport(options);
   const ingest = createClient(IngestService, transport);
   const search = createClient(SearchService, transport);

@@ -2,7 +2,7 @@ import { type Client, createClient } from "@connectrpc/connect";
 import { consume, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
 import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
 import { SubscriptionService } from "./gen/weir/v1/subscription_pb.ts";
-import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { DeliveryService, SubscriptionService };
 export { type ConsumedDelivery, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
@@ -58,15 +58,14 @@ export interface WeirDeliveryClient<Events = unknown> {
 /**
  * Creates a client for subscriptions and deliveries.
  *
- * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
- * timeoutMs is NaN.
+ * Throws a TypeError for an invalid option.
  */
 export function createWeirDeliveryClient<Events = unknown>(
-  options: WeirClientOptions,
+  options: ClientOptions,
 ): WeirDeliveryClient<Events>;
 /** Without `Events`, `type` and `data` are not checked. */
-export function createWeirDeliveryClient(options: WeirClientOptions): WeirDeliveryClient;
-export function createWeirDeliveryClient(options: WeirClientOptions): WeirDeliveryClient {
+export function createWeirDeliveryClient(options: ClientOptions): WeirDeliveryClient;
+export function createWeirDeliveryClient(options: ClientOptions): WeirDeliveryClient {
   const transport = createTransport(options);
   const deliveries = createClient(DeliveryService, transport);
   return {

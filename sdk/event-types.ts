@@ -2,7 +2,7 @@ import { type JsonValue, type Message } from "@bufbuild/protobuf";
 import { type Client, createClient } from "@connectrpc/connect";
 import { EventTypeService } from "./gen/weir/v1/event_type_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
-import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { EventTypeService };
 export { formatEventTypeName } from "../core/event-types/name.ts";
@@ -19,10 +19,9 @@ export interface WeirEventTypeClient {
  * Creates a client for the catalogue of event types. The token needs the scope `events.read` to read it, and
  * `types.write` to change it.
  *
- * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
- * timeoutMs is NaN.
+ * Throws a TypeError for an invalid option.
  */
-export function createWeirEventTypeClient(options: WeirClientOptions): WeirEventTypeClient {
+export function createWeirEventTypeClient(options: ClientOptions): WeirEventTypeClient {
   return { eventTypes: createClient(EventTypeService, createTransport(options)) };
 }
 

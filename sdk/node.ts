@@ -1,13 +1,16 @@
-import { createWeirClient as createFetchClient, type WeirClient, type WeirClientOptions } from "./client.ts";
+import { createWeirClient as createFetchClient, type WeirClient } from "./client.ts";
 import { loadOnce } from "./lazy.ts";
+import type { ClientOptions } from "./rpc/options.ts";
 
 // What `@weir/sdk` is under the export condition "node". Its types are those of index.ts, which every other runtime gets.
 
 export * from "./index.ts";
 
 /** Creates the same client as in a browser, except that `ingest.streamEvents` works. Its code is loaded on first use. */
-export const createWeirClient: typeof createFetchClient = (options: WeirClientOptions): WeirClient => {
+export const createWeirClient: typeof createFetchClient = (options: ClientOptions): WeirClient => {
   const weir = createFetchClient(options);
+  // A connection of its own would bypass the user's fetch.
+  if (options.fetch !== undefined) return weir;
   const load = loadOnce(async () => (await import("./ingest/event-stream.ts")).createStreamEvents(options));
   return {
     ...weir,

@@ -1,7 +1,7 @@
 import { type Client, createClient } from "@connectrpc/connect";
 import { TailService } from "./gen/weir/v1/tail_pb.ts";
 import { createTail, type Tail, type TailOptions } from "./tail/follow.ts";
-import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { type Event } from "./gen/weir/v1/event_pb.ts";
 export { type TailGap } from "./gen/weir/v1/tail_pb.ts";
@@ -31,10 +31,9 @@ export interface WeirTailClient {
  * Creates a client that follows events. The token needs the scope `events.read`. A token function is called each time a
  * stream is opened.
  *
- * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
- * timeoutMs is NaN.
+ * Throws a TypeError for an invalid option.
  */
-export function createWeirTailClient(options: WeirClientOptions): WeirTailClient {
+export function createWeirTailClient(options: ClientOptions): WeirTailClient {
   const service: Client<typeof TailService> = createClient(TailService, createTransport(options));
   return { tail: (tailOptions) => createTail(service, tailOptions, typeof options.token === "function") };
 }

@@ -2,7 +2,7 @@ import { type JsonValue, type Message } from "@bufbuild/protobuf";
 import { type Client, createClient } from "@connectrpc/connect";
 import { TenantService } from "./gen/weir/v1/tenant_pb.ts";
 import { messageToJson } from "./rpc/json.ts";
-import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { TenantService };
 export { formatTenantName, tenantIdIn } from "../core/tenants/name.ts";
@@ -32,10 +32,9 @@ export interface WeirTenantClient {
  * Creates a client for tenants. The token needs the scope `tenants.read` to read them, `tenants.write` to change them,
  * and also `events.read` to create their tokens.
  *
- * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
- * timeoutMs is NaN.
+ * Throws a TypeError for an invalid option.
  */
-export function createWeirTenantClient(options: WeirClientOptions): WeirTenantClient {
+export function createWeirTenantClient(options: ClientOptions): WeirTenantClient {
   return { tenants: createClient(TenantService, createTransport(options)) };
 }
 

@@ -6,7 +6,8 @@ import {
   checkWellFormed,
   normalizeTimeout,
   prepareRequest,
-  type WeirClientOptions,
+  type ClientOptions,
+  createTransport,
 } from "../rpc/transport.ts";
 
 /** A stream has no timeout by default, so only a ping notices a connection that has died silently. */
@@ -24,17 +25,19 @@ const NO_HTTP2: readonly unknown[] = ["ERR_HTTP2_ERROR", "ERR_SSL_TLSV1_ALERT_NO
  * Each request waits for the server's credit. If the requests throw, or one cannot be encoded, the error is thrown after
  * the responses to those that were sent.
  */
-export function createStreamEvents({
-  baseUrl,
-  token,
-}: WeirClientOptions): Client<typeof IngestService>["streamEvents"] {
-  const transport = createConnectTransport({
-    baseUrl,
-    httpVersion: "2",
-    pingIntervalMs: PING_INTERVAL_MS,
-    nodeOptions: { maxSessionMemory: MAX_SESSION_MEMORY_MB },
-    interceptors: [prepareRequest(token)],
-  });
+export function createStreamEvents(
+  clientOptions: ClientOptions,
+): Client<typeof IngestService>["streamEvents"] {
+  const { baseUrl, token } = clientOptions;
+  const transport = clientOptions.transport
+    ? createTransport(clientOptions)
+    : createConnectTransport({
+        baseUrl: baseUrl!,
+        httpVersion: "2",
+        pingIntervalMs: PING_INTERVAL_MS,
+        nodeOptions: { maxSessionMemory: MAX_SESSION_MEMORY_MB },
+        interceptors: [prepareRequest(token)],
+      });
   const { streamEvents } = createClient(IngestService, transport);
 
   return async function* (requests, options) {

@@ -3,6 +3,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { codeFromHttpStatus, errorFromJson, trailerDemux } from "@connectrpc/connect/protocol-connect";
 import { type Reason } from "../../core/reason.ts";
 import { ErrorInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
+import type { ClientOptions } from "./options.ts";
 
 /** Makes a proxy's HTTP 413 look like Weir's own size error, so that a publisher shrinks its batches for both. */
 const MESSAGE_TOO_LARGE = {
@@ -16,9 +17,13 @@ const MESSAGE_TOO_LARGE = {
  * On its own, connect-web drops the error body of a failed stream request, has no code for HTTP 413, and loses the status of a
  * response whose JSON is invalid. Retries depend on all three.
  */
-export async function fetchOrThrow(url: RequestInfo | URL, init?: RequestInit): Promise<Response> {
+export async function fetchOrThrow(
+  url: string,
+  init: RequestInit,
+  fetch: ClientOptions["fetch"] = globalThis.fetch,
+): Promise<Response> {
   const response = await fetch(url, init);
-  const expectedType = new Headers(init?.headers).get("content-type");
+  const expectedType = new Headers(init.headers).get("content-type");
   const type = response.headers.get("content-type")?.toLowerCase();
   if (response.status === 200 && type === expectedType) return response;
 

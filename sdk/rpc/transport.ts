@@ -2,46 +2,29 @@ import { Code, ConnectError, type Interceptor, type Transport } from "@connectrp
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { isWellFormed } from "../cloudevents/cloud-event.ts";
 import { MAX_TIMER_MS } from "../timers.ts";
+import { intercept } from "./custom-transport.ts";
 import { fetchOrThrow } from "./http-error.ts";
+import { checkOptions, type ClientOptions, type WeirClientOptions } from "./options.ts";
 import { markUnsent } from "./unsent.ts";
 
-/** Options shared by all Weir clients. */
-export interface WeirClientOptions {
-  /** Weir's absolute http or https URL, such as "http://127.0.0.1:8080". It may include a path prefix. */
-  readonly baseUrl: string;
-  /**
-   * The bearer token, or a function that returns one. The function is called before every request, so it can refresh the
-   * token. If it throws, the call fails, and publishers and tails retry. If there will never be another token (the user has
-   * signed out, for example), throw `new ConnectError("…", Code.Unauthenticated)` from `@connectrpc/connect`: that ends a tail
-   * and rejects the events being published.
-   */
-  readonly token: string | (() => string | Promise<string>);
-  /**
-   * The timeout of each call in milliseconds. Default 10,000; 0 or Infinity means no timeout. To override it for one call, pass
-   * `{ timeoutMs }` after the request.
-   */
-  readonly timeoutMs?: number | undefined;
-}
+export { type ClientOptions, type WeirClientOptions };
 
 /**
- * Creates a transport that speaks the Connect protocol in binary protobuf over fetch, and sends the token with every call.
- *
- * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or timeoutMs is NaN.
+ * Creates a transport that adds the token and the timeout to every call. Unless the options have a transport, it speaks
+ * the Connect protocol in binary protobuf over fetch. Throws a TypeError for an invalid option.
  */
-export function createTransport({ baseUrl, token, timeoutMs }: WeirClientOptions): Transport {
-  if (!URL.canParse(baseUrl) || !/^https?:$/.test(new URL(baseUrl).protocol)) {
-    throw new TypeError(`baseUrl must be an absolute http or https URL, not "${baseUrl}"`);
-  }
-  if (typeof token === "string" && /[^\t -~]/.test(token.trim())) {
-    throw new TypeError("token must be one line of ASCII, because it is sent in an HTTP header");
-  }
+export function createTransport(options: ClientOptions): Transport {
+  checkOptions(options);
+  const { baseUrl, token, timeoutMs, fetch } = options;
   const defaultTimeoutMs = normalizeTimeout(timeoutMs ?? 10_000);
-  const transport = createConnectTransport({
-    baseUrl,
-    useBinaryFormat: true,
-    fetch: fetchOrThrow,
-    interceptors: [prepareRequest(token), handleStreams],
-  });
+  const transport = options.transport
+    ? intercept(options.transport, [prepareRequest(token)])
+    : createConnectTransport({
+        baseUrl: baseUrl!,
+        useBinaryFormat: true,
+        fetch: (url, init) => fetchOrThrow(url as string, init!, fetch),
+        interceptors: [prepareRequest(token), handleStreams],
+      });
   return {
     unary: (method, signal, callTimeoutMs = defaultTimeoutMs, ...rest) =>
       transport.unary(method, signal, normalizeTimeout(callTimeoutMs), ...rest),
@@ -66,12 +49,12 @@ export function checkWellFormed(message: unknown): void {
 }
 
 /** Validates the request and adds the token. If either fails, the error is marked as unsent. */
-export function prepareRequest(token: WeirClientOptions["token"]): Interceptor {
+export function prepareRequest(token: ClientOptions["token"]): Interceptor {
   return (next) => async (request) => {
     try {
       if (!request.stream) checkWellFormed(request.message);
-      const value = typeof token === "string" ? token : await getToken(token, request.signal);
-      request.header.set("authorization", `Bearer ${value}`);
+      const value = typeof token === "function" ? await getToken(token, request.signal) : token;
+      if (value !== undefined) request.header.set("authorization", `Bearer ${value}`);
     } catch (error) {
       throw markUnsent(error);
     }
@@ -99,7 +82,10 @@ async function getToken(token: () => string | Promise<string>, signal: AbortSign
 const handleStreams: Interceptor = (next) => async (request) => {
   const { name, methodKind } = request.method;
   if (request.stream && methodKind !== "server_streaming") {
-    throw new ConnectError(`${name} needs Node.js. Use weir.publisher() instead.`, Code.Unimplemented);
+    throw new ConnectError(
+      `${name} needs Node.js, and cannot use the option fetch. Use weir.publisher() instead.`,
+      Code.Unimplemented,
+    );
   }
   const response = await next(request);
   return response.stream ? { ...response, message: detectTruncation(response.message) } : response;

@@ -232,7 +232,7 @@ test("without Node.js, a client-streaming method says what to use instead", asyn
   const responses = createClient(IngestService, connect()).streamEvents((async function* () {})());
   await expect(responses[Symbol.asyncIterator]().next()).rejects.toMatchObject({
     code: Code.Unimplemented,
-    rawMessage: "StreamEvents needs Node.js. Use weir.publisher() instead.",
+    rawMessage: "StreamEvents needs Node.js, and cannot use the option fetch. Use weir.publisher() instead.",
   });
 });
 

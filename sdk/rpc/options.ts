@@ -1,0 +1,57 @@
+import type { Transport } from "@connectrpc/connect";
+
+/** Options shared by all Weir clients. */
+export interface WeirClientOptions {
+  /** Weir's absolute http or https URL, such as "http://127.0.0.1:8080". It may include a path prefix. */
+  readonly baseUrl: string;
+  /**
+   * The bearer token, or a function that returns one. The function is called before every request, so it can refresh the
+   * token. If it throws, the call fails, and publishers and tails retry. If there will never be another token (the user has
+   * signed out, for example), throw `new ConnectError("…", Code.Unauthenticated)` from `@connectrpc/connect`: that ends a tail
+   * and rejects the events being published.
+   */
+  readonly token: string | (() => string | Promise<string>);
+  /**
+   * The timeout of each call in milliseconds. Default 10,000; 0 or Infinity means no timeout. To override it for one call, pass
+   * `{ timeoutMs }` after the request.
+   */
+  readonly timeoutMs?: number | undefined;
+  /** Makes every request, instead of the global `fetch`. `streamEvents` cannot use it, and fails with UNIMPLEMENTED. */
+  readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
+  /** A Connect transport that makes every call. It decides where they go, so it overrides `baseUrl`. */
+  readonly transport?: Transport | undefined;
+}
+
+/** What every function that creates a client accepts. With a transport, `baseUrl` and `token` are optional. */
+export type ClientOptions =
+  | WeirClientOptions
+  | (Partial<WeirClientOptions> & { readonly transport: Transport });
+
+const KEYS: readonly string[] = ["baseUrl", "token", "timeoutMs", "fetch", "transport"];
+const reportedKeys = new Set<string>();
+
+/**
+ * Throws a TypeError for an invalid option. An unknown one gets only a warning, once, because a program may pass a larger
+ * configuration object.
+ */
+export function checkOptions(options: ClientOptions): void {
+  for (const key of Object.keys(options)) {
+    if (KEYS.includes(key) || reportedKeys.has(key)) continue;
+    reportedKeys.add(key);
+    // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
+    console.warn(`Weir's client ignores the unknown option "${key}". Its options are: ${KEYS.join(", ")}.`);
+  }
+  const { baseUrl, token, fetch, transport } = options;
+  if (transport !== undefined) {
+    if (typeof transport?.unary !== "function")
+      throw new TypeError(
+        "transport must be a Connect transport, such as the result of createRouterTransport",
+      );
+    if (fetch !== undefined) throw new TypeError("Set either fetch or transport, not both");
+  } else if (!baseUrl || !URL.canParse(baseUrl) || !/^https?:$/.test(new URL(baseUrl).protocol)) {
+    throw new TypeError(`baseUrl must be an absolute http or https URL, not "${baseUrl}"`);
+  }
+  if (fetch !== undefined && typeof fetch !== "function") throw new TypeError("fetch must be a function");
+  if (typeof token === "string" && /[^\t -~]/.test(token.trim()))
+    throw new TypeError("token must be one line of ASCII, because it is sent in an HTTP header");
+}

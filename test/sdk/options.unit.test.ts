@@ -1,0 +1,87 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { type AddressInfo } from "node:net";
+import { Code, ConnectError, createRouterTransport } from "@connectrpc/connect";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
+import { createWeirClient, IngestService, type WeirClient } from "../../sdk/node.ts";
+
+// A call that bypassed the option under test would fail with this server's error instead.
+const server = createServer((_, response) => response.writeHead(403).end()).listen(0, "127.0.0.1");
+await once(server, "listening");
+afterAll(() => server[Symbol.asyncDispose]());
+
+const options = { baseUrl: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, token: "secret" };
+const first = (events: AsyncIterable<unknown>): Promise<unknown> => events[Symbol.asyncIterator]().next();
+const refuse = (): Promise<never> => Promise.reject(new ConnectError("replaced", Code.PermissionDenied));
+const transport = { unary: refuse, stream: refuse };
+
+test.each<[string, (weir: WeirClient) => Promise<unknown>]>([
+  ["publish", (weir) => weir.publish({ source: "/shop", type: "t" })],
+  ["list", (weir) => first(weir.list({ withData: true }))],
+  ["tail", (weir) => first(weir.tail())],
+  ["consume", (weir) => weir.consume("invoices", () => {})],
+  ["eventTypes", (weir) => weir.eventTypes.listEventTypes({})],
+  ["tenants", (weir) => weir.tenants.listTenants({})],
+  ["admin", async (weir) => (await weir.admin()).status.listProblems({})],
+])("%s uses the options fetch and transport", async (_, call) => {
+  await expect(call(createWeirClient({ ...options, fetch: refuse }))).rejects.toThrow("replaced");
+  await expect(call(createWeirClient({ ...options, transport }))).rejects.toThrow("replaced");
+});
+
+test("streamEvents bypasses neither option", async () => {
+  const call = (weir: WeirClient): Promise<unknown> =>
+    first(weir.ingest.streamEvents((async function* () {})()));
+  await expect(call(createWeirClient({ ...options, fetch: refuse }))).rejects.toThrow(
+    "cannot use the option fetch",
+  );
+  await expect(call(createWeirClient({ ...options, transport }))).rejects.toThrow("replaced");
+});
+
+test.each([
+  [{}, null, "10000"],
+  [{ token: () => "secret", timeoutMs: 0 }, "Bearer secret", null],
+])(
+  "a transport that speaks JSON gets the events, the token and the timeout of %o",
+  async (more, ...headers) => {
+    const seen: unknown[] = [];
+    const json = createRouterTransport(
+      (router) =>
+        router.rpc(IngestService.method.batchCreateEvents, ({ events }, { requestHeader }) => {
+          seen.push(requestHeader.get("authorization"), requestHeader.get("connect-timeout-ms"));
+          return {
+            results: events.map(({ id }) => ({
+              outcome: { case: "receipt" as const, value: { name: id, position: {}, acceptTime: {} } },
+            })),
+          };
+        }),
+      { transport: { useBinaryFormat: false } },
+    );
+    const { name } = await createWeirClient({ transport: json, ...more }).publish({
+      id: "17",
+      source: "/shop",
+      type: "t",
+    });
+    expect([name, ...seen]).toEqual(["17", ...headers]);
+  },
+);
+
+test.each([
+  [{ fetch: "undici" }, "fetch must be a function"],
+  [{ transport: "grpc" }, "transport must be a Connect transport"],
+  [{ transport: null }, "transport must be a Connect transport"],
+  [{ transport, fetch: refuse }, "Set either fetch or transport"],
+])("rejects %o", (more, message) => {
+  expect(() => createWeirClient({ ...options, ...(more as object) })).toThrow(message);
+});
+
+test("an unknown option gets one warning, without its value", async () => {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const configuration = { ...options, apiKey: "secret" };
+  await createWeirClient(configuration).admin();
+  expect(warn.mock.calls).toEqual([
+    [
+      `Weir's client ignores the unknown option "apiKey". Its options are: baseUrl, token, timeoutMs, fetch, transport.`,
+    ],
+  ]);
+});
