@@ -17,6 +17,7 @@ const FEATURES = [
   "a provider's id or subject location, array indexes and GitLab's signing tokens", // level 14
   "new sources that sign their URL", // level 15
   "an undo that keeps places and ages", // level 16
+  "prefetching", // level 17
 ] as const;
 
 /** A feature that needs every process to know it. */

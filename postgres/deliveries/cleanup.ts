@@ -31,7 +31,7 @@ import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
 import { expire } from "./expiry.ts";
 import { queuesWithPrivateTypes } from "./private-types.ts";
-import { expireLeases, IS_LEASE_EXPIRED } from "./pull.ts";
+import { expireLeases, IS_LEASE_EXPIRED } from "./pull/leases.ts";
 import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY } from "./transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";

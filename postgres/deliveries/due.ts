@@ -23,6 +23,8 @@ export interface DueDelivery extends QueuedDelivery {
   /** When its age starts, in milliseconds since 1970. */
   readonly ageFrom: number;
   readonly stored: StoredEvent;
+  /** A pull client must get it alone. */
+  readonly isIsolated?: boolean;
 }
 
 /** Where the events of deliveries are. */
@@ -87,6 +89,7 @@ interface Row {
   readonly schedule_start: number;
   readonly is_blocked: boolean;
   readonly is_private: boolean;
+  readonly is_isolated: boolean;
   /** It is within the size limit. */
   readonly fits: boolean;
 }
@@ -98,15 +101,23 @@ const EVENT_KEY = {
   when: "fits and not is_blocked",
 };
 
+/** SQL: whether a pull client must get a delivery alone. */
+export const IS_ISOLATED = "((suspicion = 'ISOLATED') is true)";
+
 const COLUMNS = `id, position, due_at, queued_at, stored_at, order_key, coalesce_key, occurred_at, source, event_id, state,
-  attempt_count, schedule_start, data_size, event_type, age_from, ${IS_PRIVATE} as is_private`;
+  attempt_count, schedule_start, data_size, event_type, age_from, ${IS_PRIVATE} as is_private,
+  ${IS_ISOLATED} as is_isolated`;
+
+const dueWhere = (condition: string): string => `
+select ${COLUMNS}, ${IS_BLOCKED} as is_blocked from delivery.delivery
+where subscription = key and (due_at, position) >= (queue.time, queue.place) and due_at <= statement_timestamp()
+  and leased_at is null and id not in (select unnest((select $5::int8[]))) and ${condition}
+order by due_at, position limit queue.size`;
 
 /** The deliveries of the row `queue` to read. $5 has the ids to leave out, or to read. */
 const SELECTIONS = {
-  due: `select ${COLUMNS}, ${IS_BLOCKED} as is_blocked from delivery.delivery
-    where subscription = key and (due_at, position) >= (queue.time, queue.place) and due_at <= statement_timestamp()
-      and leased_at is null and id not in (select unnest((select $5::int8[])))
-    order by due_at, position limit queue.size`,
+  due: dueWhere("true"),
+  "not-isolated": dueWhere(`not ${IS_ISOLATED}`),
   listed: `select ${COLUMNS}, false as is_blocked from delivery.delivery where id = any($5::int8[])`,
 };
 
@@ -115,7 +126,7 @@ const dueSql = (selection: string, join: EventJoin | undefined): string => `
 select key, revision, owner, max_age_ms, recovery, event_type, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
   due.id as delivery, position, ${microsSql("coalesce(due_at, queued_at)")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
   ${microsSql("due.occurred_at")} as event_time, ${microsSql("age_from")} as age_from, ${microsSql("due.stored_at")} as delivery_stored_at,
-  due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, fits
+  due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, is_isolated, fits
   ${join ? ", event.*" : ""}
 from (
   select key, revision, owner, max_age_ms, recovery, next_due_ms, front.*,
@@ -144,9 +155,10 @@ export function readDue(
   db: Pick<Tx, "query">,
   store: EventSource,
   requests: readonly DueRequest[],
+  selection: "due" | "not-isolated" = "due",
 ): Promise<readonly DueBatch[]> {
   const skipped = requests.flatMap(({ skip }) => skip);
-  return read(db, store, requests, "due", skipped);
+  return read(db, store, requests, selection, skipped);
 }
 
 /** Like {@link readDue} for some unfinished deliveries of one subscription, as if their turn had come. */
@@ -253,7 +265,13 @@ function toBatch(
     };
     const verdict = checkEligibility(candidate, ageLimit, mustWait);
     if (verdict === "attempt")
-      ready.push({ ...delivery, coalesceKey: row.coalesce_key, ageFrom, stored: stored! });
+      ready.push({
+        ...delivery,
+        coalesceKey: row.coalesce_key,
+        ageFrom,
+        stored: stored!,
+        isIsolated: row.is_isolated,
+      });
     else if (verdict === "wait") waiting ??= row;
     else
       orphans.push({

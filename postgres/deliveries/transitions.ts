@@ -34,10 +34,12 @@ export const MAX_TEXT_BYTES = 4_096;
 const UPDATE = `
 update delivery.delivery
 set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null,
+  suspicion = case when new.delay_ms is not null then new.suspicion end,
   due_at = clock_timestamp() + new.delay_ms * interval '1 ms',
   finished_at = case when new.delay_ms is null then clock_timestamp() end
-from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[], $9::int4[])
-  as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at, schedule_start)
+from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[], $9::int4[],
+    $10::text[])
+  as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at, schedule_start, suspicion)
 where delivery.id = new.id and delivery.attempt_count = new.old_attempt_count and (delivery.queued_at = new.queued_at) is not false
   and (delivery.schedule_start = new.schedule_start or new.state = 'DELIVERED')
   and case when delivery.finished_at is null
@@ -89,6 +91,7 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
         column(({ delivery }) => delivery.queuedAt),
       ),
       column(({ delivery }) => delivery.scheduleStart),
+      column(({ suspicion }) => suspicion),
     ],
   });
   const changed = new Set(rows.map(({ id }) => BigInt(id)));

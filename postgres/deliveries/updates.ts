@@ -1,4 +1,5 @@
 import { type Attempt, type DeliveryProgress, type Transition } from "#core/deliveries/delivery.ts";
+import { type Suspicion } from "#core/deliveries/isolation.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
 /** An unfinished delivery, as it was read. */
@@ -22,6 +23,8 @@ export interface DeliveryUpdate {
   readonly delivery: QueuedDelivery;
   readonly transition: Transition;
   readonly attempt?: Attempt | undefined;
+  /** Only after an expired pull lease. */
+  readonly suspicion?: Suspicion | undefined;
   /** True if the caller has the event, and it is not one of Weir's own. */
   readonly isUserEvent?: boolean;
 }

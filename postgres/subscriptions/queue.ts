@@ -1,4 +1,4 @@
-import { eq } from "../db/drizzle.ts";
+import { eq, type SQL } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
@@ -27,11 +27,12 @@ export interface LockedQueue {
 }
 
 /** Takes the queue lock until `tx` ends. Returns undefined if the subscription's rows have been removed. */
-export async function lockQueue(tx: Tx, key: number): Promise<LockedQueue | undefined> {
+export async function lockQueue(tx: Tx, key: number | SQL): Promise<LockedQueue | undefined> {
   const [queue] = await orm(tx).select().from(queues).where(eq(queues.id, key)).for("no key update");
+  if (queue === undefined) return undefined;
   // A separate statement, because a join would return the subscription as it was before the wait for the lock.
-  const [subscription] = await orm(tx).select().from(subscriptions).where(eq(subscriptions.key, key));
-  return queue && subscription && { tx, subscription, queue };
+  const [subscription] = await orm(tx).select().from(subscriptions).where(eq(subscriptions.key, queue.id));
+  return subscription && { tx, subscription, queue };
 }
 
 /** Runs `work` in a transaction with the queue lock. Returns undefined if the subscription's rows have been removed. */

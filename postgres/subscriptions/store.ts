@@ -62,8 +62,10 @@ export async function createSubscription(
 
 /** Takes the queue lock of a subscription. Returns undefined if there is none. */
 export async function lockSubscription(tx: Tx, ref: SubscriptionRef): Promise<LockedQueue | undefined> {
-  const key = await findKey(tx, ref);
-  const locked = key === undefined ? undefined : await lockQueue(tx, key);
+  const locked = await lockQueue(
+    tx,
+    sql`(select ${subscriptions.key} from ${subscriptions} where ${isNamed(ref)})`,
+  );
   return locked?.subscription.deletedAt === null ? locked : undefined;
 }
 

@@ -8,7 +8,8 @@ import { type Database } from "#postgres/db/pool.ts";
 import { truncateText } from "#postgres/db/text.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type EventSource } from "#postgres/deliveries/due.ts";
-import { acknowledge, extend, pull, type Pulled, type PullLease } from "#postgres/deliveries/pull.ts";
+import { acknowledge, extend, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
+import { pull, type Pulled } from "#postgres/deliveries/pull/pull.ts";
 import { MAX_TEXT_BYTES } from "#postgres/deliveries/transitions.ts";
 import { type LockedQueue } from "#postgres/subscriptions/queue.ts";
 import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
@@ -26,6 +27,7 @@ import { readSubscriptionName } from "../subscriptions/names.ts";
 import { RETRY_DELAY_RANGE } from "../subscriptions/retry-policy.ts";
 import { LEASE_RANGE } from "../subscriptions/validation.ts";
 import { workOf } from "../tenants/work.ts";
+import { createPrefetchGate } from "./prefetch-gate.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
 
 export interface PullOptions {
@@ -37,7 +39,19 @@ export interface PullOptions {
   readonly stopping: AbortSignal;
 }
 
-type Methods = "pullDeliveries" | "ackDeliveries" | "nackDeliveries" | "extendLeases";
+type Methods =
+  | "pullDeliveries"
+  | "ackDeliveries"
+  | "nackDeliveries"
+  | "rejectDeliveries"
+  | "releaseDeliveries"
+  | "extendLeases";
+
+/** How many deliveries a pull asks for. */
+interface Demand {
+  readonly count: number;
+  readonly prefetchCount: number;
+}
 
 const MAX_COUNT = 500;
 const DEFAULT_COUNT = 10;
@@ -50,6 +64,8 @@ const MAX_CLEARING_MS = 2_000;
 const MAX_TENANT_NACK_BYTES = 128 * 1_024;
 /** The failed attempt before a delivery is pulled again, and its new lease. */
 const REDELIVERY_BYTES = WRITTEN_BYTES.attempt + WRITTEN_BYTES.delivery;
+/** A lease that was not needed, and its end. */
+const RELEASE_BYTES = 2 * WRITTEN_BYTES.delivery;
 
 /** The error for a pull or acknowledgement that gets no permit. */
 export function pullCapacityReached(): ConnectError {
@@ -61,6 +77,7 @@ export function pullCapacityReached(): ConnectError {
 export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   const { database, store, withPermit, waiters, stopping } = options;
   const rejectIfHeld = createHoldCheck();
+  const isPrefetchSupported = createPrefetchGate(database);
 
   function withPullQueue<T>(
     ref: SubscriptionRef,
@@ -77,32 +94,36 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
     );
   }
 
-  function pullOnce(
+  async function pullOnce(
     ref: SubscriptionRef,
-    count: number,
+    { count, prefetchCount }: Demand,
     context: HandlerContext,
-  ): Promise<Pulled & { key: number; leaseMs: number }> {
-    return withPullQueue(ref, context, async (locked, { leaseMs }) => {
+  ): Promise<Pulled & { key: number; leaseMs: number; mayPrefetch: boolean }> {
+    const isSupported = await isPrefetchSupported();
+    return withPullQueue(ref, context, async (locked, { leaseMs, coalesce }) => {
       await rejectIfHeld(locked.tx);
-      const { key, state } = locked.subscription;
+      const { key, state, retry } = locked.subscription;
+      // While a delivery waits in a client, it could become too old or be replaced.
+      const mayPrefetch = isSupported && retry.maxAgeMs === undefined && !coalesce;
+      const limit = Math.min(count + (mayPrefetch ? prefetchCount : 0), MAX_COUNT);
       workOf(context).charge();
       const pulled =
-        state === "ACTIVE" ? await pull(locked, store, count, leaseMs) : { leased: [], nextDueMs: undefined };
+        state === "ACTIVE" ? await pull(locked, store, limit, leaseMs) : { leased: [], nextDueMs: undefined };
       const redeliveries = pulled.leased.filter((each) => each.state === "RETRYING").length;
       workOf(context).record({ bytes: redeliveries * REDELIVERY_BYTES });
       // A lease that reaches nobody would cost the delivery an attempt.
       context.signal.throwIfAborted();
-      return { ...pulled, key, leaseMs };
+      return { ...pulled, key, leaseMs, mayPrefetch };
     });
   }
 
-  async function pullOrWait(ref: SubscriptionRef, count: number, waitMs: number, context: HandlerContext) {
+  async function pullOrWait(ref: SubscriptionRef, demand: Demand, waitMs: number, context: HandlerContext) {
     const started = performance.now();
     const limitMs = (context.timeoutMs() ?? Infinity) - DEADLINE_MARGIN_MS;
     const remaining = (ms: number): number => started + Math.min(ms, limitMs) - performance.now();
     const pullUntilClear = async () => {
       for (;;) {
-        const pulled = await pullOnce(ref, count, context);
+        const pulled = await pullOnce(ref, demand, context);
         if (
           pulled.leased.length > 0 ||
           pulled.nextDueMs !== 0 ||
@@ -148,21 +169,29 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
   }
 
   return {
-    async pullDeliveries({ subscription, maxCount, wait }, context) {
+    async pullDeliveries({ subscription, maxCount, prefetchCount, wait }, context) {
       const ref = allowedRef(subscription, context);
       const violations = createViolationCollector();
       if (maxCount < 0)
         violations.add("max_count", "INVALID_REQUEST", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
+      if (prefetchCount < 0) violations.add("prefetch_count", "INVALID_REQUEST", `Use 0 to ${MAX_COUNT}.`);
       const waitMs = readDuration(wait, "wait", { min: 0, max: MAX_WAIT_MS }, violations) ?? 0;
-      const count = valueOf(violations.result(() => Math.min(maxCount || DEFAULT_COUNT, MAX_COUNT)));
-      const { leased, leaseMs } = await pullOrWait(ref, count, waitMs, context);
+      const demand = valueOf(violations.result(() => ({ count: maxCount || DEFAULT_COUNT, prefetchCount })));
+      const { leased, leaseMs, mayPrefetch } = await pullOrWait(ref, demand, waitMs, context);
+      const showsTraces = ownerOf(ref.id) === undefined;
       return {
+        mayPrefetch,
         lease: toDuration(leaseMs),
         deliveries: leased.map((delivery) => ({
           name: formatChildName("deliveries", ref.id, delivery.id),
           ackId: formatAckId(delivery),
           event: shownTo(ref.restriction, toEventMessage(viewOf(delivery.stored), wantsJson(context))),
           attempt: delivery.attemptCount + 1,
+          isolated: delivery.isIsolated === true,
+          ...(showsTraces && {
+            traceParent: delivery.stored.traceParent ?? "",
+            traceState: delivery.stored.traceState ?? "",
+          }),
         })),
       };
     },
@@ -176,13 +205,24 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
       const violations = createViolationCollector();
       const delayMs = readDuration(request.delay, "delay", RETRY_DELAY_RANGE, violations);
       return withLeases(request, violations, context, (locked, leases) => {
-        const error =
-          tenantIdOf(context) === undefined ? request.error : limitError(request.error, leases.length);
-        // It is stored with each attempt, and as JSON in each notice.
-        workOf(context).charge({ bytes: leases.length * 2 * Buffer.byteLength(JSON.stringify(error)) });
+        const error = chargeError(request.error, leases.length, context);
         return acknowledge(locked, store, leases, { outcome: "RETRYABLE", error, delayMs });
       });
     },
+
+    rejectDeliveries: (request, context) =>
+      withLeases(request, createViolationCollector(), context, (locked, leases) => {
+        const error = chargeError(request.error, leases.length, context);
+        return acknowledge(locked, store, leases, { outcome: "REJECTED", error });
+      }),
+
+    releaseDeliveries: (request, context) =>
+      withLeases(request, createViolationCollector(), context, async (locked, leases) => {
+        const released = await release(locked, leases);
+        // Refusing it would cost the deliveries an attempt, so a tenant that overspends has its next pull refused instead.
+        workOf(context).record({ bytes: released.length * RELEASE_BYTES });
+        return released;
+      }),
 
     extendLeases(request, context) {
       const violations = createViolationCollector();
@@ -202,8 +242,13 @@ function allowedRef(name: string, context: HandlerContext): SubscriptionRef {
   return ref;
 }
 
-function limitError(error: string, copies: number): string {
-  return truncateText(error, Math.min(MAX_TEXT_BYTES, Math.floor(MAX_TENANT_NACK_BYTES / copies)));
+/** Returns as much of a client's error as may be stored with so many attempts, and charges the caller for that. */
+function chargeError(given: string, copies: number, context: HandlerContext): string {
+  const maxBytes = Math.min(MAX_TEXT_BYTES, Math.floor(MAX_TENANT_NACK_BYTES / copies));
+  const error = tenantIdOf(context) === undefined ? given : truncateText(given, maxBytes);
+  // It is stored with each attempt, and as JSON in each notice.
+  workOf(context).charge({ bytes: copies * 2 * Buffer.byteLength(JSON.stringify(error)) });
+  return error;
 }
 
 function formatAckId({ id, leasedAt }: PullLease): string {

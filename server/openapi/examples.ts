@@ -49,6 +49,8 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
   StartRecovery: { subscription: SUBSCRIPTION, since: "2026-01-01T00:00:00Z", mode: "RECOVERY_MODE_FAILED" },
   AckDeliveries: LEASES,
   NackDeliveries: LEASES,
+  RejectDeliveries: LEASES,
+  ReleaseDeliveries: LEASES,
   ExtendLeases: LEASES,
   CreateTenantToken: { parent: "tenants/TENANT", ttl: "3600s" },
   UpdateTenant: { tenant: { name: "tenants/TENANT", displayName: "Globex Ltd" }, updateMask: "displayName" },

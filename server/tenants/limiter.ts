@@ -58,6 +58,7 @@ const LONG_CALLS = new Map<DescMethod, Limit>([
 /** The calls that cause work for deliveries that were already pulled. */
 const LEASE_CALLS = new Set<DescMethod>([
   DeliveryService.method.nackDeliveries,
+  DeliveryService.method.rejectDeliveries,
   DeliveryService.method.extendLeases,
 ]);
 

@@ -59,6 +59,21 @@ describe("a pull subscription", () => {
     ]);
   });
 
+  it.each([
+    ["by default", {}, {}, true, 3],
+    ["not with coalescing", { coalesce: true }, {}, false, 1],
+    ["not with a maximum age", {}, { retry: { maxAge: millis(3_600_000) } }, false, 1],
+  ])("lets a client prefetch: %s", async (_, destination, rest, mayPrefetch, length) => {
+    const queue = await fixture.pull(destination, rest);
+    await queue.publish("a", "b", "c", "d");
+    const pulled = await fixture.clients.deliveries.pullDeliveries({
+      subscription: queue.name,
+      maxCount: 1,
+      prefetchCount: 2,
+    });
+    expect([pulled.mayPrefetch, pulled.deliveries.length]).toEqual([mayPrefetch, length]);
+  });
+
   it("stops counting as failing when what failed is cancelled", async () => {
     const { deliveries, subscriptions } = fixture.clients;
     const queue = await fixture.pull({}, { retry: { delays: [millis(3_600_000)] } });

@@ -107,6 +107,8 @@ export const METHOD_CASES: Readonly<Record<string, MethodCase>> = {
   PullDeliveries: (r) => each("subscription", [r.queue, r.operatorQueue]),
   ExtendLeases: leases,
   NackDeliveries: leases,
+  RejectDeliveries: leases,
+  ReleaseDeliveries: leases,
   AckDeliveries: leases,
   CancelDelivery: delivery,
   RetryDelivery: delivery,

@@ -1,5 +1,6 @@
 import { type Circuit } from "#core/deliveries/circuit.ts";
 import { type AttemptOutcome, type DeliveryState, type FailureReason } from "#core/deliveries/delivery.ts";
+import { type Suspicion } from "#core/deliveries/isolation.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 import { type SubscriptionSpec, type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
@@ -67,6 +68,7 @@ export const queues = schema.table("queue", {
   failingSince: timestampMicros("failing_since"),
   lastSuccessAt: timestampMicros("last_success_at"),
   purgedUntil: timestampMicros("purged_until"),
+  pullExpiredAt: timestampMicros("pull_expired_at"),
 });
 
 export const deliveries = schema.table("delivery", {
@@ -95,6 +97,7 @@ export const deliveries = schema.table("delivery", {
   finishedAt: timestampMicros("finished_at"),
   isErased: boolean("is_erased").notNull().default(false),
   ageFrom: timestampMicros("age_from"),
+  suspicion: text().$type<Suspicion>(),
 });
 
 export const attempts = schema.table(

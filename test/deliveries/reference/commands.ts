@@ -42,7 +42,7 @@ export type Command =
   | ({ readonly do: "start job"; readonly steps: number } & Job)
   | { readonly do: "take steps"; readonly count: number }
   | { readonly do: "wait"; readonly hours: number }
-  | { readonly do: "repeat" | "retry" | "erase"; readonly nth: number }
+  | { readonly do: "repeat" | "retry" | "erase" | "release"; readonly nth: number }
   | { readonly do: "stop job" | "pause" | "resume" | "expire" | "restart" };
 
 const of = fc.constantFrom;
@@ -91,6 +91,7 @@ export const anyCommands: fc.Arbitrary<readonly Command[]> = fc.array(
     command(3, "wait", { hours: of(1, 2, 3) }),
     command(1, "repeat", { nth }),
     command(2, "retry", { nth }),
+    command(2, "release", { nth }),
     command(1, "erase", { nth }),
     command(1, "stop job", {}),
     command(1, "pause", {}),

@@ -15,6 +15,8 @@ export type Status =
 
 const FAILED = ["REJECTED", "RETRIES_EXHAUSTED", "EXPIRED"] as const;
 
+const EXTRA_ATTEMPTS = 3;
+
 const CHANGED_BY: Readonly<Record<Job["mode"], readonly Status[]>> = {
   CANCEL: ["PENDING", "RETRYING"],
   UNDO_CANCEL: ["CANCELLED"],
@@ -29,7 +31,9 @@ interface Delivery extends Event {
   dueAt: number;
   /** Its failed attempts since it was last queued. */
   failures: number;
-  wasHandedOut?: boolean;
+  wasAttempted?: boolean;
+  /** Set if its last attempt was a lease that expired. */
+  suspicion?: "suspected" | "isolated" | undefined;
   isErased?: boolean;
   attempt?: Attempt | undefined;
 }
@@ -69,6 +73,7 @@ export class Model {
   private readonly settings: Settings;
   private unstored: LogRecord[] = [];
   private now = 0;
+  private lastExpiry = -Infinity;
   private places = 0;
   private isPaused = false;
 
@@ -133,27 +138,51 @@ export class Model {
     this.job = { ...job, awaited, owed: new Set(owed.map(({ id }) => id)) };
   }
 
-  endAttempt(delivery: Delivery, outcome: Outcome): void {
+  endAttempt(delivery: Delivery, outcome: Outcome, isRetriedAtOnce = false): void {
     const { isSuperseded, isOutdated, isOfOldSchedule } = delivery.attempt!;
     delivery.attempt = undefined;
+    delivery.suspicion = undefined;
+    delivery.wasAttempted = true;
     if (isSuperseded || delivery.isErased) return;
     if (outcome === "SUCCEEDED") delivery.status = "DELIVERED";
     else if (delivery.status === "CANCELLING") delivery.status = "CANCELLED";
     else if (!isUnfinished(delivery) || isOfOldSchedule) return;
     else if (outcome === "REJECTED") delivery.status = "REJECTED";
     else {
-      const delay = this.settings.delays[delivery.failures++];
+      const delay = isRetriedAtOnce ? 0 : this.settings.delays[delivery.failures];
+      delivery.failures += 1;
       delivery.dueAt = this.now + (isOutdated ? 0 : (delay ?? 0));
       const isInVain = this.settings.ordered && this.isTooOld(delivery, delivery.dueAt);
       delivery.status = delay === undefined ? "RETRIES_EXHAUSTED" : isInVain ? "EXPIRED" : "RETRYING";
     }
   }
 
+  release(delivery: Delivery): void {
+    delivery.attempt = undefined;
+    if (delivery.status === "CANCELLING") delivery.status = "CANCELLED";
+  }
+
   /** A lease that has run out is a failed attempt, from when a pull or a worker notices it. */
   expireLeases(by: "pull" | "worker"): void {
     if (!this.isPulled || (by === "pull" && this.isPaused)) return;
-    for (const delivery of this.inFlight)
-      if (this.now > delivery.attempt!.startedAt + LEASE) this.endAttempt(delivery, "RETRYABLE");
+    const leases = this.inFlight.map((delivery) => ({ delivery, start: delivery.attempt!.startedAt }));
+    const { lastExpiry } = this;
+    for (const { delivery, start } of leases.filter((lease) => this.now > lease.start + LEASE)) {
+      const { suspicion } = delivery;
+      const isIsolated = suspicion === "isolated";
+      const latestStart = start + (isIsolated ? LEASE / 2 : LEASE);
+      const isAmongOthers =
+        start < lastExpiry ||
+        leases.some((other) => other.delivery !== delivery && other.start < latestStart);
+      const isLast = delivery.failures >= this.settings.delays.length;
+      this.endAttempt(
+        delivery,
+        "RETRYABLE",
+        isAmongOthers && (isLast ? !this.isOnLastExtra(delivery) : !isIsolated),
+      );
+      delivery.suspicion = isAmongOthers && !isLast && suspicion === undefined ? "suspected" : "isolated";
+      this.lastExpiry = Math.max(this.lastExpiry, start + LEASE);
+    }
   }
 
   /** Follows what a step of the job did, as far as the job may do it. */
@@ -187,7 +216,7 @@ export class Model {
       assert(!this.isTooOld(delivery), `${id} was attempted, but it is too old.`);
       assert(!this.isReplaced(delivery), `${id} was attempted, but a later event replaces it.`);
       delivery.attempt = { startedAt: this.now };
-      delivery.wasHandedOut = true;
+      assert(delivery.suspicion !== "isolated" || begun.length === 1, `${id} was not handed out alone.`);
     }
   }
 
@@ -220,6 +249,7 @@ export class Model {
     if (this.isPaused) return "the subscription is paused";
     if (delivery.dueAt > this.now) return "its retry is not due";
     if (this.isWithheld(delivery)) return "a running cancellation covers it";
+    if (delivery.suspicion === "isolated" && this.isIsolating) return "another isolated delivery is leased";
     if (!this.settings.ordered) return undefined;
     if (this.job?.mode === "UNDO_CANCEL") return "an undo is running";
     const ahead = this.deliveries.find(
@@ -230,6 +260,17 @@ export class Model {
     return ahead && `${ahead.id} is ahead of it`;
   }
 
+  private get isIsolating(): boolean {
+    return this.inFlight.some(
+      (each) =>
+        each.suspicion === "isolated" && (each.attempt!.startedAt === this.now || this.isOnLastExtra(each)),
+    );
+  }
+
+  private isOnLastExtra({ failures }: Delivery): boolean {
+    return failures === this.settings.delays.length + EXTRA_ATTEMPTS;
+  }
+
   private isReplaced(delivery: Delivery): boolean {
     if (this.settings.kind !== "coalescing pull") return false;
     return this.deliveries
@@ -237,7 +278,9 @@ export class Model {
       .filter((later) => later.key === delivery.key && !later.isErased)
       .some(
         (later) =>
-          later.wasHandedOut || (isUnfinished(later) && !this.isWithheld(later) && !this.isTooOld(later)),
+          later.wasAttempted ||
+          this.isLeased(later) ||
+          (isUnfinished(later) && !this.isWithheld(later) && !this.isTooOld(later)),
       );
   }
 
@@ -271,8 +314,8 @@ export class Model {
     if (delivery.attempt !== undefined) delivery.attempt.isSuperseded = true;
   }
 
-  private freshSchedule(): Pick<Delivery, "status" | "failures" | "dueAt"> {
-    return { status: "PENDING", failures: 0, dueAt: this.now };
+  private freshSchedule(): Pick<Delivery, "status" | "failures" | "dueAt" | "suspicion"> {
+    return { status: "PENDING", failures: 0, dueAt: this.now, suspicion: undefined };
   }
 
   private find(id: string): Delivery | undefined {

@@ -10,7 +10,8 @@ import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { type EventSource, readDue } from "#postgres/deliveries/due.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { claimQueues, reloadQueues, sweepQueues } from "#postgres/deliveries/leases.ts";
-import { acknowledge, pull, type PullLease } from "#postgres/deliveries/pull.ts";
+import { acknowledge, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
+import { pull } from "#postgres/deliveries/pull/pull.ts";
 import { withQueue } from "#postgres/subscriptions/queue.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -36,6 +37,8 @@ export interface Receiver {
   begin(limit: number): Promise<boolean>;
   /** Ends the attempt of this event, and records it. */
   end(id: string, outcome: Outcome): Promise<void>;
+  /** Gives back the pull lease of this event. */
+  release?(id: string): Promise<unknown>;
   /** Records what has ended without an attempt. */
   flush?(): Promise<void>;
   /** Loses what Weir has in memory. */
@@ -65,8 +68,8 @@ export function createPullClient(db: Database, store: EventSource, key: number, 
       }
       assert.fail("The pull does not end.");
     },
+    release: (id) => withQueue(db, key, (locked) => release(locked, [leases.get(id)!])),
     async end(id, outcome) {
-      assert(outcome !== "REJECTED");
       await withQueue(db, key, (locked) => acknowledge(locked, store, [leases.get(id)!], { outcome }));
     },
   };

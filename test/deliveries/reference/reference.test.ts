@@ -134,11 +134,16 @@ async function run(settings: Settings, commands: readonly Command[]): Promise<re
         const delivery = pick(model.inFlight, command.nth);
         if (delivery === undefined) return;
         let { outcome } = command;
-        if (settings.kind !== "push" && outcome === "REJECTED") outcome = "RETRYABLE";
         if (settings.kind === "push" && failuresInARow === MAX_FAILURES_IN_A_ROW) outcome = "SUCCEEDED";
         failuresInARow = outcome === "RETRYABLE" ? failuresInARow + 1 : 0;
         model.endAttempt(delivery, outcome);
         return real.receiver.end(delivery.id, outcome);
+      }
+      case "release": {
+        const delivery = pick(model.inFlight, command.nth);
+        if (delivery === undefined || real.receiver.release === undefined) return;
+        model.release(delivery);
+        return real.receiver.release(delivery.id);
       }
       case "start job":
         if (model.job !== undefined) return;

@@ -6,7 +6,8 @@ import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { acknowledge, pull, type Pulled, type PullLease } from "#postgres/deliveries/pull.ts";
+import { acknowledge, type PullLease } from "#postgres/deliveries/pull/leases.ts";
+import { pull, type Pulled } from "#postgres/deliveries/pull/pull.ts";
 import { retryDelivery } from "#postgres/deliveries/repair.ts";
 import { takeStep } from "#postgres/recoveries/steps.ts";
 import {
@@ -27,6 +28,7 @@ export const PULL: PullDestination = { kind: "pull", leaseMs: MINUTE, coalesce: 
 
 export interface QueueOptions {
   readonly maxAgeMs?: number | undefined;
+  readonly delaysMs?: readonly number[];
   readonly ordered?: boolean;
   readonly destination?: Destination;
 }
@@ -60,15 +62,15 @@ interface Queue {
   states(): Promise<string[]>;
 }
 
-/** A subscription with a log of its own, whose events share one key. It retries once, after an hour. */
+/** A subscription with a log of its own, whose events share one key. By default it retries once, after an hour. */
 export async function createQueue(
   db: Database,
-  { maxAgeMs, ordered = false, destination = PULL }: QueueOptions = {},
+  { maxAgeMs, delaysMs = [60 * MINUTE], ordered = false, destination = PULL }: QueueOptions = {},
 ): Promise<Queue> {
   const id = randomUUID();
   const restriction = { tenant: undefined };
   const claim = await takeOver(db, { group: "persist", topic: id, partition: 0, owner: "a" });
-  const retry = { delaysMs: [60 * MINUTE], statuses: [], maxAgeMs };
+  const retry = { delaysMs, statuses: [], maxAgeMs };
   const values = { description: "", filter: `source = "/${id}"`, ordered, retry, destination, secrets: null };
   const created = await createSubscription(db, { id, restriction }, values, 100);
   if (typeof created === "string") throw new Error(created);

@@ -82,6 +82,8 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
   ],
   "weir.v1.DeliveryService/ExtendLeases": ENDED_LEASE,
   "weir.v1.DeliveryService/NackDeliveries": ENDED_LEASE,
+  "weir.v1.DeliveryService/RejectDeliveries": ENDED_LEASE,
+  "weir.v1.DeliveryService/ReleaseDeliveries": ENDED_LEASE,
   "weir.v1.DeliveryService/AckDeliveries": ENDED_LEASE,
   "weir.v1.DeliveryService/CancelDelivery": [
     { name: DELIVERY },

@@ -1,9 +1,9 @@
-import { alias, and, eq, inArray, isNull, sql } from "../db/drizzle.ts";
-import { orm } from "../db/orm.ts";
-import { deliveries } from "../schema/tables/deliveries.ts";
-import { type DueDelivery, type EventSource, readAsDue } from "./due.ts";
-import { type LockedQueue } from "../subscriptions/queue.ts";
-import { applyUpdates, finish, QUEUED_DELIVERY } from "./transitions.ts";
+import { alias, and, eq, inArray, isNull, sql } from "../../db/drizzle.ts";
+import { orm } from "../../db/orm.ts";
+import { deliveries } from "../../schema/tables/deliveries.ts";
+import { type DueDelivery, type EventSource, readAsDue } from "../due.ts";
+import { type LockedQueue } from "../../subscriptions/queue.ts";
+import { applyUpdates, finish, QUEUED_DELIVERY } from "../transitions.ts";
 
 const MAX_COALESCED_AT_ONCE = 2_000;
 

@@ -1,0 +1,191 @@
+import {
+  afterAttempt,
+  type Attempt,
+  CANCELLED,
+  LEASE_EXPIRED,
+  withDelay,
+} from "#core/deliveries/delivery.ts";
+import { expireLateRetry } from "#core/deliveries/eligibility.ts";
+import { afterExpiry } from "#core/deliveries/isolation.ts";
+import { type PullDestination } from "#core/subscriptions/subscription.ts";
+
+import { and, eq, isNotNull, lte, type SQL, sql } from "../../db/drizzle.ts";
+import { fromNow } from "../../db/lease.ts";
+import { orm } from "../../db/orm.ts";
+import { deliveries } from "../../schema/tables/deliveries.ts";
+import { type LockedQueue } from "../../subscriptions/queue.ts";
+import { type EventSource } from "../due.ts";
+import { markUserEvents } from "../failures.ts";
+import { releaseKeys } from "../ordering.ts";
+import { applyUpdates, finish, QUEUED_DELIVERY } from "../transitions.ts";
+import { type DeliveryUpdate } from "../updates.ts";
+
+// Extends and ends the leases of pull clients.
+
+/** One lease of one delivery. The next lease of the same delivery has another `leasedAt`. */
+export interface PullLease {
+  readonly id: bigint;
+  /** Microseconds since 1970. */
+  readonly leasedAt: bigint;
+}
+
+const MAX_EXPIRED_AT_ONCE = 1_000;
+
+/** How a client ended its leases: with an ack, a nack or a rejection. */
+export interface Acknowledgement extends Pick<Attempt, "error"> {
+  readonly outcome: "SUCCEEDED" | "RETRYABLE" | "REJECTED";
+  /** Replaces the schedule's delay. */
+  readonly delayMs?: number | undefined;
+}
+
+/**
+ * Records an attempt for each lease that is still current, and returns those. A lease that has run out counts as current until
+ * its expiry is recorded: until then nobody else has the delivery, and the client's word is the better information.
+ */
+export async function acknowledge(
+  locked: LockedQueue,
+  store: EventSource,
+  leases: readonly PullLease[],
+  { outcome, error, delayMs }: Acknowledgement,
+): Promise<readonly PullLease[]> {
+  const current = await findCurrent(locked, leases);
+  await endLeases(locked, store, current, { outcome, error }, (delivery) => ({
+    transition: withDelay(
+      afterAttempt(delivery, { outcome, probe: false }, locked.subscription.retry),
+      delayMs,
+    ),
+  }));
+  return current;
+}
+
+/** Ends each lease that is still current without an attempt, and returns those. Their deliveries keep their places. */
+export async function release(
+  locked: LockedQueue,
+  leases: readonly PullLease[],
+): Promise<readonly PullLease[]> {
+  const { key } = locked.subscription;
+  const current = await findCurrent(locked, leases);
+  await finish(locked, current.filter(isCancelled), CANCELLED);
+  const kept = current.filter((delivery) => !isCancelled(delivery));
+  await orm(locked.tx)
+    .update(deliveries)
+    .set({ leasedAt: null, dueAt: deliveries.queuedAt })
+    .where(withIds(kept));
+  // An undo can have put an earlier delivery back, which has waited for the lease.
+  await releaseKeys(
+    locked.tx,
+    kept.flatMap(({ orderKey }) => (orderKey === null ? [] : { key, orderKey })),
+  );
+  return current;
+}
+
+/** Makes each lease that is still current end `leaseMs` from now, and returns those. */
+export async function extend(
+  locked: LockedQueue,
+  leases: readonly PullLease[],
+  leaseMs: number,
+): Promise<readonly PullLease[]> {
+  const current = await findCurrent(locked, leases);
+  await orm(locked.tx)
+    .update(deliveries)
+    .set({ dueAt: fromNow(leaseMs) })
+    .where(withIds(current));
+  return current;
+}
+
+/** SQL: a pull lease that has run out. */
+export const IS_LEASE_EXPIRED: SQL = and(
+  isNotNull(deliveries.leasedAt),
+  lte(deliveries.dueAt, sql`statement_timestamp()`),
+)!;
+
+// The leases of a crashed client end at different times, so the queue remembers the latest for those that follow.
+// The main query sees the queue as it was before the update.
+const NOTE_EXPIRY = `
+with noted as (
+  update delivery.queue
+  set pull_expired_at = greatest(pull_expired_at, (select max(due_at) from delivery.delivery where id = any($2::int8[])))
+  where subscription = $1
+)
+select id, case when leased_at < (select pull_expired_at from delivery.queue where subscription = $1) then 0 else (
+    select date_part('epoch', other.due_at - expired.due_at) * 1000 from delivery.delivery as other
+    where other.subscription = $1 and other.leased_at < expired.due_at and other.id <> expired.id
+    order by other.due_at limit 1
+  ) end as next_expiry_ms
+from delivery.delivery as expired where id = any($2::int8[])`;
+
+/** Records a failed attempt for a batch of expired leases, and returns how many. */
+export async function expireLeases(locked: LockedQueue, store: EventSource): Promise<number> {
+  const expired = await selectLeased(locked, IS_LEASE_EXPIRED).limit(MAX_EXPIRED_AT_ONCE);
+  if (expired.length === 0) return 0;
+  const { key, retry, destination } = locked.subscription;
+  const { leaseMs } = destination as PullDestination;
+  const { rows } = await locked.tx.query<{ id: string; next_expiry_ms: number | null }>({
+    text: NOTE_EXPIRY,
+    values: [key, expired.map(({ id }) => id)],
+  });
+  const nextExpiries = new Map(rows.map((row) => [BigInt(row.id), row.next_expiry_ms]));
+  await endLeases(locked, store, expired, { outcome: "RETRYABLE", error: LEASE_EXPIRED }, (delivery) =>
+    afterExpiry({ ...delivery, nextExpiryMs: nextExpiries.get(delivery.id) ?? Infinity }, retry, leaseMs),
+  );
+  return expired.length;
+}
+
+type Leased = Awaited<ReturnType<typeof selectLeased>>[number];
+
+function selectLeased({ tx, subscription }: LockedQueue, condition: SQL) {
+  const { leasedAt, dueAt, ageFrom, createdAt } = deliveries;
+  return orm(tx)
+    .select({
+      ...QUEUED_DELIVERY,
+      failureReason: deliveries.failureReason,
+      suspicion: deliveries.suspicion,
+      leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
+      ageFrom: sql<number>`date_part('epoch', coalesce(${ageFrom}, ${createdAt})) * 1000`,
+      now: sql<number>`date_part('epoch', statement_timestamp()) * 1000`,
+      durationMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
+    })
+    .from(deliveries)
+    .where(and(eq(deliveries.subscription, subscription.key), isNotNull(leasedAt), condition));
+}
+
+async function findCurrent(locked: LockedQueue, leases: readonly PullLease[]): Promise<readonly Leased[]> {
+  const given = new Set(leases.map(({ id, leasedAt }) => `${id} ${leasedAt}`));
+  const current = await selectLeased(locked, withIds(leases));
+  return current.filter(({ id, leasedAt }) => given.has(`${id} ${leasedAt}`));
+}
+
+async function endLeases(
+  locked: LockedQueue,
+  store: EventSource,
+  leased: readonly Leased[],
+  { outcome, error }: Pick<Attempt, "outcome" | "error">,
+  decide: (delivery: Leased) => Pick<DeliveryUpdate, "transition" | "suspicion">,
+): Promise<void> {
+  const { retry } = locked.subscription;
+  const updates = leased.map((delivery) => {
+    const attempt = {
+      time: delivery.leasedAt,
+      durationMs: delivery.durationMs,
+      outcome,
+      error,
+      probe: false,
+    };
+    const { transition, suspicion } = decide(delivery);
+    const next =
+      isCancelled(delivery) && outcome !== "SUCCEEDED"
+        ? { ...CANCELLED, attemptCount: transition.attemptCount }
+        : transition;
+    const limit = { maxAgeMs: retry.maxAgeMs, now: delivery.now };
+    return { delivery, attempt, suspicion, transition: expireLateRetry(delivery, next, limit) };
+  });
+  await applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
+}
+
+function isCancelled({ failureReason }: Leased): boolean {
+  return failureReason === CANCELLED.failureReason;
+}
+
+function withIds(rows: readonly { readonly id: bigint }[]): SQL {
+  return sql`${deliveries.id} = any(${sql.param(rows.map(({ id }) => id))})`;
+}
