@@ -31,6 +31,7 @@ export { type Attempt, AttemptOutcome, type Delivery, DeliveryState } from "./ge
 export { type Event, type LogPosition, type Receipt, Severity, Stage } from "./gen/weir/v1/event_pb.ts";
 export { PublishError, type PublishReason } from "./ingest/publish-error.ts";
 export { type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
+export { activeTraceContext, type TraceContext } from "./ingest/trace-context.ts";
 export { IngestService } from "./gen/weir/v1/ingest_pb.ts";
 export {
   type Facet,

@@ -1,9 +1,9 @@
 import { base64Encode } from "@bufbuild/protobuf/wire";
-import { context, isSpanContextValid, trace } from "@opentelemetry/api";
 import { utf8Length } from "../core/encoding/utf8.ts";
 import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../core/idempotency-key.ts";
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
+import { activeTraceContext } from "./ingest/trace-context.ts";
 import { runInTransaction, type Statement, type Transaction } from "./outbox-transaction.ts";
 
 export { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "../core/outbox/install-sql.ts";
@@ -95,15 +95,4 @@ export function recordEventStatement(event: OutboxEvent): Statement {
     occurredAt,
   ];
   return { text: TEXT, values: values.map((value) => value ?? null) };
-}
-
-/** The attributes of the CloudEvents distributed tracing extension for the active span, if there is one. */
-function activeTraceContext(): { traceparent: string; tracestate: string | undefined } | undefined {
-  const span = trace.getSpanContext(context.active());
-  if (span === undefined || !isSpanContextValid(span)) return undefined;
-  const flags = span.traceFlags.toString(16).padStart(2, "0");
-  return {
-    traceparent: `00-${span.traceId}-${span.spanId}-${flags}`,
-    tracestate: span.traceState?.serialize() || undefined,
-  };
 }

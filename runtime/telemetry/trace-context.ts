@@ -19,7 +19,9 @@ const TRACE_PARENT = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})
  * Reads a request's trace context (W3C Trace Context § 3). An invalid header is dropped without an error, because a
  * tracing problem must not cost an event. A traceparent of a later version is read as version 00.
  */
-export function traceContextOf(header: (name: string) => string | null | undefined): TraceContext {
+export function traceContextOf(
+  header: (name: "traceparent" | "tracestate") => string | null | undefined,
+): TraceContext {
   const traceParent = readTraceParent(header("traceparent") ?? "");
   const traceState = traceParent && createTraceState(header("tracestate") ?? "").serialize();
   return { traceParent, traceState: traceState === "" ? undefined : traceState };

@@ -5,6 +5,7 @@ import { BatchCreateEventsRequestSchema } from "../gen/weir/v1/ingest_pb.ts";
 import { type Queued } from "./key-queues.ts";
 import { PublishError, type PublishReason } from "./publish-error.ts";
 import { MAX_TIMER_MS, type Timer, type Timers } from "../timers.ts";
+import type { CallerContext } from "./trace-context.ts";
 
 /** An event passed to `publish`. */
 export interface Entry extends Queued {
@@ -12,6 +13,8 @@ export interface Entry extends Queued {
   flushGroup: FlushGroup | undefined;
   /** A batch request with only this event, encoded once and reused for retries. */
   readonly request: Uint8Array;
+  /** The OpenTelemetry context in which `publish` was called. */
+  readonly caller: CallerContext;
   readonly resolve: (receipt: Receipt) => void;
   readonly reject: (error: PublishError) => void;
   /** Cleanup to run when the event settles. */

@@ -12,6 +12,7 @@ import { PublishError, type PublishReason } from "./publish-error.ts";
 import { createSender } from "./sender.ts";
 import { createTimers } from "../timers.ts";
 import { createPendingEvents, type Entry } from "./pending-events.ts";
+import { activeContext } from "./trace-context.ts";
 
 /** Batching, buffering and timeout options of a publisher. */
 export interface PublisherOptions {
@@ -49,7 +50,7 @@ export interface PublisherOptions {
 export interface Publisher extends AsyncDisposable {
   /**
    * Resolves with the receipt once the event is on the log. Rejects with a PublishError if the event was rejected, or
-   * if the publisher gave up without knowing the outcome.
+   * if the publisher gave up without knowing the outcome. The event joins the trace of the active OpenTelemetry span.
    *
    * Events with the same key (the partitionkey extension, otherwise source and subject) reach the log in call order:
    * while one is being retried, later ones wait. An event that is rejected or times out does not block the others.
@@ -165,6 +166,7 @@ export function createPublisher(
         const cancel = (): void => giveUp(entry, "CANCELLED", "the signal was aborted");
         const entry: Entry = {
           ...encoded,
+          caller: activeContext(),
           resolve,
           reject,
           release: signal && (() => abortListeners.remove(signal, cancel)),

@@ -3,6 +3,7 @@ import { WireType } from "@bufbuild/protobuf/wire";
 import { type Client, Code, ConnectError } from "@connectrpc/connect";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import {
+  type BatchCreateEventsRequest,
   BatchCreateEventsRequestSchema,
   type EventResult,
   type IngestService,
@@ -12,6 +13,7 @@ import { backoffMs, errorOfStatus, isRetryable, isOutcomeUnknown } from "../rpc/
 import { type Timer, type Timers } from "../timers.ts";
 import { isUnsent } from "../rpc/unsent.ts";
 import { type Entry, type PendingEvents } from "./pending-events.ts";
+import { callFor, type TraceContext } from "./trace-context.ts";
 
 /** Maximum concurrent calls. They never share a key (docs/decisions/publisher.md). */
 const CONCURRENCY = 4;
@@ -87,23 +89,16 @@ export function createSender(options: SenderOptions): Sender {
       entry.isInFlight = true;
       entry.attempts += 1;
     }
-    const request = create(BatchCreateEventsRequestSchema);
-    // Each event is already encoded as a one-field request with a one-byte tag. Reuse those bytes as unknown fields,
-    // which are identical to `events` on the wire.
-    request.$unknown = batch.map((entry) => ({
-      no: EVENTS_FIELD,
-      wireType: WireType.LengthDelimited,
-      data: entry.request.subarray(1),
-    }));
     const call = new AbortController();
     const release = pending.whenSettled(batch, () => call.abort());
     const limit = timers.set(MAX_CALL_MS, () =>
       call.abort(new ConnectError("the call timed out", Code.DeadlineExceeded)),
     );
     let failure: unknown;
-    const response = await ingest
-      .batchCreateEvents(request, { signal: call.signal })
-      .catch((error: unknown) => void (failure = error));
+    const response = await callFor(
+      batch.map(({ caller }) => caller),
+      (traceContexts) => ingest.batchCreateEvents(requestOf(batch, traceContexts), { signal: call.signal }),
+    ).catch((error: unknown) => void (failure = error));
     release();
     timers.clear(limit);
     calls -= 1;
@@ -178,4 +173,16 @@ export function createSender(options: SenderOptions): Sender {
   };
 
   return { wake, sendNow };
+}
+
+function requestOf(batch: readonly Entry[], traceContexts: TraceContext[]): BatchCreateEventsRequest {
+  const request = create(BatchCreateEventsRequestSchema, { traceContexts });
+  // Each event is already encoded as a one-field request with a one-byte tag. Reuse those bytes as unknown fields,
+  // which are identical to `events` on the wire.
+  request.$unknown = batch.map((entry) => ({
+    no: EVENTS_FIELD,
+    wireType: WireType.LengthDelimited,
+    data: entry.request.subarray(1),
+  }));
+  return request;
 }

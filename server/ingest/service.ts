@@ -18,6 +18,7 @@ import { messageSize } from "../rpc/message-size.ts";
 import { waitTime } from "./receipts.ts";
 import { type StageWatch } from "./stage-watch.ts";
 import { streamResponses } from "./stream-events.ts";
+import { type Batch, readValidBatch, traceCountViolations, traceOfEvent } from "./trace-contexts.ts";
 import { type Validate } from "./validate.ts";
 import { traceContextOf } from "#runtime/telemetry/trace-context.ts";
 import {
@@ -78,12 +79,16 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
   }
 
   async function createBatch(
-    events: readonly Decoded[],
+    { events, traceContexts }: Batch,
     waitFor: Stage,
     context: HandlerContext,
   ): Promise<BatchCreateEventsResponse> {
     const sender = senderOf(context);
-    const submissions = events.map((decoded) => ({ ...sender, decoded }));
+    const submissions = events.map((decoded, index) => ({
+      ...sender,
+      decoded,
+      trace: traceOfEvent(traceContexts[index], sender.trace),
+    }));
     const admitted = await admission.admitAll(submissions, context.signal);
     const warnings = warnOfHeaderKey(keyHeaderOf(context.requestHeader));
     const response = toBatchResponse(await waitForStage(admitted, waitFor, context), warnings);
@@ -107,11 +112,15 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
       return createOne(submission, waitFor, context);
     },
 
-    async batchCreateEvents({ events, waitFor }, context) {
+    async batchCreateEvents({ events, waitFor, traceContexts }, context) {
       const bytes = events.reduce((sum, event) => sum + messageSize(event), 0);
       const sizeViolations = batchSizeViolations({ events: events.length, bytes }, limits, "events");
-      throwIfInvalid([...sizeViolations, ...stageViolations(waitFor)]);
-      return createBatch(events.map(fromCloudEventMessage), waitFor, context);
+      throwIfInvalid([
+        ...sizeViolations,
+        ...traceCountViolations(events.length, traceContexts.length),
+        ...stageViolations(waitFor),
+      ]);
+      return createBatch({ events: events.map(fromCloudEventMessage), traceContexts }, waitFor, context);
     },
 
     streamEvents(requests, context) {
@@ -144,8 +153,8 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
           // The limit applies to the size that protobuf-es would encode. That is less than twice the received size,
           // even if negative integers arrived truncated.
           const isSmall = body.length * 2 <= limits.batchBytes;
-          const events = isSmall ? readValidEvents(body, limits.batchEvents) : undefined;
-          return events && createBatch(events, Stage.UNSPECIFIED, context);
+          const batch = isSmall ? readValidBatch(body, limits.batchEvents) : undefined;
+          return batch && createBatch(batch, Stage.UNSPECIFIED, context);
         },
       ],
     ]),

@@ -6,6 +6,7 @@ import { abortableItems } from "../http/deadlines.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toOutcome } from "./event-results.ts";
 import { fromCloudEventMessage } from "../rpc/mappers.ts";
+import { traceOfEvent } from "./trace-contexts.ts";
 
 /** The most events of one stream that can be awaiting a response. */
 export const STREAM_WINDOW = 256;
@@ -50,12 +51,14 @@ export async function* streamResponses(
 
   const read = async (): Promise<void> => {
     let last = 0n;
-    for await (const { sequence, event } of abortableItems(requests, AbortSignal.any([signal, stopping]))) {
+    const ended = AbortSignal.any([signal, stopping]);
+    for await (const { sequence, event, traceContext } of abortableItems(requests, ended)) {
       if (sequence <= last) throw invalidSequence(sequence, last);
       if (credit === 0) throw creditExceeded(sequence);
       last = sequence;
       credit -= 1;
-      const submission = { ...sender, decoded: fromCloudEventMessage(event) };
+      const trace = traceOfEvent(traceContext, sender.trace);
+      const submission = { ...sender, trace, decoded: fromCloudEventMessage(event) };
       const { admitted } = await admission.enqueue(submission, signal);
       pending += 1;
       void admitted

@@ -50,13 +50,18 @@ const EVENTS = lengthTag(1);
 /**
  * Decodes the events of a CreateEventRequest or BatchCreateEventsRequest without creating protobuf messages. Payloads
  * share memory with `bytes`.
- * Returns undefined if the request has no events, more than `maxEvents`, any other field, or an invalid event. The
- * regular path handles those.
+ * Returns undefined if the request has no events, more than `maxEvents`, an invalid event, or another field for which
+ * `readOther` does not return true. The regular path handles those.
  */
-export function readValidEvents(bytes: Uint8Array, maxEvents: number): readonly Decoded[] | undefined {
+export function readValidEvents(
+  bytes: Uint8Array,
+  maxEvents: number,
+  readOther?: (tag: number, value: Uint8Array) => boolean,
+): readonly Decoded[] | undefined {
   const events: Decoded[] = [];
   const isValid = readFields(bytes, 0, bytes.length, (tag, start, end) => {
-    if (tag !== EVENTS || events.length === maxEvents) return false;
+    if (tag !== EVENTS) return readOther?.(tag, bytes.subarray(start, end)) ?? false;
+    if (events.length === maxEvents) return false;
     const decoded = decodeStructuredProtobuf(bytes.subarray(start, end));
     events.push(decoded);
     return decoded.ok;

@@ -10,6 +10,7 @@ import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "#core/cloude
 import { CloudEventBatchSchema, CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { BatchCreateEventsRequestSchema, CreateEventRequestSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { messageSize } from "../../server/rpc/message-size.ts";
+import { readValidBatch } from "../../server/ingest/trace-contexts.ts";
 import { fromCloudEventMessage, readValidEvents, toCloudEventMessage } from "../../server/rpc/mappers.ts";
 import { events } from "./events.ts";
 
@@ -252,7 +253,17 @@ function requests(maxLength: number): fc.Arbitrary<Uint8Array> {
     .oneof({ weight: 20, arbitrary: validMessages }, { weight: 1, arbitrary: messages })
     .map((bytes) => new BinaryWriter().tag(1, WireType.LengthDelimited).bytes(bytes).finish());
   const waitFor = fc.nat(3).map((stage) => new BinaryWriter().tag(2, WireType.Varint).int32(stage).finish());
-  const further = fc.oneof({ weight: 8, arbitrary: fc.constant(new Uint8Array()) }, waitFor, unknown);
+  const contexts = fc
+    .array(fc.record({ traceparent: fc.string(), tracestate: fc.string() }), { maxLength })
+    .map((traceContexts) =>
+      toBinary(BatchCreateEventsRequestSchema, create(BatchCreateEventsRequestSchema, { traceContexts })),
+    );
+  const further = fc.oneof(
+    { weight: 8, arbitrary: fc.constant(new Uint8Array()) },
+    waitFor,
+    contexts,
+    unknown,
+  );
   const whole = fc
     .tuple(fc.array(event, { minLength: 1, maxLength }), further)
     .map(([parts, more]) => concatBytes([...parts, more]));
@@ -262,20 +273,24 @@ function requests(maxLength: number): fc.Arbitrary<Uint8Array> {
 describe("the fast path reads the same events from a request as protobuf-es", () => {
   test("BatchCreateEvents", () => {
     let accepted = 0;
+    let traced = 0;
     fc.assert(
       fc.property(requests(4), (bytes) => {
-        const read = readValidEvents(bytes, 3);
+        const read = readValidBatch(bytes, 3);
         if (read === undefined) return;
         accepted += 1;
         const message = fromBinary(BatchCreateEventsRequestSchema, bytes);
         expect(message.waitFor).toBe(0);
-        expect(message.events.map(fromCloudEventMessage)).toEqual(read);
+        expect(message.events.map(fromCloudEventMessage)).toEqual(read.events);
+        expect(message.traceContexts).toMatchObject(read.traceContexts);
+        traced += read.traceContexts.length;
         const size = message.events.reduce((sum, event) => sum + messageSize(event), 0);
         expect(size).toBeLessThanOrEqual(2 * bytes.length);
       }),
       { numRuns: 2_000 },
     );
     expect(accepted).toBeGreaterThan(200);
+    expect(traced).toBeGreaterThan(0);
   });
 
   test("CreateEvent", () => {

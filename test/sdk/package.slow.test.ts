@@ -58,6 +58,7 @@ console.log(JSON.stringify([
       "Severity",
       "Stage",
       "Summary",
+      "activeTraceContext",
       "attributeOf",
       "cloudEvent",
       "createWeirClient",

@@ -1,12 +1,13 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, expect, it } from "vitest";
 
+import { createWeirClient } from "../../sdk/node.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { type Receiver, type Respond, startReceiver } from "../deliveries/receiver.ts";
 import { messageOf, queueAt, startStandIn } from "../destinations/sqs-stand-in.ts";
 import { type Application, createApplication, record } from "../outbox/application.ts";
 import { sketch, toMessage } from "../server/events.ts";
-import { type Caller, createCaller } from "./caller.ts";
+import { type Caller, createCaller, trackContext, within } from "./caller.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";
 
 const stack = new AsyncDisposableStack();
@@ -184,4 +185,30 @@ it("passes on an unsampled context unchanged, and lends no trace to an event of 
   expect(spans.filter(({ traceId }) => traceId === unsampled.traceId)).toEqual([]);
   expect(spans.filter(({ name }) => name === "process outboxes/shop")).toHaveLength(1);
   expect(spans.filter(({ attributes }) => attributes["weir.subscription.name"] === name)).toEqual([attempt]);
+});
+
+it("leads from each of 20 concurrent calls of publish to its own webhook request", async () => {
+  using _ = trackContext();
+  const receiver = await receive();
+  const hook = await fixture.webhook({ url: receiver.url });
+  const client = createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() });
+  const callers = Array.from({ length: 20 }, (_, id) => (id % 5 === 4 ? undefined : createCaller()));
+  await Promise.all(
+    callers.map((caller, id) =>
+      within(caller, () => client.publish({ source: hook.source, type: "order.placed", id: String(id) })),
+    ),
+  );
+
+  for (const [id, caller] of callers.entries()) {
+    await hook.until(String(id), "DELIVERED");
+    const { headers, body } = receiver.requests.find(({ eventId }) => eventId === String(id))!;
+    expect(headers["traceparent"]?.slice(3, 35)).toBe(caller?.traceId);
+    expect(String(body)).not.toContain("traceparent");
+  }
+  const [attempt] = await spansOf(callers[1]!, "POST");
+  expect(attempt!.traceState).toBe("vendor=opaque");
+  expect(await pathTo(attempt!, callers[1]!)).toEqual([
+    `weir-server: send ${fixture.weir.topic}`,
+    "weir-workers: POST",
+  ]);
 });

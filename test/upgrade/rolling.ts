@@ -18,6 +18,7 @@ import { rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { defaultEventLog } from "../support/event-log.ts";
 import { silentLogger } from "../support/logger.ts";
+import { createCaller } from "../telemetry/caller.ts";
 import { install, type Installation } from "./installation.ts";
 import { LATEST_RELEASE } from "./released.ts";
 
@@ -77,7 +78,9 @@ function declareTests(): void {
       const events = [...hooks, ...hooks].map(({ source }, at) =>
         toMessage(sketch({ source, subject: `${at}` })),
       );
-      await clients.ingest.batchCreateEvents({ events });
+      // This SDK sends them, so the release must accept them.
+      const traceContexts = events.map(() => createCaller().headers);
+      await clients.ingest.batchCreateEvents({ events, traceContexts });
       sent += events.length;
       const text = `select ${pidsIn("consumer.checkpoint where updated_at > now() - interval '1 s'")} as storing,
       ${pidsIn("delivery.queue where owner is not null")} as sending`;

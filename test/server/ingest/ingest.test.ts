@@ -8,6 +8,7 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type ReceivedRecord } from "#event-log/log.ts";
 import { decodeRecord } from "#event-log/record.ts";
 
+import { weirErrorOf } from "../../../sdk/index.ts";
 import { readLog } from "../../support/event-log.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { createClients, PROTOCOLS } from "../clients.ts";
@@ -212,4 +213,53 @@ test("accepted events are counted in the metrics", async () => {
   expect(accepted("rpc")).toBeGreaterThan(20);
   expect(accepted("http")).toBeGreaterThan(2);
   expect(page).toContain('weir_ingest_event_size_bucket{protocol="rpc",le="256"}');
+});
+
+describe("a trace context beside an event", () => {
+  const request = { traceparent: TRACE_PARENT, tracestate: "of=request" };
+  const own = { traceparent: `00-${"a".repeat(32)}-${"b".repeat(16)}-00`, tracestate: "of=event" };
+  const traceContexts = [own, { ...own, tracestate: "a=\0" }, {}, { ...own, traceparent: "00-0-0-0" }];
+  const expected = [own, { traceparent: own.traceparent }, {}, {}];
+  const contextOf = async ({ id }: { id: string }): Promise<object> => {
+    const { traceparent, tracestate } = headersOf((await recordsOf(id))[0]!);
+    return { traceparent, tracestate };
+  };
+
+  test.each(["Connect binary", "Connect JSON"] as const)(
+    "replaces that of a batch by %s",
+    async (protocol) => {
+      const { ingest } = createClients(weir.baseUrl, token, protocol, request);
+      const [events, plain] = [traceContexts.map(() => toMessage(sketch())), toMessage(sketch())];
+      await ingest.batchCreateEvents({ events, traceContexts });
+      await ingest.batchCreateEvents({ events: [plain] });
+      expect(await Promise.all([...events, plain].map(contextOf))).toEqual([...expected, request]);
+    },
+  );
+
+  test("replaces that of a stream", async () => {
+    const { ingest } = createClients(weir.baseUrl, token, "gRPC", request);
+    const requests = [...traceContexts, undefined].map((traceContext, index) => ({
+      sequence: BigInt(index + 1),
+      event: toMessage(sketch()),
+      traceContext,
+    }));
+    await Array.fromAsync(
+      ingest.streamEvents(
+        (async function* () {
+          yield* requests;
+        })(),
+      ),
+    );
+    expect(await Promise.all(requests.map(({ event }) => contextOf(event)))).toEqual([...expected, request]);
+  });
+
+  test.each([3, 5])("fails a batch that has 4 of them for %i events", async (length) => {
+    const { ingest } = createClients(weir.baseUrl, token, "Connect binary");
+    const events = Array.from({ length }, () => toMessage(sketch()));
+    expect(await ingest.batchCreateEvents({ events, traceContexts }).catch(weirErrorOf)).toMatchObject({
+      reason: "INVALID_REQUEST",
+      violations: [{ field: "trace_contexts" }],
+    });
+    expect(await recordsOf(events[0]!.id)).toEqual([]);
+  });
 });

@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file weir/v1/ingest.proto.
  */
 export const file_weir_v1_ingest: GenFile = /*@__PURE__*/
-  fileDesc("ChR3ZWlyL3YxL2luZ2VzdC5wcm90bxIHd2Vpci52MSJkChJDcmVhdGVFdmVudFJlcXVlc3QSLAoFZXZlbnQYASABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50EiAKCHdhaXRfZm9yGAIgASgOMg4ud2Vpci52MS5TdGFnZSI4ChNDcmVhdGVFdmVudFJlc3BvbnNlEiEKB3JlY2VpcHQYASABKAsyEC53ZWlyLnYxLlJlY2VpcHQiawoYQmF0Y2hDcmVhdGVFdmVudHNSZXF1ZXN0Ei0KBmV2ZW50cxgBIAMoCzIdLmlvLmNsb3VkZXZlbnRzLnYxLkNsb3VkRXZlbnQSIAoId2FpdF9mb3IYAiABKA4yDi53ZWlyLnYxLlN0YWdlIlQKGUJhdGNoQ3JlYXRlRXZlbnRzUmVzcG9uc2USJQoHcmVzdWx0cxgBIAMoCzIULndlaXIudjEuRXZlbnRSZXN1bHQSEAoId2FybmluZ3MYAiADKAkiYgoLRXZlbnRSZXN1bHQSIwoHcmVjZWlwdBgBIAEoCzIQLndlaXIudjEuUmVjZWlwdEgAEiMKBWVycm9yGAIgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXNIAEIJCgdvdXRjb21lIlUKE1N0cmVhbUV2ZW50c1JlcXVlc3QSEAoIc2VxdWVuY2UYASABKAMSLAoFZXZlbnQYAiABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50Ip8BChRTdHJlYW1FdmVudHNSZXNwb25zZRIQCghzZXF1ZW5jZRgBIAEoAxIjCgdyZWNlaXB0GAIgASgLMhAud2Vpci52MS5SZWNlaXB0SAASIwoFZXJyb3IYAyABKAsyEi5nb29nbGUucnBjLlN0YXR1c0gAEg4KBmNyZWRpdBgEIAEoBRIQCgh3YXJuaW5ncxgFIAMoCUIJCgdvdXRjb21lIkQKFFZhbGlkYXRlRXZlbnRSZXF1ZXN0EiwKBWV2ZW50GAEgASgLMh0uaW8uY2xvdWRldmVudHMudjEuQ2xvdWRFdmVudCJ0ChVWYWxpZGF0ZUV2ZW50UmVzcG9uc2USDQoFdmFsaWQYASABKAgSJgoKdmlvbGF0aW9ucxgCIAMoCzISLndlaXIudjEuVmlvbGF0aW9uEiQKCHdhcm5pbmdzGAMgAygLMhIud2Vpci52MS5WaW9sYXRpb24iPwoJVmlvbGF0aW9uEg0KBWZpZWxkGAEgASgJEhMKC2Rlc2NyaXB0aW9uGAIgASgJEg4KBnJlYXNvbhgDIAEoCTKeAwoNSW5nZXN0U2VydmljZRJaCgtDcmVhdGVFdmVudBIbLndlaXIudjEuQ3JlYXRlRXZlbnRSZXF1ZXN0Ghwud2Vpci52MS5DcmVhdGVFdmVudFJlc3BvbnNlIhCK5xgMZXZlbnRzLndyaXRlEmwKEUJhdGNoQ3JlYXRlRXZlbnRzEiEud2Vpci52MS5CYXRjaENyZWF0ZUV2ZW50c1JlcXVlc3QaIi53ZWlyLnYxLkJhdGNoQ3JlYXRlRXZlbnRzUmVzcG9uc2UiEIrnGAxldmVudHMud3JpdGUSYQoMU3RyZWFtRXZlbnRzEhwud2Vpci52MS5TdHJlYW1FdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5TdHJlYW1FdmVudHNSZXNwb25zZSIQiucYDGV2ZW50cy53cml0ZSgBMAESYAoNVmFsaWRhdGVFdmVudBIdLndlaXIudjEuVmFsaWRhdGVFdmVudFJlcXVlc3QaHi53ZWlyLnYxLlZhbGlkYXRlRXZlbnRSZXNwb25zZSIQiucYDGV2ZW50cy53cml0ZWIGcHJvdG8z", [file_google_rpc_status, file_io_cloudevents_v1_cloudevents, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChR3ZWlyL3YxL2luZ2VzdC5wcm90bxIHd2Vpci52MSJkChJDcmVhdGVFdmVudFJlcXVlc3QSLAoFZXZlbnQYASABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50EiAKCHdhaXRfZm9yGAIgASgOMg4ud2Vpci52MS5TdGFnZSI4ChNDcmVhdGVFdmVudFJlc3BvbnNlEiEKB3JlY2VpcHQYASABKAsyEC53ZWlyLnYxLlJlY2VpcHQimgEKGEJhdGNoQ3JlYXRlRXZlbnRzUmVxdWVzdBItCgZldmVudHMYASADKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50EiAKCHdhaXRfZm9yGAIgASgOMg4ud2Vpci52MS5TdGFnZRItCg50cmFjZV9jb250ZXh0cxgDIAMoCzIVLndlaXIudjEuVHJhY2VDb250ZXh0IjcKDFRyYWNlQ29udGV4dBITCgt0cmFjZXBhcmVudBgBIAEoCRISCgp0cmFjZXN0YXRlGAIgASgJIlQKGUJhdGNoQ3JlYXRlRXZlbnRzUmVzcG9uc2USJQoHcmVzdWx0cxgBIAMoCzIULndlaXIudjEuRXZlbnRSZXN1bHQSEAoId2FybmluZ3MYAiADKAkiYgoLRXZlbnRSZXN1bHQSIwoHcmVjZWlwdBgBIAEoCzIQLndlaXIudjEuUmVjZWlwdEgAEiMKBWVycm9yGAIgASgLMhIuZ29vZ2xlLnJwYy5TdGF0dXNIAEIJCgdvdXRjb21lIoMBChNTdHJlYW1FdmVudHNSZXF1ZXN0EhAKCHNlcXVlbmNlGAEgASgDEiwKBWV2ZW50GAIgASgLMh0uaW8uY2xvdWRldmVudHMudjEuQ2xvdWRFdmVudBIsCg10cmFjZV9jb250ZXh0GAMgASgLMhUud2Vpci52MS5UcmFjZUNvbnRleHQinwEKFFN0cmVhbUV2ZW50c1Jlc3BvbnNlEhAKCHNlcXVlbmNlGAEgASgDEiMKB3JlY2VpcHQYAiABKAsyEC53ZWlyLnYxLlJlY2VpcHRIABIjCgVlcnJvchgDIAEoCzISLmdvb2dsZS5ycGMuU3RhdHVzSAASDgoGY3JlZGl0GAQgASgFEhAKCHdhcm5pbmdzGAUgAygJQgkKB291dGNvbWUiRAoUVmFsaWRhdGVFdmVudFJlcXVlc3QSLAoFZXZlbnQYASABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50InQKFVZhbGlkYXRlRXZlbnRSZXNwb25zZRINCgV2YWxpZBgBIAEoCBImCgp2aW9sYXRpb25zGAIgAygLMhIud2Vpci52MS5WaW9sYXRpb24SJAoId2FybmluZ3MYAyADKAsyEi53ZWlyLnYxLlZpb2xhdGlvbiI/CglWaW9sYXRpb24SDQoFZmllbGQYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGcmVhc29uGAMgASgJMp4DCg1Jbmdlc3RTZXJ2aWNlEloKC0NyZWF0ZUV2ZW50Ehsud2Vpci52MS5DcmVhdGVFdmVudFJlcXVlc3QaHC53ZWlyLnYxLkNyZWF0ZUV2ZW50UmVzcG9uc2UiEIrnGAxldmVudHMud3JpdGUSbAoRQmF0Y2hDcmVhdGVFdmVudHMSIS53ZWlyLnYxLkJhdGNoQ3JlYXRlRXZlbnRzUmVxdWVzdBoiLndlaXIudjEuQmF0Y2hDcmVhdGVFdmVudHNSZXNwb25zZSIQiucYDGV2ZW50cy53cml0ZRJhCgxTdHJlYW1FdmVudHMSHC53ZWlyLnYxLlN0cmVhbUV2ZW50c1JlcXVlc3QaHS53ZWlyLnYxLlN0cmVhbUV2ZW50c1Jlc3BvbnNlIhCK5xgMZXZlbnRzLndyaXRlKAEwARJgCg1WYWxpZGF0ZUV2ZW50Eh0ud2Vpci52MS5WYWxpZGF0ZUV2ZW50UmVxdWVzdBoeLndlaXIudjEuVmFsaWRhdGVFdmVudFJlc3BvbnNlIhCK5xgMZXZlbnRzLndyaXRlYgZwcm90bzM", [file_google_rpc_status, file_io_cloudevents_v1_cloudevents, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * The request of CreateEvent.
@@ -104,6 +104,14 @@ export type BatchCreateEventsRequest = Message<"weir.v1.BatchCreateEventsRequest
    * @generated from field: weir.v1.Stage wait_for = 2;
    */
   waitFor: Stage;
+
+  /**
+   * For events from several traces: trace_contexts[i] belongs to events[i]. Send one for each event, or none, in which
+   * case every event gets the context in the request's headers. Any other number fails the call (INVALID_REQUEST).
+   *
+   * @generated from field: repeated weir.v1.TraceContext trace_contexts = 3;
+   */
+  traceContexts: TraceContext[];
 };
 
 /**
@@ -112,6 +120,35 @@ export type BatchCreateEventsRequest = Message<"weir.v1.BatchCreateEventsRequest
  */
 export const BatchCreateEventsRequestSchema: GenMessage<BatchCreateEventsRequest> = /*@__PURE__*/
   messageDesc(file_weir_v1_ingest, 2);
+
+/**
+ * The W3C trace context in which one event was published. It takes the place of the request's headers of the same
+ * names, and is not part of the event.
+ *
+ * @generated from message weir.v1.TraceContext
+ */
+export type TraceContext = Message<"weir.v1.TraceContext"> & {
+  /**
+   * If it is empty or invalid, the event is accepted and belongs to no trace.
+   *
+   * @generated from field: string traceparent = 1;
+   */
+  traceparent: string;
+
+  /**
+   * It is dropped if it has more than 512 characters, or if there is no valid traceparent.
+   *
+   * @generated from field: string tracestate = 2;
+   */
+  tracestate: string;
+};
+
+/**
+ * Describes the message weir.v1.TraceContext.
+ * Use `create(TraceContextSchema)` to create a new message.
+ */
+export const TraceContextSchema: GenMessage<TraceContext> = /*@__PURE__*/
+  messageDesc(file_weir_v1_ingest, 3);
 
 /**
  * The response of BatchCreateEvents.
@@ -140,7 +177,7 @@ export type BatchCreateEventsResponse = Message<"weir.v1.BatchCreateEventsRespon
  * Use `create(BatchCreateEventsResponseSchema)` to create a new message.
  */
 export const BatchCreateEventsResponseSchema: GenMessage<BatchCreateEventsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_ingest, 3);
+  messageDesc(file_weir_v1_ingest, 4);
 
 /**
  * The outcome of one event.
@@ -178,7 +215,7 @@ export type EventResult = Message<"weir.v1.EventResult"> & {
  * Use `create(EventResultSchema)` to create a new message.
  */
 export const EventResultSchema: GenMessage<EventResult> = /*@__PURE__*/
-  messageDesc(file_weir_v1_ingest, 4);
+  messageDesc(file_weir_v1_ingest, 5);
 
 /**
  * A request of StreamEvents: one event.
@@ -200,6 +237,13 @@ export type StreamEventsRequest = Message<"weir.v1.StreamEventsRequest"> & {
    * @generated from field: io.cloudevents.v1.CloudEvent event = 2;
    */
   event?: CloudEvent | undefined;
+
+  /**
+   * The event's own trace context. If it is not set, the event gets the context in the stream's headers.
+   *
+   * @generated from field: weir.v1.TraceContext trace_context = 3;
+   */
+  traceContext?: TraceContext | undefined;
 };
 
 /**
@@ -207,7 +251,7 @@ export type StreamEventsRequest = Message<"weir.v1.StreamEventsRequest"> & {
  * Use `create(StreamEventsRequestSchema)` to create a new message.
  */
 export const StreamEventsRequestSchema: GenMessage<StreamEventsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_ingest, 5);
+  messageDesc(file_weir_v1_ingest, 6);
 
 /**
  * A response of StreamEvents: the outcome of one event, or only credit.
@@ -265,7 +309,7 @@ export type StreamEventsResponse = Message<"weir.v1.StreamEventsResponse"> & {
  * Use `create(StreamEventsResponseSchema)` to create a new message.
  */
 export const StreamEventsResponseSchema: GenMessage<StreamEventsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_ingest, 6);
+  messageDesc(file_weir_v1_ingest, 7);
 
 /**
  * The request of ValidateEvent.
@@ -286,7 +330,7 @@ export type ValidateEventRequest = Message<"weir.v1.ValidateEventRequest"> & {
  * Use `create(ValidateEventRequestSchema)` to create a new message.
  */
 export const ValidateEventRequestSchema: GenMessage<ValidateEventRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_ingest, 7);
+  messageDesc(file_weir_v1_ingest, 8);
 
 /**
  * The response of ValidateEvent.
@@ -328,7 +372,7 @@ export type ValidateEventResponse = Message<"weir.v1.ValidateEventResponse"> & {
  * Use `create(ValidateEventResponseSchema)` to create a new message.
  */
 export const ValidateEventResponseSchema: GenMessage<ValidateEventResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_ingest, 8);
+  messageDesc(file_weir_v1_ingest, 9);
 
 /**
  * One problem with one field.
@@ -363,7 +407,7 @@ export type Violation = Message<"weir.v1.Violation"> & {
  * Use `create(ViolationSchema)` to create a new message.
  */
 export const ViolationSchema: GenMessage<Violation> = /*@__PURE__*/
-  messageDesc(file_weir_v1_ingest, 9);
+  messageDesc(file_weir_v1_ingest, 10);
 
 /**
  * Accepts events. It needs only the event log, so with Kafka it keeps working while PostgreSQL is unavailable.
