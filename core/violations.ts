@@ -1,4 +1,4 @@
-import { type Violation, type Reason, type Result } from "./reason.ts";
+import { type Violation, type Reason, REASONS, type Result } from "./reason.ts";
 
 /** Violations beyond this many are only counted, so that malformed input cannot produce a huge response. */
 export const MAX_VIOLATIONS = 100;
@@ -76,4 +76,40 @@ function printable(text: string): string {
 
 function shorten(text: string): string {
   return (text.length <= 60 ? text : `${text.slice(0, 60)}…`).toWellFormed();
+}
+
+/** gRPC sends an error's message in trailers, whose size its clients limit. */
+const MAX_MESSAGE_LENGTH = 300;
+
+/** What one error says about all violations of an input. */
+export interface ViolationSummary {
+  readonly reason: Reason;
+  readonly message: string;
+  readonly violations: readonly Violation[];
+  readonly metadata?: Readonly<Record<string, string>>;
+}
+
+/**
+ * Sums up violations, whose fields `path` maps to their full paths. The reason comes from the violation that is first in
+ * REASONS, so an event that is both malformed and too large is MALFORMED.
+ */
+export function summarizeViolations(
+  violations: readonly [Violation, ...Violation[]],
+  path: (field: string) => string,
+): ViolationSummary {
+  const located = violations.map((violation) => ({ ...violation, field: path(violation.field) }));
+  const primary = located.reduce((a, b) => (REASONS.indexOf(b.reason) < REASONS.indexOf(a.reason) ? b : a));
+  const parts: string[] = [];
+  for (const { field, description } of located.slice(0, 3)) {
+    const text = field === "" ? description : `${field}: ${description}`;
+    if (parts.length > 0 && parts.join("; ").length + text.length > MAX_MESSAGE_LENGTH) break;
+    parts.push(text);
+  }
+  if (located.length > parts.length) parts.push(`and ${String(located.length - parts.length)} more`);
+  return {
+    reason: primary.reason,
+    message: parts.reduce((text, part) => `${text.replace(/\.$/, "")}; ${part}`),
+    violations: located,
+    ...(primary.metadata && { metadata: primary.metadata }),
+  };
 }

@@ -1,4 +1,4 @@
-import { attributesOf } from "./attributes.ts";
+import { attributesOf, type Decoded } from "./attributes.ts";
 import { encodedSize } from "./encoded-size.ts";
 import { type CloudEvent } from "../event.ts";
 import { IDEMPOTENCY_KEY_EXTENSION, MAX_IDEMPOTENCY_KEY_BYTES } from "../idempotency-key.ts";
@@ -82,6 +82,18 @@ export function checkAdmission(event: CloudEvent, now: number, limits: Limits): 
   if (window !== undefined) violations.add(window.field, window.reason, window.description, window.metadata);
   const result = violations.result(() => undefined);
   return result.ok ? [] : [...result.violations];
+}
+
+/** Returns the violations from decoding an event, and those of {@link checkAdmission} for as much of it as was readable. */
+export function checkDecoded(decoded: Decoded, now: number, limits: Limits): readonly Violation[] {
+  if (decoded.ok) return checkAdmission(decoded.value, now, limits);
+  if (decoded.draft === undefined) return decoded.violations;
+  // An unreadable required attribute is also missing from the draft. Report it once.
+  const reported = new Set(decoded.violations.map(({ field, reason }) => `${field} ${reason}`));
+  const further = checkAdmission(decoded.draft, now, limits).filter(
+    ({ field, reason }) => !reported.has(`${field} ${reason}`),
+  );
+  return [...decoded.violations, ...further];
 }
 
 function valueLimit(name: string, limits: Limits): number {

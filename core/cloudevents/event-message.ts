@@ -116,3 +116,17 @@ function dataOf(data: MessageData, violations: ViolationCollector): EventData | 
       return undefined;
   }
 }
+
+/** Attributes that have their own field in the message and must not also appear in its attributes map. */
+const OWN_FIELDS: ReadonlySet<string> = new Set(["id", "source", "specversion", "type"]);
+
+/** The prefix of a violation's field when the map contains one of those attributes. */
+const IN_MAP = "attributes.";
+
+/** The full path of a violation's field in a request whose event is in the field `event`. */
+export function requestPath(field: string): string {
+  if (field === "") return "event";
+  if (field === "specversion") return "event.spec_version";
+  const own = OWN_FIELDS.has(field) || field === "data" || field.startsWith(IN_MAP);
+  return own ? `event.${field}` : `event.attributes.${field}`;
+}

@@ -1,6 +1,6 @@
 import { Code } from "@connectrpc/connect";
 
-import { checkAdmission, type Limits } from "#core/cloudevents/admission.ts";
+import { checkDecoded, type Limits } from "#core/cloudevents/admission.ts";
 import { type Decoded } from "#core/cloudevents/attributes.ts";
 import { isCloudEventsMediaType } from "#core/cloudevents/content-mode.ts";
 import { encodedSize } from "#core/cloudevents/encoded-size.ts";
@@ -109,19 +109,10 @@ export function createAdmission(options: AdmissionOptions): Admission {
   };
 
   const check = (decoded: Decoded, principal?: string): readonly Violation[] => {
-    if (decoded.ok) {
-      const violations = checkAdmission(decoded.value, now(), limits);
-      if (violations.length > 0) return violations;
-      if (takesIdOfSource(decoded.value, principal)) return [RESERVED_SOURCE];
-      return recordSizeViolations(decoded.value, options.maxRecordBytes);
-    }
-    if (decoded.draft === undefined) return decoded.violations;
-    // An unreadable required attribute is also missing from the draft. Report it once.
-    const reported = new Set(decoded.violations.map(({ field, reason }) => `${field} ${reason}`));
-    const further = checkAdmission(decoded.draft, now(), limits).filter(
-      ({ field, reason }) => !reported.has(`${field} ${reason}`),
-    );
-    return [...decoded.violations, ...further];
+    const violations = checkDecoded(decoded, now(), limits);
+    if (!decoded.ok || violations.length > 0) return violations;
+    if (takesIdOfSource(decoded.value, principal)) return [RESERVED_SOURCE];
+    return recordSizeViolations(decoded.value, options.maxRecordBytes);
   };
 
   const prepare = (submission: Submission): Prepared | Extract<Admitted, { ok: false }> => {

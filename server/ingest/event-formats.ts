@@ -1,10 +1,10 @@
 import { Code } from "@connectrpc/connect";
+import { requestPath } from "#core/cloudevents/event-message.ts";
 import { type Decoded } from "#core/cloudevents/attributes.ts";
 import { decodeHttp, type HttpEvents } from "#core/cloudevents/http.ts";
 import { httpContentMode } from "#core/cloudevents/http-binary.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { type HttpCall } from "../http/http-routes.ts";
-import { requestPath } from "../rpc/mappers.ts";
 
 /** An event from an HTTP request. */
 export interface Arrival {

@@ -1,5 +1,6 @@
 import { type DescMethod } from "@bufbuild/protobuf";
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { requestPath } from "#core/cloudevents/event-message.ts";
 import { type Decoded } from "#core/cloudevents/attributes.ts";
 import { type Violation } from "#core/reason.ts";
 import { type Receipt, Stage, StageSchema } from "#gen/weir/v1/event_pb.ts";
@@ -21,13 +22,7 @@ import { streamResponses } from "./stream-events.ts";
 import { type Batch, readValidBatch, traceCountViolations, traceOfEvent } from "./trace-contexts.ts";
 import { type Validate } from "./validate.ts";
 import { traceContextOf } from "#runtime/telemetry/trace-context.ts";
-import {
-  fromCloudEventMessage,
-  type Reached,
-  readValidEvents,
-  requestPath,
-  toReceipt,
-} from "../rpc/mappers.ts";
+import { fromCloudEventMessage, type Reached, readValidEvents, toReceipt } from "../rpc/mappers.ts";
 
 /** Options of {@link createIngest}. */
 export interface IngestOptions {

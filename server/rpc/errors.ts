@@ -9,6 +9,7 @@ import { anyPack } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { codeToHttpStatus, errorToJsonBytes } from "@connectrpc/connect/protocol-connect";
 import { type Violation, type Reason, REASONS, type Result } from "#core/reason.ts";
+import { summarizeViolations } from "#core/violations.ts";
 import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { type Status, StatusSchema } from "#gen/google/rpc/status_pb.ts";
 import { type HttpResponse } from "../http/exchange.ts";
@@ -36,11 +37,10 @@ export const ERROR_DOMAIN = "weir";
 /** The most violations listed in one error. If there are more, ErrorInfo.metadata.faults has the total. */
 export const MAX_LISTED_VIOLATIONS = 64;
 /**
- * Size limits for the listed violations and the message. gRPC sends errors in trailers (details in base64, the message
+ * The size limit for the listed violations. gRPC sends errors in trailers (details in base64, the message
  * percent-encoded), and its Java and C clients accept 8 KiB of trailers by default.
  */
 const MAX_LISTED_BYTES = 2_500;
-const MAX_MESSAGE_LENGTH = 300;
 
 /** An expected failure of a request, as a value. This module converts it for each protocol. */
 export interface Failure {
@@ -63,8 +63,7 @@ const CODES: Partial<Record<Reason, Code>> = {
 };
 
 /**
- * The failure for invalid input. Its reason and code come from the violation that is first in REASONS, so an event that
- * is both malformed and too large is MALFORMED.
+ * The failure for invalid input.
  *
  * @param path maps a violation's field to its full path in the request, such as "time" to "event.attributes.time".
  */
@@ -72,22 +71,8 @@ export function failureOf(
   violations: readonly [Violation, ...Violation[]],
   path: (field: string) => string = (field) => field,
 ): Failure {
-  const located = violations.map((violation) => ({ ...violation, field: path(violation.field) }));
-  const primary = located.reduce((a, b) => (REASONS.indexOf(b.reason) < REASONS.indexOf(a.reason) ? b : a));
-  const parts: string[] = [];
-  for (const { field, description } of located.slice(0, 3)) {
-    const text = field === "" ? description : `${field}: ${description}`;
-    if (parts.length > 0 && parts.join("; ").length + text.length > MAX_MESSAGE_LENGTH) break;
-    parts.push(text);
-  }
-  if (located.length > parts.length) parts.push(`and ${String(located.length - parts.length)} more`);
-  return {
-    code: CODES[primary.reason] ?? Code.InvalidArgument,
-    reason: primary.reason,
-    message: parts.reduce((text, part) => `${text.replace(/\.$/, "")}; ${part}`),
-    violations: located,
-    ...(primary.metadata && { metadata: primary.metadata }),
-  };
+  const summary = summarizeViolations(violations, path);
+  return { code: CODES[summary.reason] ?? Code.InvalidArgument, ...summary };
 }
 
 /** Throws a ConnectError that lists the violations, if there are any. Their fields must be full paths. */

@@ -2,6 +2,7 @@ import { create, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/p
 import { AnySchema } from "@bufbuild/protobuf/wkt";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { requestPath } from "#core/cloudevents/event-message.ts";
 import { encodedSize } from "#core/cloudevents/encoded-size.ts";
 import { type CloudEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
@@ -11,7 +12,6 @@ import { Severity } from "#gen/weir/v1/event_pb.ts";
 import {
   fromCloudEventMessage,
   fromMicros,
-  requestPath,
   toCloudEventMessage,
   toEventMessage,
   toMicros,

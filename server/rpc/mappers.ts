@@ -27,12 +27,6 @@ import {
 
 // Converts between protobuf messages and the event types of core/.
 
-/** Attributes that have their own field in the message and must not also appear in its attributes map. */
-const OWN_FIELDS: ReadonlySet<string> = new Set(["id", "source", "specversion", "type"]);
-
-/** The prefix of a violation's field when the map contains one of those attributes. */
-const IN_MAP = "attributes.";
-
 /**
  * Decodes the event in a message, or returns all violations in its attributes and data. A violation's field is an
  * attribute name, "data", or "" if the message is missing. `requestPath` turns it into a full path.
@@ -67,14 +61,6 @@ export function readValidEvents(
     return decoded.ok;
   });
   return isValid && events.length > 0 ? events : undefined;
-}
-
-/** The full path of a violation's field in a request whose event is in the field `event`. */
-export function requestPath(field: string): string {
-  if (field === "") return "event";
-  if (field === "specversion") return "event.spec_version";
-  const own = OWN_FIELDS.has(field) || field === "data" || field.startsWith(IN_MAP);
-  return own ? `event.${field}` : `event.attributes.${field}`;
 }
 
 /**

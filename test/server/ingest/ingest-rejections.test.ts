@@ -2,7 +2,7 @@ import { fromJson, type JsonValue } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { requestPath } from "../../../server/rpc/mappers.ts";
+import { requestPath } from "#core/cloudevents/event-message.ts";
 import { type Status, StatusSchema } from "#gen/google/rpc/status_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
