@@ -1,20 +1,12 @@
 import { existsSync, readFileSync } from "node:fs";
-import { registerHooks } from "node:module";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 
 import { openDataFolder } from "../dev/launcher/data-folder.ts";
 import { ALL_SCOPES, devSecret, signDevToken } from "../dev/token.ts";
+import "./resolve-sdk.ts";
 
 // Loaded before an example, to run it from this clone. Your own service installs @weir/sdk and sets these variables itself.
-
-registerHooks({
-  resolve(specifier, context, next) {
-    const match = /^@weir\/sdk(?:\/([\w-]+))?$/.exec(specifier);
-    if (match === null) return next(specifier, context);
-    return next(new URL(`../sdk/${match[1] ?? "node"}.ts`, import.meta.url).href, context);
-  },
-});
 
 const folder = openDataFolder();
 const file = join(folder, "env");

@@ -2,7 +2,15 @@
 
 /** The data of each event type. */
 export interface Events {
+  "com.example.shop.order.confirmed": ComExampleShopOrderConfirmed;
   "com.example.shop.order.placed": ComExampleShopOrderPlaced;
+}
+
+/**
+ * The partner confirmed an order.
+ */
+export interface ComExampleShopOrderConfirmed {
+  id: string;
 }
 
 /**

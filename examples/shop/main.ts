@@ -1,12 +1,12 @@
 import { type AddressInfo } from "node:net";
 import { createWeirClient } from "@weir/sdk";
-import { verifyWebhook, WebhookError } from "@weir/sdk/webhook";
 import pg from "pg";
 import { z } from "zod";
 
 import type { Events } from "./events.ts";
 import { type Route, serve } from "./http.ts";
 import { createTables, newOrderSchema, ORDER_PLACED, placeOrder, shipOrder } from "./orders.ts";
+import { partnerWebhook } from "./partner.ts";
 import { publishEventType, settingsPage } from "./portal.ts";
 import { applySubscriptions } from "./subscriptions.ts";
 
@@ -37,20 +37,12 @@ const postOrder: Route = async (body) => {
   return [201, placed];
 };
 
-// 2. A partner: it receives each order as a webhook, and checks the signature before it trusts the body.
+// 2. A partner: it receives each order as a webhook, and confirms it.
 let secret: string | undefined;
-const postWebhook: Route = async (body, headers) => {
-  if (secret === undefined) return [503, { error: "Starting. Retry later." }];
-  try {
-    const { type, data } = await verifyWebhook<Events>({ headers, body }, { secret });
-    if (type === ORDER_PLACED)
-      console.log(`webhook  order ${data.id}: ${data.quantity} × ${data.item}, signature verified`);
-    return [200, {}];
-  } catch (error) {
-    if (error instanceof WebhookError) return [401, { error: error.message }];
-    throw error;
-  }
-};
+const postWebhook: Route = (body, headers) =>
+  secret === undefined
+    ? [503, { error: "Starting. Retry later." }]
+    : partnerWebhook(weir, secret)(body, headers);
 
 // 3. The customer: they manage webhooks for their own orders in the portal.
 const getSettings: Route = async () => [200, await settingsPage(weir, CUSTOMER)];

@@ -21,7 +21,12 @@ export function readEvent<Data>(
   if (isBinary && !allowsBinary) throw wrongFormat("has its attributes in ce- headers");
   const decoded = isBinary ? decodeHttpBinary([...headers], body) : decodeStructuredJson(body);
   if (!decoded.ok) throw wrongFormat(`is not a CloudEvent (${decoded.violations[0].description})`);
-  const { id, source, type, time, subject, datacontenttype, dataschema, extensions } = decoded.value;
+  return plainEventOf(decoded.value);
+}
+
+/** Converts a decoded event to a plain object. */
+export function plainEventOf<Data>(event: CloudEvent): Omit<PlainEvent<Data>, "receiveTime"> {
+  const { id, source, type, time, subject, datacontenttype, dataschema, extensions } = event;
   return {
     name: formatEventName(source, id),
     id,
@@ -32,7 +37,7 @@ export function readEvent<Data>(
     ...(datacontenttype !== undefined && { datacontenttype }),
     ...(dataschema !== undefined && { dataschema }),
     extensions: Object.fromEntries(extensions),
-    ...payloadOf<Data>(decoded.value),
+    ...payloadOf<Data>(event),
   };
 }
 

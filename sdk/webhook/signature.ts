@@ -26,7 +26,10 @@ export async function importKey(secret: unknown): Promise<VerifyingKey> {
   const bytes = decode(encoded);
   if (kind === "whsec" && bytes.length > 0) {
     const algorithm = { name: "HMAC", hash: "SHA-256" };
-    return { prefix: "v1,", key: await crypto.subtle.importKey("raw", bytes, algorithm, false, ["verify"]) };
+    return {
+      prefix: "v1,",
+      key: await crypto.subtle.importKey("raw", bytes, algorithm, false, ["sign", "verify"]),
+    };
   }
   if (kind === "whpk" && bytes.length === 32)
     return { prefix: "v1a,", key: await crypto.subtle.importKey("raw", bytes, "Ed25519", false, ["verify"]) };
@@ -66,7 +69,7 @@ export async function checkSignature(
   body: Uint8Array,
   keys: readonly VerifyingKey[],
 ): Promise<void> {
-  const content = concatenate([encodeUtf8(`${id}.${timestamp}.`), body]);
+  const content = signedContent(id, timestamp, body);
   for (const { prefix, key } of keys) {
     for (const signature of signatures.filter((each) => each.startsWith(prefix))) {
       const bytes = decode(signature.slice(prefix.length));
@@ -78,6 +81,11 @@ export async function checkSignature(
     "SIGNATURE_INVALID",
     "No signature matches. Check that the secret is this subscription's, and that the body is passed exactly as it was received.",
   );
+}
+
+/** The bytes that a signature covers. */
+export function signedContent(id: string, timestamp: string, body: Uint8Array): Uint8Array<ArrayBuffer> {
+  return concatenate([encodeUtf8(`${id}.${timestamp}.`), body]);
 }
 
 /** Decodes base64 with or without padding, as other senders write their secrets. Invalid text gives no bytes. */

@@ -291,6 +291,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operations.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
+  "docs/testing.md": runBy(
+    "test/sdk/package.slow.test.ts",
+    "weir start",
+    "remindLater",
+    "signWebhook",
+    "AbortSignal.any",
+  ),
   "sdk/README.md": [
     ...notRun("It needs a registry. test/sdk/installed.ts packs and installs without one.", "npm pack"),
     ...runBy(

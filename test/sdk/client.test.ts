@@ -13,11 +13,13 @@ import {
   createWeirClient,
   dataOf,
   formatEventName,
+  PublishError,
   Severity,
   Stage,
   type WeirClient,
   weirErrorOf,
 } from "../../sdk/node.ts";
+import { createTestClient } from "../../sdk/testing.ts";
 import { STREAM_WINDOW } from "../../server/ingest/stream-events.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
@@ -204,4 +206,41 @@ describe("streamEvents", () => {
     for await (const { sequence } of client.ingest.streamEvents(endless())) if (sequence > 0n) break;
     expect(await closed.promise).toBe("closed");
   });
+});
+
+describe("the test client agrees with the server", () => {
+  test.each<[string, Partial<CloudEventInit>]>([
+    ["an empty type", { type: "" }],
+    ["an old time", { time: new Date(0) }],
+    ["too much data", { data: new Uint8Array(2 ** 20) }],
+    ["an empty idempotency key", { idempotencyKey: "" }],
+    ["several faults", { source: "a b", id: "x".repeat(600), extensions: { orderId: "1" } }],
+  ])("on the error for %s", async (_, init) => {
+    const [event, recorder] = [eventInit(init), createTestClient()];
+    const errorsOf = async (each: WeirClient): Promise<string> => {
+      const error = await each.publish(event).catch((caught: unknown) => caught);
+      expect(error).toBeInstanceOf(PublishError);
+      const { message, reason, outcome, answer } = error as PublishError;
+      const ofRpc = await each.ingest.createEvent({ event: cloudEvent(event) }).catch(weirErrorOf);
+      // The time window moves between the calls.
+      return JSON.stringify([message, reason, outcome, answer, ofRpc]).replaceAll(/[\d-]+T[\d:.]+Z/g, "");
+    };
+    expect(await errorsOf(recorder)).toBe(await errorsOf(client));
+    expect(recorder.published).toEqual([]);
+  });
+
+  test.each([{ at: new Date(0) }, "text", new Uint8Array([0xff]), new Uint8Array([0x31]), undefined])(
+    "on an event with the data %j",
+    async (data) => {
+      const [event, recorder] = [
+        { ...eventInit({ subject: "s", extensions: { n: 7 } }), data },
+        createTestClient(),
+      ];
+      const { name, partitionKey } = await client.publish(event);
+      expect(await recorder.publish(event)).toMatchObject({ name, partitionKey });
+      await expect
+        .poll(() => client.get(name), soon)
+        .toEqual({ ...recorder.published[0], receiveTime: expect.any(String) as string });
+    },
+  );
 });

@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "vite";
@@ -5,12 +6,16 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
+import { blocksOf } from "../docs/markdown.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPackedSdk, readmeSnippets, type ScratchProject } from "./installed.ts";
 import { untilConsuming } from "./running-consumer.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
 const BROWSER_BUDGET = 53_000;
+
+const guideBlocks = (language: string): string[] =>
+  blocksOf("docs/testing.md").flatMap((block) => (block.language === language ? [block.text] : []));
 
 let project: ScratchProject;
 beforeAll(async () => {
@@ -103,7 +108,9 @@ console.log(JSON.stringify(recordEventStatement({ type: "t", source: "/shop" }).
 });
 
 test("a customer's TypeScript type-checks against the package, for Node.js and browsers", async () => {
-  const snippets = readmeSnippets().map((snippet, index) => [`readme-${String(index)}.ts`, snippet] as const);
+  const snippets = [...readmeSnippets(), ...guideBlocks("ts")].map(
+    (snippet, index) => [`readme-${String(index)}.ts`, snippet] as const,
+  );
   for (const [name, snippet] of snippets) project.write(name, snippet);
   project.write("browser.ts", BROWSER_PAGE);
   project.write(
@@ -147,6 +154,19 @@ test("a browser loads at most 53 KB for publishing and searching", async () => {
   expect(size).toBeGreaterThan(20 * 1024);
   expect(size).toBeLessThanOrEqual(BROWSER_BUDGET);
 });
+
+test("the testing guide's tests pass, and its script leaves nothing behind and keeps the exit code", async () => {
+  project.write("with-weir.sh", guideBlocks("sh")[0]!);
+  for (const [index, text] of guideBlocks("ts").entries()) project.write(`guide-${String(index)}.ts`, text);
+  const command = 'echo "$WEIR_DEV_DATA_DIR"; node --test guide-*.ts && exit 7';
+  const ended = await project
+    .run("bash", ["with-weir.sh", "sh", "-c", command], { WEIR_DATABASE_URL: "must not be used" })
+    .catch((error: unknown) => error);
+  const { code, stdout, stderr } = ended as { code: number; stdout: string; stderr: string };
+  expect(stdout + stderr).toContain("pass 4");
+  expect(code).toBe(7);
+  expect(existsSync(stdout.split("\n")[0]!)).toBe(false);
+}, 120_000);
 
 describe("the README's snippets, run unchanged against a real Weir", () => {
   const [quickStart, first, second, streaming, third, fourth, consuming, verifying, ...more] =

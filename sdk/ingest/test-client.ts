@@ -1,0 +1,146 @@
+import { create, type DescMethod, toBinary } from "@bufbuild/protobuf";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { Code, ConnectError } from "@connectrpc/connect";
+import { checkDecoded, DEFAULT_LIMITS, type Limits } from "../../core/cloudevents/admission.ts";
+import { requestPath } from "../../core/cloudevents/event-message.ts";
+import { decodeStructuredProtobuf } from "../../core/cloudevents/structured-protobuf.ts";
+import { partitionKey } from "../../core/partition-key.ts";
+import { type Violation } from "../../core/reason.ts";
+import { summarizeViolations } from "../../core/violations.ts";
+import { checkKeys } from "../check-keys.ts";
+import { createWeirClient, type WeirClient } from "../client.ts";
+import { fromNewEvent, type PlainEvent, toPlainReceipt } from "../cloudevents/plain-event.ts";
+import type { TypedEvent } from "../cloudevents/typed-event.ts";
+import { BadRequestSchema, ErrorInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
+import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import { type Receipt, ReceiptSchema, Stage } from "../gen/weir/v1/event_pb.ts";
+import { CreateEventResponseSchema } from "../gen/weir/v1/ingest_pb.ts";
+import { weirErrorOf } from "../rpc/error.ts";
+import { checkWellFormed } from "../rpc/transport.ts";
+import { plainEventOf } from "../webhook/content.ts";
+import { PublishError } from "./publish-error.ts";
+import type { Publisher, PublisherOptions } from "./publisher.ts";
+
+/** A client for unit tests. */
+export interface TestClient<Events = unknown> extends WeirClient<Events> {
+  /** The accepted events in call order, as a consumer would get them. It includes repeats, which Weir would store once. */
+  readonly published: readonly TypedEvent<Events, PlainEvent>[];
+}
+
+/** Options of {@link createTestClient}. */
+export interface TestClientOptions {
+  /** The limits in which your server differs from the defaults. */
+  readonly limits?: Partial<Limits> | undefined;
+}
+
+/**
+ * Creates a client that sends nothing. `publish`, publishers and `ingest.createEvent` check an event as the server does,
+ * and add it to `published` before they return. They use no timers. Every other call fails with UNIMPLEMENTED.
+ *
+ * @example
+ * ```ts
+ * const weir = createTestClient<Events>();
+ * await placeOrder(weir, { amount: 120 });
+ * expect(weir.published).toMatchObject([{ type: "com.acme.order.placed", data: { amount: 120 } }]);
+ * ```
+ */
+export function createTestClient<Events = unknown>(options?: TestClientOptions): TestClient<Events>;
+/** Without `Events`, `type` and `data` are not checked. */
+export function createTestClient(options?: TestClientOptions): TestClient;
+export function createTestClient(options: TestClientOptions = {}): TestClient {
+  checkKeys(options, ["limits"]);
+  const limits = { ...DEFAULT_LIMITS, ...options.limits };
+  checkKeys(limits, Object.keys(DEFAULT_LIMITS));
+  const published: PlainEvent[] = [];
+
+  const accept = (message: CloudEvent): Receipt => {
+    checkWellFormed(message);
+    const now = Date.now();
+    const decoded = decodeStructuredProtobuf(toBinary(CloudEventSchema, message));
+    const [violation, ...further] = checkDecoded(decoded, now, limits);
+    if (violation !== undefined || !decoded.ok) throw rejection([violation!, ...further]);
+    const event = { ...plainEventOf(decoded.value), receiveTime: new Date(now).toISOString() };
+    published.push(event);
+    return create(ReceiptSchema, {
+      name: event.name,
+      partitionKey: partitionKey(decoded.value),
+      position: { topic: "test", offset: BigInt(published.length - 1) },
+      acceptTime: timestampFromMs(now),
+      stage: Stage.ACCEPTED,
+    });
+  };
+
+  const client = createWeirClient({ transport: { unary: unsupported, stream: unsupported }, timeoutMs: 0 });
+  return {
+    ...client,
+    published,
+    publisher: (publisherOptions) => createImmediatePublisher(accept, publisherOptions),
+    async publish(event, publishOptions = {}) {
+      checkKeys(publishOptions, ["signal"]);
+      return toPlainReceipt(
+        await createImmediatePublisher(accept).publish(fromNewEvent(event), publishOptions),
+      );
+    },
+    ingest: {
+      ...client.ingest,
+      async createEvent({ event, waitFor }) {
+        const receipt = { ...accept(create(CloudEventSchema, event)), stage: waitFor || Stage.ACCEPTED };
+        return create(CreateEventResponseSchema, { receipt });
+      },
+    },
+  };
+}
+
+/** The real publisher would wait for a fake timer, or time out when a test advances the clock. */
+function createImmediatePublisher(
+  accept: (event: CloudEvent) => Receipt,
+  { onRefused, signal: stop }: PublisherOptions = {},
+): Publisher {
+  let isClosed = false;
+  const close = async (): Promise<void> => void (isClosed = true);
+  const publish: Publisher["publish"] = async (event, { signal } = {}) => {
+    const outcome = "refused";
+    if (signal?.aborted || stop?.aborted)
+      throw new PublishError(event, { reason: "CANCELLED", outcome, text: "the signal was already aborted" });
+    if (isClosed)
+      throw new PublishError(event, { reason: "CLOSED", outcome, text: "the publisher is closed" });
+    try {
+      return accept(event);
+    } catch (error) {
+      const answer = weirErrorOf(error);
+      const text = answer?.message ?? String(error);
+      throw new PublishError(event, {
+        reason: answer?.reason ?? "INVALID_ATTRIBUTES",
+        outcome,
+        text,
+        answer,
+      });
+    }
+  };
+  return {
+    publish(event, options) {
+      const receipt = publish(event, options);
+      if (onRefused !== undefined) receipt.catch(onRefused);
+      return receipt;
+    },
+    ready: () => Promise.resolve(),
+    flush: () => Promise.resolve(),
+    close,
+    [Symbol.asyncDispose]: close,
+    buffered: { events: 0, bytes: 0 },
+  };
+}
+
+function rejection(found: readonly [Violation, ...Violation[]]): ConnectError {
+  const { reason, message, metadata, violations } = summarizeViolations(found, requestPath);
+  const code = reason === "TIME_OUT_OF_WINDOW" ? Code.OutOfRange : Code.InvalidArgument;
+  return new ConnectError(message, code, undefined, [
+    { desc: ErrorInfoSchema, value: { reason, domain: "weir", metadata } },
+    { desc: BadRequestSchema, value: { fieldViolations: violations } },
+  ]);
+}
+
+function unsupported({ name }: DescMethod): Promise<never> {
+  const message = `The test client supports only publish, publisher and ingest.createEvent. To test ${name}, use a real Weir, or createWeirClient with the option transport.`;
+  return Promise.reject(new ConnectError(message, Code.Unimplemented));
+}

@@ -1,0 +1,2 @@
+export { createTestClient, type TestClient, type TestClientOptions } from "./ingest/test-client.ts";
+export { type SignedWebhook, type SignOptions, signWebhook } from "./webhook/sign.ts";
