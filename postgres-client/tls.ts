@@ -25,13 +25,13 @@ export function resolveTls(url: string, ca: string | undefined): pg.ClientConfig
   const check = checkOf(sslmode, uselibpqcompat === "true", Boolean(sslrootcert || ca));
   const isSystem = sslrootcert === "system";
   if (isSystem && check !== "name") throw new Error("sslrootcert=system needs sslmode=verify-full");
-  const own = [ca, sslrootcert && !isSystem ? readFileSync(sslrootcert) : undefined].filter(
+  const own = [ca, sslrootcert && !isSystem ? read("sslrootcert", sslrootcert) : undefined].filter(
     (pem) => pem !== undefined,
   );
   const files = {
     ...(own.length > 0 && { ca: own }),
-    ...(sslcert && { cert: readFileSync(sslcert) }),
-    ...(sslkey && { key: readFileSync(sslkey) }),
+    ...(sslcert && { cert: read("sslcert", sslcert) }),
+    ...(sslkey && { key: read("sslkey", sslkey) }),
   };
   return {
     connectionString: `${address}?${rest.toString()}`,
@@ -42,6 +42,15 @@ export function resolveTls(url: string, ca: string | undefined): pg.ClientConfig
       ...(check === "authority" && { checkServerIdentity: () => undefined }),
     },
   };
+}
+
+function read(parameter: string, path: string): Buffer {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    // Without its cause, because ENOENT also means the socket of a server that is down, which is waited for.
+    throw new Error(`Cannot read the file that ${parameter} names in the URL: ${(error as Error).message}`);
+  }
 }
 
 /** How much of the server's certificate a mode checks. "name" includes the authority. */

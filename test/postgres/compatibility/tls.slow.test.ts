@@ -2,6 +2,7 @@ import { chownSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, inject, test, vi } from "vitest";
 
+import { classify } from "#postgres/db/errors.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
@@ -101,6 +102,13 @@ test.each([
 ] as const)("refuses ?%s with the authority: %s", async (query, authority, message) => {
   await expect(connect(urlOf(query), authority)).rejects.toThrow(message);
 });
+
+test.each(["sslrootcert", "sslcert", "sslkey"])(
+  "a missing %s file is no outage to wait for",
+  async (name) => {
+    expect(await connect(urlOf(`${name}=missing.pem`), "none").catch(classify)).toBe("operations");
+  },
+);
 
 test("does not fall back to plain text", async () => {
   await expect(connect(inject("databaseUrl"), "right")).rejects.toThrow(/Turn on TLS in the server/);
