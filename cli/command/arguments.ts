@@ -13,10 +13,15 @@ export function filterArgument(example: string): Argument {
   );
 }
 
+/** Like `Number`, but blank text, as from a shell variable that is not set, is NaN and not 0. */
+export function toNumber(text: string): number {
+  return text.trim() === "" ? Number.NaN : Number(text);
+}
+
 /** Returns a parser for whole numbers from `min` to `max`. */
 export function integer(min: number, max: number = Infinity): (text: string) => number {
   return (text) => {
-    const value = Number(text);
+    const value = toNumber(text);
     if (Number.isSafeInteger(value) && value >= min && value <= max) return value;
     const range = max === Infinity ? `of at least ${min}` : `from ${min} to ${max}`;
     throw new InvalidArgumentError(`Use a whole number ${range}.`);

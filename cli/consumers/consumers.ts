@@ -5,6 +5,7 @@ import { InvalidArgumentError, Option } from "commander";
 import { type Consumer, createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { shellQuote } from "../../sdk/shell.ts";
+import { toNumber } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { describeRetry } from "../command/connection-notices.ts";
 import { Code, hasCode } from "../command/failure.ts";
@@ -139,7 +140,7 @@ function acceptOptionsAnywhere(group: WeirCommand): void {
 }
 
 function parseWait(text: string): number {
-  const seconds = Number(text);
+  const seconds = toNumber(text);
   if (seconds >= 0 && seconds <= MAX_WAIT_SECONDS) return seconds;
   throw new InvalidArgumentError(`Use 0 to ${MAX_WAIT_SECONDS} seconds.`);
 }
