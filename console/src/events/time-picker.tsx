@@ -4,6 +4,7 @@ import { useState } from "react";
 import { formatTime } from "../lib/format.ts";
 import { type Zone, zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";
+import { parseTypedTime } from "../lib/typed-time.ts";
 import { setParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { TextField } from "../ui/fields.tsx";
@@ -86,7 +87,7 @@ function CustomRange(props: CustomRangeProps) {
   const [from, setFrom] = useState(props.from);
   const [to, setTo] = useState(props.to);
   const [isSubmitted, setSubmitted] = useState(false);
-  const [start, end] = [parse(from, props.zone), parse(to, props.zone)];
+  const [start, end] = [parseTypedTime(from, props.zone), parseTypedTime(to, props.zone)];
   const isReversed = Date.parse(start ?? "") >= Date.parse(end ?? "");
   const errorOf = (time: string | undefined) =>
     isSubmitted && time === undefined ? "Enter a date and time, or now-2h." : undefined;
@@ -118,15 +119,4 @@ function CustomRange(props: CustomRangeProps) {
 function display(time: string, chosenZone: Zone): string {
   const ms = /^\d{4}-/.test(time) ? Date.parse(time) : Number.NaN;
   return Number.isNaN(ms) ? time : formatTime(ms, chosenZone);
-}
-
-/** Converts what the user typed to a time in filter syntax. */
-function parse(typed: string, chosenZone: Zone): string | undefined {
-  const text = typed.trim();
-  if (/^now(?:[+-]\d+[smhdw])?$/.test(text)) return text;
-  const [, date, time = "00:00", offset] =
-    /^(\d{4}-\d\d-\d\d)(?:[ T]([\d:.]+)(Z|[+-]\d\d:\d\d)?)?$/.exec(text) ?? [];
-  if (date === undefined) return undefined;
-  const ms = Date.parse(`${date}T${time}${offset ?? (chosenZone === "utc" ? "Z" : "")}`);
-  return Number.isNaN(ms) ? undefined : new Date(ms).toISOString();
 }
