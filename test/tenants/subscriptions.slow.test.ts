@@ -250,16 +250,9 @@ describe("tenants", () => {
         ...(["listDeliveries", "listRecoveries"] as const).map(
           (method) => () => a.deliveries[method]({ parent: name }),
         ),
-        ...(
-          [
-            "pullDeliveries",
-            "ackDeliveries",
-            "nackDeliveries",
-            "rejectDeliveries",
-            "releaseDeliveries",
-            "extendLeases",
-          ] as const
-        ).map((method) => () => a.deliveries[method]({ subscription: name })),
+        ...(["pullDeliveries", "ackDeliveries", "nackDeliveries", "extendLeases"] as const).map(
+          (method) => () => a.deliveries[method]({ subscription: name }),
+        ),
         () => a.deliveries.startRecovery({ subscription: name, ...start }),
       ];
     };
