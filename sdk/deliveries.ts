@@ -6,6 +6,7 @@ import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { DeliveryService, SubscriptionService };
 export { type ConsumedDelivery, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
+export { RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { toApiJson } from "./deliveries/json.ts";
 export { encodeWebhook, type WebhookRequest } from "./deliveries/webhook-request.ts";
 export {

@@ -23,6 +23,7 @@ export {
 } from "./cloudevents/plain-event.ts";
 export type { TypedEvent } from "./cloudevents/typed-event.ts";
 export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliveries/consume.ts";
+export { RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { type PlainTail } from "./lazy.ts";
 export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";
 export { formatCloudEvent, type ParsedEvent, parseCloudEvent } from "./cloudevents/json-event.ts";

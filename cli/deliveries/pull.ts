@@ -73,7 +73,8 @@ function follow(
     async (_, { message }) => {
       if (!(await print(message))) throw new Error(NOT_PRINTED);
     },
-    { concurrency: BATCH, signal, ...connectionNotices(url) },
+    // The only error is that the output has ended, which ends the command.
+    { concurrency: BATCH, signal, onError() {}, ...connectionNotices(url) },
   );
 }
 
@@ -120,8 +121,12 @@ async function takeDue(
           "Some leases expired while printing, so those events will be handed out again.\n",
         );
     }
-    if (left.length > 0)
-      await client.deliveries.nackDeliveries({ subscription, ackIds: left, error: NOT_PRINTED, delay: {} });
+    if (left.length === 0) continue;
+    const unprinted = { subscription, ackIds: left };
+    await client.deliveries.releaseDeliveries(unprinted).catch((error: unknown) => {
+      if (weirErrorOf(error)?.reason !== "UNIMPLEMENTED") throw error;
+      return client.deliveries.nackDeliveries({ ...unprinted, error: NOT_PRINTED, delay: {} });
+    });
   }
   if (taken === 0 && !signal.aborted)
     process.stderr.write("No deliveries are due. To wait for some, add --follow.\n");

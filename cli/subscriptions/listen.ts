@@ -147,6 +147,8 @@ async function listen(given: Options, givenFilter = ""): Promise<number> {
     await client.consume(subscription.name, handler, {
       concurrency: options.concurrency,
       signal,
+      // The handler prints each failure.
+      onError() {},
       ...connectionNotices(url),
     });
   }

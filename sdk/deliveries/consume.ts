@@ -1,41 +1,34 @@
 import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
 import { checkKeys } from "../check-keys.ts";
-import { type PlainEvent, toPlainEvent } from "../cloudevents/plain-event.ts";
-import type { TypedEvent } from "../cloudevents/typed-event.ts";
-import { type DeliveryService, type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
-import { type Event } from "../gen/weir/v1/event_pb.ts";
+import { type DeliveryService } from "../gen/weir/v1/delivery_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
-import { createLeaseKeeper, type Lease, MAX_BATCH } from "./leases.ts";
-import { pause } from "../timers.ts";
+import { createTimers, pause } from "../timers.ts";
+import { bindHandler, type ConsumedDelivery, type ConsumeHandler } from "./handler.ts";
+import { createLeaseKeeper } from "./leases.ts";
+import { createScheduler, type Demand } from "./scheduler.ts";
 
-/** The delivery that a handler is working on. */
-export interface ConsumedDelivery {
-  /** "subscriptions/{id}/deliveries/{id}". It is the same for every attempt. */
-  readonly name: string;
-  /** The number of this attempt, from 1. */
-  readonly attempt: number;
-  /** The event as a message. `dataOf(message.cloudEvent)` returns the exact payload bytes. */
-  readonly message: Event;
-  /** Aborted if the lease is lost or reaches `maxLeaseMs`. Another consumer may then receive the event. */
-  readonly signal: AbortSignal;
-}
-
-/** Processes one event. Returning acknowledges it. Throwing records a failed attempt, which Weir retries. */
-export type ConsumeHandler<Data = unknown, Events = unknown> = (
-  event: TypedEvent<Events, PlainEvent<Data>>,
-  delivery: ConsumedDelivery,
-) => unknown;
+export type { ConsumedDelivery, ConsumeHandler };
 
 /** Options of `consume`. */
 export interface ConsumeOptions {
-  /** The most deliveries held at once. Default 10. */
+  /**
+   * The most deliveries held at once, from their pull to their acknowledgement. By default, ten handlers run at once, and up
+   * to 500 more deliveries are prefetched if the handlers are quick.
+   */
   readonly concurrency?: number | undefined;
-  /** Aborting it stops pulling. `consume` resolves once the running handlers have finished and been reported. */
+  /** Aborting it stops pulling. `consume` resolves once the running handlers have finished and Weir has their results. */
   readonly signal?: AbortSignal | undefined;
-  /** How long a running handler's lease is extended, in milliseconds. Default one hour. */
+  /** How long stopping may take, in milliseconds. Handlers that are still running are then abandoned. Default: no limit. */
+  readonly stopTimeoutMs?: number | undefined;
+  /**
+   * How long a handler may run, in milliseconds. Default one hour. It is then abandoned: its signal aborts, its lease is left
+   * to expire, and it no longer counts towards `concurrency` or delays stopping.
+   */
   readonly maxLeaseMs?: number | undefined;
+  /** Called with whatever a handler throws, and when one is abandoned. Default: write to `console.error`. */
+  readonly onError?: ((error: unknown, delivery: ConsumedDelivery) => unknown) | undefined;
   /** Called when the first pull succeeds, and again after each outage. */
   readonly onOpen?: (() => void) | undefined;
   /** Called for each failed pull that will be retried. */
@@ -45,6 +38,8 @@ export interface ConsumeOptions {
 /** Shorter than the idle timeout of common proxies. */
 const WAIT_MS = 20_000;
 const PULL_TIMEOUT_MS = WAIT_MS + 10_000;
+/** How long stopping waits for a pull from a backlog. Cancelling it could leave deliveries leased to nobody. */
+const LAST_PULL_MS = 2_000;
 /** Reasons that carry no RetryInfo but are not caused by the request. */
 const TRANSIENT_REASONS: readonly unknown[] = ["INTERNAL", "CANCELLED"];
 
@@ -56,19 +51,51 @@ export async function consume<Data>(
   options: ConsumeOptions = {},
   hasFreshTokens = false,
 ): Promise<void> {
-  checkKeys(options, ["concurrency", "maxLeaseMs", "signal", "onOpen", "onLost"]);
-  const { concurrency = 10, maxLeaseMs = 3_600_000, signal, onOpen, onLost } = options;
+  checkKeys(options, ["concurrency", "maxLeaseMs", "signal", "stopTimeoutMs", "onError", "onOpen", "onLost"]);
+  const {
+    concurrency,
+    maxLeaseMs = 3_600_000,
+    signal,
+    stopTimeoutMs = Infinity,
+    onError,
+    onOpen,
+    onLost,
+  } = options;
   if (typeof handler !== "function") throw new TypeError("handler must be a function");
-  if (!Number.isInteger(concurrency) || concurrency < 1)
+  if (onError !== undefined && typeof onError !== "function")
+    throw new TypeError("onError must be a function");
+  if (concurrency !== undefined && (!Number.isInteger(concurrency) || concurrency < 1))
     throw new RangeError(`concurrency must be an integer of at least 1, not ${concurrency}`);
   if (!(maxLeaseMs >= 1)) throw new RangeError(`maxLeaseMs must be at least 1, not ${maxLeaseMs}`);
+  if (typeof stopTimeoutMs !== "number" || !(stopTimeoutMs >= 0))
+    throw new RangeError(`stopTimeoutMs must be a number of at least 0, not ${stopTimeoutMs}`);
 
   const subscription = name.includes("/") ? name : `subscriptions/${name}`;
   const stopping = new AbortController();
-  const stop = (): void => stopping.abort();
-  const inFlight = new Set<Promise<void>>();
+  const pulling = new AbortController();
+  const timers = createTimers();
   const permanentErrors: unknown[] = [];
-  let onSlotFree = (): void => {};
+  const prepareCall = bindHandler(handler, onError);
+  const leases = createLeaseKeeper({ service, subscription, onFailure });
+  let onChange = (): void => {};
+  const scheduler = createScheduler({ concurrency, maxLeaseMs, onChange: () => onChange() });
+  const nextChange = (): Promise<void> => new Promise((resolve) => (onChange = resolve));
+  let hasBacklog = false;
+  let isOverdue = false;
+  const isDone = (): boolean => isOverdue || scheduler.isIdle();
+
+  function stop(): void {
+    if (stopping.signal.aborted) return;
+    stopping.abort();
+    if (hasBacklog) timers.set(LAST_PULL_MS, () => pulling.abort());
+    else pulling.abort();
+    timers.set(stopTimeoutMs, () => {
+      isOverdue = true;
+      pulling.abort();
+      onChange();
+    });
+    scheduler.stop();
+  }
 
   function onFailure(error: unknown): number | undefined {
     const decoded = weirErrorOf(error);
@@ -78,35 +105,33 @@ export async function consume<Data>(
     stop();
     return undefined;
   }
-  const keepLeases = createLeaseKeeper({ service, subscription, maxLeaseMs, onFailure });
 
-  async function handle({ name: delivery, attempt, event }: PulledDelivery, lease: Lease): Promise<void> {
-    try {
-      await handler(toPlainEvent(event!), { name: delivery, attempt, message: event!, signal: lease.signal });
-    } catch (error) {
-      return await lease.nack(describe(error));
-    }
-    await lease.ack();
-  }
-
-  /** Resolves with the number of deliveries that were started. */
-  async function pull(waitMs: number): Promise<number> {
-    const maxCount = Math.min(concurrency - inFlight.size, MAX_BATCH);
-    const { deliveries, lease } = await service.pullDeliveries(
-      { subscription, maxCount, wait: durationFromMs(waitMs) },
-      { signal: stopping.signal, timeoutMs: PULL_TIMEOUT_MS },
+  /** Resolves with the number of deliveries that it got. */
+  async function pull(demand: Demand, waitMs: number): Promise<number> {
+    const sentAt = performance.now();
+    const { deliveries, lease, mayPrefetch } = await service.pullDeliveries(
+      { subscription, ...demand, wait: durationFromMs(waitMs) },
+      { signal: pulling.signal, timeoutMs: PULL_TIMEOUT_MS },
     );
-    const ackIds = deliveries.map(({ ackId }) => ackId);
-    if (ackIds.length === 0) return 0;
-    for (const [index, each] of keepLeases(ackIds, durationMs(lease!)).entries()) {
-      const handled = handle(deliveries[index]!, each).then(() => {
-        inFlight.delete(handled);
-        // Later, so that one pull asks for all the slots that a batch of acks frees.
-        setTimeout(onSlotFree);
-      });
-      inFlight.add(handled);
-    }
-    return ackIds.length;
+    hasBacklog = deliveries.length >= demand.maxCount;
+    if (deliveries.length === 0) return 0;
+    const receivedAt = performance.now();
+    const kept = leases.keep(
+      deliveries.map(({ ackId }) => ackId),
+      durationMs(lease!),
+      receivedAt - sentAt,
+    );
+    scheduler.add(
+      deliveries.map((pulled, index) => ({
+        name: pulled.name,
+        isIsolated: pulled.isolated,
+        mayRelease: mayPrefetch,
+        receivedAt,
+        lease: kept[index]!,
+        call: prepareCall(pulled, kept[index]!.signal),
+      })),
+    );
+    return deliveries.length;
   }
 
   async function pullUntilStopped(): Promise<void> {
@@ -114,14 +139,18 @@ export async function consume<Data>(
     let isOpen = false;
     let failures = 0;
     while (!isStopping()) {
-      if (inFlight.size >= concurrency) {
-        await new Promise<void>((resolve) => (onSlotFree = resolve));
+      const demand = scheduler.demand();
+      if (demand === undefined) {
+        await nextChange();
+        // So that one pull asks for all the slots that become free together.
+        await pause(0);
         continue;
       }
+      // The first pull does not wait either, so that onOpen is prompt.
+      const waitMs = isOpen && !hasBacklog ? WAIT_MS : 0;
       let count: number;
       try {
-        // The first pull does not wait, so that onOpen is prompt.
-        count = await pull(isOpen ? WAIT_MS : 0);
+        count = await pull(demand, waitMs);
       } catch (error) {
         const retryAfterMs = isStopping() ? undefined : onFailure(error);
         if (retryAfterMs === undefined) return;
@@ -132,7 +161,7 @@ export async function consume<Data>(
       }
       if (!isOpen) onOpen?.();
       // A server that is shutting down ends every wait at once.
-      else if (count === 0) await pause(backoffMs(0), stopping.signal);
+      else if (count === 0 && waitMs > 0) await pause(backoffMs(0), stopping.signal);
       [isOpen, failures] = [true, 0];
     }
   }
@@ -143,17 +172,13 @@ export async function consume<Data>(
     await pullUntilStopped();
   } finally {
     signal?.removeEventListener("abort", stop);
-    await Promise.all(inFlight);
+    stop();
+    while (!isDone()) await nextChange();
+    timers.clearAll();
+    leases.close();
+    scheduler.abandonAll(
+      new Error(`The handler was still running ${stopTimeoutMs} ms after the consumer was stopped.`),
+    );
   }
   if (permanentErrors.length > 0) throw permanentErrors[0];
-}
-
-/** Any value can be thrown, and some cannot be converted to a string. */
-function describe(error: unknown): string {
-  try {
-    if (error instanceof Error || typeof error === "string") return String(error);
-    return `The handler threw ${JSON.stringify(error)}`;
-  } catch {
-    return "The handler failed.";
-  }
 }

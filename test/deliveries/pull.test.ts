@@ -5,6 +5,9 @@ import { DeliveryService, DeliveryState, type PulledDelivery } from "#gen/weir/v
 import { scope } from "#gen/weir/v1/options_pb.ts";
 
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { createCaller } from "../telemetry/caller.ts";
+import { createSubscriber } from "../tenants/subscriber.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
 
 let fixture: DeliveryFixture;
@@ -174,6 +177,20 @@ it("the scope deliveries.pull:ID allows the pull methods on that subscription, a
   const pulled = await deliveries.pullDeliveries({ subscription: own.name, wait: millis(25_000) });
   await deliveries.ackDeliveries(leases(own, pulled.deliveries));
   expect(await own.delivery("a")).toMatchObject({ state: DeliveryState.DELIVERED });
+});
+
+it("a tenant does not get an event's trace context", async () => {
+  const { eventTypes, ingest } = fixture.clients;
+  await eventTypes.updateEventType({
+    eventType: { name: "eventTypes/shown", public: true },
+    updateMask: { paths: ["public"] },
+  });
+  const tenant = await createSubscriber(fixture);
+  await tenant.subscribe();
+  const event = toMessage(sketch({ type: "shown", tenant: tenant.id }));
+  await ingest.createEvent({ event }, { headers: createCaller().headers });
+  const pulled = await tenant.deliveries.pullDeliveries({ subscription: tenant.main, wait: millis(25_000) });
+  expect(pulled.deliveries).toMatchObject([{ traceParent: "", traceState: "" }]);
 });
 
 describe("a maximum age", () => {

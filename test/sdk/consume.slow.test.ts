@@ -1,6 +1,8 @@
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
-import { type ConsumeHandler, createWeirClient, type WeirClient } from "../../sdk/index.ts";
+import { type ConsumeHandler, createWeirClient, DeliveryState, type WeirClient } from "../../sdk/index.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startConsuming } from "./consuming.ts";
 
@@ -40,4 +42,29 @@ test("survives a server restart, and delivers an ack that was due during it", as
   for (const id of ["before", "after"])
     expect((await subscription.until(id, "DELIVERED")).attemptCount).toBe(1);
   await consumer.stop();
+}, 60_000);
+
+test("of ten events, only the one that makes the process exit fails", async () => {
+  const subscription = await fixture.pull(
+    { lease: millis(2_000) },
+    { retry: { delays: [millis(0), millis(0)] } },
+  );
+  await subscription.publish("a", "b", "c", "d", "exits", "e", "f", "g", "h", "i");
+  const options = { baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() };
+  const script = `
+    import { createWeirClient } from "${new URL("../../sdk/index.ts", import.meta.url).href}";
+    await createWeirClient(${JSON.stringify(options)}).consume("${subscription.name}", ({ id }) => id === "exits" && process.exit(7));`;
+  function start() {
+    const child = spawn(process.execPath, ["--input-type=module", "--eval", script], { stdio: "inherit" });
+    onTestFinished(() => void child.kill());
+    return child;
+  }
+  for (let attempt = 1; attempt <= 3; attempt++) expect(await once(start(), "exit")).toEqual([7, null]);
+  start();
+  await subscription.until("exits", "FAILED");
+  await expect
+    .poll(async () =>
+      (await subscription.deliveries()).filter(({ state }) => state === DeliveryState.DELIVERED),
+    )
+    .toHaveLength(9);
 }, 60_000);

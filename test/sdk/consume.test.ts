@@ -1,9 +1,18 @@
 import { once } from "node:events";
+import { context, trace } from "@opentelemetry/api";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
-import { AttemptOutcome } from "../../sdk/deliveries.ts";
-import { type ConsumeHandler, createWeirClient, type WeirClient, weirErrorOf } from "../../sdk/index.ts";
+import { AttemptOutcome, DeliveryState } from "../../sdk/deliveries.ts";
+import {
+  type ConsumeHandler,
+  createWeirClient,
+  RejectDelivery,
+  RetryDelivery,
+  type WeirClient,
+  weirErrorOf,
+} from "../../sdk/index.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { createCaller, trackContext, within } from "../telemetry/caller.ts";
 import { startConsuming } from "./consuming.ts";
 
 let fixture: DeliveryFixture;
@@ -70,6 +79,144 @@ test.each([
   };
   const consumer = startConsuming(weir, subscription, handler, { maxLeaseMs });
   expect(await reason.promise).toMatchObject({ message });
+  await consumer.stop();
+});
+
+const never = (): Promise<never> => new Promise(() => {});
+const idsUpTo = (length: number): string[] => Array.from({ length }, (_, index) => `e${index}`);
+
+/** A client whose calls go where `route` says. For undefined, they never return. */
+async function clientVia(route: (url: string) => string | undefined): Promise<WeirClient> {
+  return createWeirClient({
+    baseUrl: fixture.weir.baseUrl,
+    token: await fixture.weir.token(),
+    async fetch(url, init) {
+      const target = route(url as string);
+      if (target !== undefined) return fetch(target, init);
+      await once(init!.signal!, "abort");
+      throw init!.signal!.reason;
+    },
+  });
+}
+
+test("a handler can give up or choose its retry, and its errors are logged without onError", async () => {
+  using logged = vi.spyOn(console, "error").mockReturnValue();
+  const subscription = await fixture.pull();
+  await subscription.publish("bad", "later");
+  const errors = {
+    bad: new RejectDelivery("no such order"),
+    later: new RetryDelivery("busy", { delayMs: 600_000 }),
+  };
+  const consumer = startConsuming(weir, subscription, ({ id }) => Promise.reject(errors[id as "bad"]), {
+    onError: undefined,
+  });
+  expect(await subscription.until("bad", "FAILED")).toMatchObject({
+    failureReason: "REJECTED",
+    attempts: [{ outcome: AttemptOutcome.REJECTED, error: "RejectDelivery: no such order" }],
+  });
+  const { name, nextAttemptTime, lastAttempt } = await subscription.until("later", "RETRYING");
+  expect(Number(nextAttemptTime!.seconds - lastAttempt!.time!.seconds)).toBeCloseTo(600, -2);
+  await consumer.stop();
+  expect(logged).toHaveBeenCalledWith(expect.any(String), 1, name, errors.later);
+  for (const delayMs of [-1, Number.NaN, 86_400_001])
+    expect(() => new RetryDelivery("", { delayMs })).toThrow(RangeError);
+});
+
+test("nacks if the server cannot reject, even if onError fails", async () => {
+  using logged = vi.spyOn(console, "error").mockReturnValue();
+  const subscription = await fixture.pull();
+  await subscription.publish("a");
+  const client = await clientVia((url) => url.replace("RejectDeliveries", "Unknown"));
+  const fail = () => Promise.reject(new RejectDelivery("no"));
+  const consumer = startConsuming(client, subscription, fail, { onError: fail });
+  expect((await subscription.until("a", "RETRYING")).lastAttempt!.error).toBe("RejectDelivery: no");
+  await consumer.stop();
+  expect(logged).toHaveBeenCalled();
+});
+
+test("a handler that hangs runs once and is reported, and neither other events nor stopping wait for it", async () => {
+  const subscription = await fixture.pull(
+    { lease: millis(1_000) },
+    { retry: { delays: [millis(0), millis(0)] } },
+  );
+  await subscription.publish("hangs", "a", "b");
+  const [hang, onError] = [vi.fn<typeof never>(never), vi.fn<() => void>()];
+  const consumer = startConsuming(weir, subscription, ({ id }) => id === "hangs" && hang(), {
+    concurrency: 1,
+    maxLeaseMs: 50,
+    onError,
+  });
+  for (const id of ["a", "b"]) await subscription.until(id, "DELIVERED");
+  const { name, lastAttempt } = await subscription.until("hangs", "FAILED");
+  await consumer.stop();
+  expect(hang).toHaveBeenCalledOnce();
+  expect(lastAttempt!.error).toContain("still running");
+  expect(onError.mock.calls[0]).toMatchObject([{ message: "The handler ran longer than 50 ms." }, { name }]);
+});
+
+test("cut off from Weir, it aborts the signal by its own clock, and still sends the ack", async () => {
+  const subscription = await fixture.pull({ lease: millis(1_000) });
+  await subscription.publish("a");
+  const acks = countCalls("AckDeliveries");
+  const client = await clientVia((url) => (url.endsWith("ExtendLeases") ? undefined : url));
+  const reason = Promise.withResolvers<unknown>();
+  const handler: ConsumeHandler = (_, { signal }) =>
+    once(signal, "abort").then(() => reason.resolve(signal.reason));
+  const consumer = startConsuming(client, subscription, handler, { concurrency: 1 });
+  expect(await reason.promise).toMatchObject({ message: "The lease has ended." });
+  await consumer.stop();
+  expect(acks()).toBe(1);
+});
+
+test("stopTimeoutMs ends the wait for handlers and for acks", async () => {
+  const subscription = await fixture.pull({ lease: millis(600_000) });
+  await subscription.publish("hangs", "a");
+  const client = await clientVia((url) => (url.endsWith("AckDeliveries") ? undefined : url));
+  const [handler, onError] = [
+    vi.fn<ConsumeHandler>(({ id }) => id === "hangs" && never()),
+    vi.fn<() => void>(),
+  ];
+  const consumer = startConsuming(client, subscription, handler, { stopTimeoutMs: 20, onError });
+  await expect.poll(() => handler).toHaveBeenCalledTimes(2);
+  await consumer.stop();
+  expect(onError.mock.calls).toMatchObject([
+    [{ message: expect.stringContaining("still running 20 ms") as string }, { signal: { aborted: true } }],
+  ]);
+});
+
+test("stopping acknowledges what was handled, and releases what was prefetched", async () => {
+  const subscription = await fixture.pull();
+  await subscription.publish(...idsUpTo(100));
+  const releases = countCalls("ReleaseDeliveries");
+  let handled = 0;
+  const consumer = startConsuming(weir, subscription, (): void => {
+    if (++handled === 40) void consumer.stop();
+  });
+  await consumer.ended;
+  const all = await subscription.deliveries();
+  expect(all.filter(({ state }) => state === DeliveryState.DELIVERED)).toHaveLength(40);
+  expect(all.filter(({ leased, attemptCount }) => !leased && attemptCount === 0)).toHaveLength(60);
+  expect(releases()).toBeGreaterThan(0);
+});
+
+test("a handler runs in its event's trace context", async () => {
+  using _ = trackContext();
+  const subscription = await fixture.pull();
+  const callers = { a: createCaller(), untraced: undefined, b: createCaller("00") };
+  for (const [id, caller] of Object.entries(callers))
+    await within(caller, () => weir.publish({ source: subscription.source, type: "t", id }));
+  const seen: Record<string, unknown> = {};
+  const consumer = startConsuming(weir, subscription, ({ id }) => {
+    const span = trace.getSpanContext(context.active());
+    seen[id] = span ? [span.traceId, span.traceFlags, span.traceState?.serialize()] : "none";
+  });
+  await expect
+    .poll(() => seen)
+    .toEqual({
+      a: [callers.a.traceId, 1, "vendor=opaque"],
+      untraced: "none",
+      b: [callers.b.traceId, 0, "vendor=opaque"],
+    });
   await consumer.stop();
 });
 

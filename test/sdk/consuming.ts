@@ -11,7 +11,7 @@ export function startConsuming(
   options: ConsumeOptions = {},
 ): { readonly ended: Promise<void>; stop(): Promise<void> } {
   const controller = new AbortController();
-  const ended = weir.consume(name, handler, { ...options, signal: controller.signal });
+  const ended = weir.consume(name, handler, { onError() {}, ...options, signal: controller.signal });
   const stop = (): Promise<void> => {
     controller.abort();
     return ended;

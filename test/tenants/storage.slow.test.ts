@@ -177,6 +177,19 @@ test("a tenant whose nacks wrote too much must wait to pull, but can finish its 
   expect((await rejectionOf(again())).reason).toBe("TENANT_LIMIT");
 });
 
+test("a tenant's releases count against its pulls, and are never refused", async () => {
+  const tenant = await limitedTenant(2);
+  const { deliveries, main: subscription } = tenant;
+  await tenant.subscribe();
+  await tenant.publish(...Array.from({ length: 250 }, () => TYPE));
+  const pulled = await deliveries.pullDeliveries({ subscription, maxCount: 500 });
+  const [last, ...others] = pulled.deliveries.map(({ ackId }) => ackId);
+
+  for (const ackIds of [others, [last!]])
+    expect((await deliveries.releaseDeliveries({ subscription, ackIds })).expiredAckIds).toEqual([]);
+  await expect(deliveries.pullDeliveries({ subscription })).rejects.toThrow("more work than the limit");
+});
+
 test("a tenant that has overspent gets new events, while its retries and recoveries wait", async () => {
   await using receiver = await startReceiver(
     (_, response) => void response.writeHead(500).end("e".repeat(4_096)),

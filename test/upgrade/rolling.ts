@@ -153,6 +153,7 @@ function declareTests(): void {
     async () => {
       const { deliveries } = current!.clients;
       const queue = await current!.pull({}, { ordered: true });
+      expect((await deliveries.pullDeliveries({ subscription: queue.name })).mayPrefetch).toBe(false);
       await queue.publish("queued");
       const request = { subscription: queue.name, dryRun: false };
       const { recovery } = await deliveries.cancelDeliveries({ ...request, all: true });

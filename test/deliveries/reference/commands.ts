@@ -66,7 +66,7 @@ function command<const Name extends Command["do"], Fields>(
 
 /** Every combination of ordering, maximum age and retry schedule. */
 export function anySettings(kind: Settings["kind"]): fc.Arbitrary<Settings> {
-  const [maxAge, delays] = [of(undefined, 1.9, 4.9), of([2.5], [0.5, 2.5])];
+  const [maxAge, delays] = [of(undefined, 1.9, 4.9), of<readonly number[]>([2.5], [0.5, 2.5], [])];
   return fc.record({ kind: of(kind), ordered: fc.boolean(), maxAge, delays }, plain);
 }
 

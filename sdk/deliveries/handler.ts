@@ -1,0 +1,71 @@
+import { type Context, context, createTraceState, trace } from "@opentelemetry/api";
+import { type PlainEvent, toPlainEvent } from "../cloudevents/plain-event.ts";
+import type { TypedEvent } from "../cloudevents/typed-event.ts";
+import { type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
+import { type Event } from "../gen/weir/v1/event_pb.ts";
+
+/** The delivery that a handler is working on. */
+export interface ConsumedDelivery {
+  /** "subscriptions/{id}/deliveries/{id}". It is the same for every attempt. */
+  readonly name: string;
+  /** The number of this attempt, from 1. */
+  readonly attempt: number;
+  /** The event as a message. `dataOf(message.cloudEvent)` returns the exact payload bytes. */
+  readonly message: Event;
+  /** Aborted when the lease ends, and at `maxLeaseMs` or `stopTimeoutMs`. Another consumer may then receive the event. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Processes one event. Returning acknowledges it. Throwing records a failed attempt, which Weir retries on the subscription's
+ * schedule, unless the error is a `RejectDelivery` or a `RetryDelivery`.
+ */
+export type ConsumeHandler<Data = unknown, Events = unknown> = (
+  event: TypedEvent<Events, PlainEvent<Data>>,
+  delivery: ConsumedDelivery,
+) => unknown;
+
+/** The application's code for one delivery, bound to the event's trace context. */
+export interface HandlerCall {
+  run(): Promise<unknown>;
+  /** Passes an error to `onError`. It never throws. */
+  report(error: unknown): void;
+}
+
+/** Returns a function that prepares a handler's call. An event without a trace gets the context that is active now. */
+export function bindHandler<Data>(
+  handler: ConsumeHandler<Data>,
+  onError: (error: unknown, delivery: ConsumedDelivery) => unknown = logError,
+): (pulled: PulledDelivery, signal: AbortSignal) => HandlerCall {
+  const outer = context.active();
+  return (pulled, signal) => {
+    const delivery = { name: pulled.name, attempt: pulled.attempt, message: pulled.event!, signal };
+    const inTrace = async (work: () => unknown): Promise<unknown> =>
+      await context.with(withTrace(outer, pulled), work);
+    return {
+      run: () => inTrace(() => handler(toPlainEvent(delivery.message), delivery)),
+      report(error) {
+        inTrace(() => onError(error, delivery)).catch((thrown: unknown) =>
+          logError(new AggregateError([error, thrown], "The handler failed, and so did onError."), delivery),
+        );
+      },
+    };
+  };
+}
+
+function withTrace(outer: Context, { traceParent, traceState }: PulledDelivery): Context {
+  const [, traceId, spanId, flags] = traceParent.split("-");
+  if (flags === undefined) return outer;
+  return trace.setSpanContext(outer, {
+    traceId: traceId!,
+    spanId: spanId!,
+    traceFlags: Number.parseInt(flags, 16),
+    isRemote: true,
+    ...(traceState !== "" && { traceState: createTraceState(traceState) }),
+  });
+}
+
+function logError(error: unknown, { name, attempt }: ConsumedDelivery): void {
+  // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
+  console.error("Weir: attempt %d of %s failed.", attempt, name, error);
+}

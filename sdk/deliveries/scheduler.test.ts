@@ -1,0 +1,124 @@
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+
+import { pause } from "../timers.ts";
+import { createScheduler, type Task } from "./scheduler.ts";
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+const ACK_MS = 10;
+const MAX_LEASE_MS = 60_000;
+const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
+const names = (length: number): string[] => Array.from({ length }, (_, index) => `e${index}`);
+
+function setUp(concurrency?: number) {
+  const scheduler = createScheduler({ concurrency, maxLeaseMs: MAX_LEASE_MS, onChange() {} });
+  const log = { run: [], ack: [], fail: [], release: [], abandon: [], report: [] } as Record<
+    string,
+    string[]
+  >;
+  function add(added: readonly string[], handlerMs: number, rest: Partial<Task> = {}): void {
+    scheduler.add(
+      added.map((name) => {
+        const note = (what: string) => () => void log[what]!.push(name);
+        const take =
+          (what: string, ms = ACK_MS) =>
+          () => (note(what)(), pause(ms));
+        const { signal } = new AbortController();
+        const lease = {
+          signal,
+          ack: take("ack"),
+          fail: take("fail"),
+          release: take("release"),
+          abandon: note("abandon"),
+        };
+        const call = { run: take("run", handlerMs), report: note("report") };
+        return {
+          name,
+          isIsolated: false,
+          mayRelease: true,
+          receivedAt: performance.now(),
+          lease,
+          call,
+          ...rest,
+        };
+      }),
+    );
+  }
+  return { scheduler, log, add };
+}
+
+test.each([
+  ["quick handlers", undefined, 1, true, 40],
+  ["handlers of 90 ms", undefined, 90, true, 20],
+  ["slow handlers", undefined, 300, true, 0],
+  ["an explicit concurrency", 10, 1, true, 0],
+  ["a server that does not allow it", undefined, 1, false, 0],
+])("prefetches as much as is right for %s", async (_, concurrency, handlerMs, mayRelease, prefetchCount) => {
+  const { scheduler, add } = setUp(concurrency);
+  for (let round = 0; round < 4; round++) {
+    add(names(10), handlerMs, { mayRelease });
+    await pass(1_000);
+  }
+  expect(scheduler.demand()).toEqual({ maxCount: 10, prefetchCount });
+});
+
+test.each([
+  [undefined, 10],
+  [10, undefined],
+])("with the concurrency %s, asks for %s more before the acks have arrived", async (concurrency, count) => {
+  const { scheduler, add } = setUp(concurrency);
+  add(names(10), 1);
+  await pass(ACK_MS / 2);
+  expect([scheduler.demand()?.maxCount, scheduler.isIdle()]).toEqual([count, false]);
+});
+
+test("releases what has not begun in half a second, and stops prefetching", async () => {
+  const { scheduler, log, add } = setUp();
+  add(names(10), 1);
+  await pass(100);
+  add(names(12), 5_000);
+  await pass(499);
+  expect(log["release"]).toEqual([]);
+  await pass(1);
+  expect([log["release"], scheduler.demand()]).toEqual([["e10", "e11"], undefined]);
+});
+
+test("a delivery that comes back waits for its earlier handler", async () => {
+  const { log, add } = setUp();
+  add(["a"], 100);
+  add(["a", "b"], 1);
+  await pass(99);
+  expect(log["run"]).toEqual(["a", "b"]);
+  await pass(1);
+  expect(log["run"]).toEqual(["a", "b", "a"]);
+});
+
+test("up to 100 abandoned handlers give up their slots, and their late results are sent", async () => {
+  const { scheduler, log, add } = setUp(105);
+  add(names(105), 2 * MAX_LEASE_MS);
+  await pass(MAX_LEASE_MS);
+  expect([scheduler.demand()?.maxCount, scheduler.isIdle()]).toEqual([100, true]);
+  await pass(MAX_LEASE_MS);
+  expect(log).toMatchObject({ abandon: names(105), report: names(105), ack: names(105) });
+});
+
+test("an isolated delivery begins after the others' acks, and nothing is pulled until its own", async () => {
+  const { scheduler, log, add } = setUp();
+  add(["a"], 100);
+  add(["isolated"], 100, { isIsolated: true });
+  await pass(100 + ACK_MS - 1);
+  expect([log["run"], scheduler.demand()]).toEqual([["a"], undefined]);
+  await pass(100 + ACK_MS);
+  expect([log["ack"], scheduler.demand()]).toEqual([["a", "isolated"], undefined]);
+  await pass(1);
+  expect(scheduler.demand()).toEqual({ maxCount: 10, prefetchCount: 0 });
+});
+
+test("isolation holds up a consumer for two seconds at most", async () => {
+  const { scheduler, log, add } = setUp();
+  add(["a"], Infinity);
+  add(["isolated"], Infinity, { isIsolated: true });
+  await pass(2_000);
+  expect([log["run"], scheduler.demand()?.maxCount]).toEqual([["a", "isolated"], 8]);
+});
