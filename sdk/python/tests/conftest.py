@@ -39,6 +39,7 @@ class Proxy(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), ProxyHandler)
         self.faults: defaultdict[str, list[Fault]] = defaultdict(list)
         self.requests: defaultdict[str, list[bytes]] = defaultdict(list)
+        self.headers: dict[bytes, Message] = {}
         self.last_headers = Message()
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.client = weir.Client(self.url, os.environ["WEIR_TOKEN"], timeout=LIMIT)
@@ -51,7 +52,7 @@ class ProxyHandler(BaseHTTPRequestHandler):
         method = self.path.rpartition("/")[2]
         body = self.rfile.read(int(self.headers["content-length"]))
         self.server.requests[method].append(body)
-        self.server.last_headers = self.headers
+        self.server.last_headers = self.server.headers[body] = self.headers
         faults = self.server.faults[method]
         answer = faults.pop(0)(body, self.forward) if faults else self.forward(body)
         if answer is not None:

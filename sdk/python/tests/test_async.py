@@ -4,12 +4,16 @@ import threading
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from conftest import LIMIT, Forward, Proxy, lose_response, respond, stored
+from conftest import LIMIT, Forward, Proxy, lose_response, respond, stored, until
+from connectrpc.errors import ConnectError
+from opentelemetry import trace
 from test_consume import DELIVERED, deliveries, subscribe
 from test_publish import BATCH
 
 import weir
-from weir.gen.weir.v1.delivery_pb import DeliveryState
+from weir.gen.weir.v1.delivery_connect import DeliveryServiceClient
+from weir.gen.weir.v1.delivery_pb import AckDeliveriesRequest, DeliveryState, PullDeliveriesRequest
+from weir.gen.weir.v1.ingest_pb import BatchCreateEventsRequest
 
 
 def async_client(url: str | None = None) -> weir.AsyncClient:
@@ -68,6 +72,48 @@ def test_a_cancelled_call_ends_without_a_retry(proxy: Proxy, source: str, method
     proxy.faults[method] = [hang]
     assert asyncio.run(cancel())
     assert len(proxy.requests[method]) == 1
+
+
+def test_busy_publishes_hold_up_only_publishes(proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("weir._pools.CALLS_PER_METHOD", 1)
+    monkeypatch.setattr("weir._transport.CONNECT_TIMEOUT", 0.5)
+    client, has_ended = async_client(proxy.url), threading.Event()
+    service = client.service(DeliveryServiceClient)
+
+    def hang(body: bytes, forward: Forward) -> None:
+        has_ended.wait(LIMIT)
+
+    async def main() -> None:
+        pulls = [service.pull_deliveries(PullDeliveriesRequest()) for _ in range(2)]
+        streams = [anext(client.search(with_data=True)) for _ in range(2)]
+        held = asyncio.gather(*pulls, *streams, client.publish({"source": source, "type": "t"}), return_exceptions=True)
+        await asyncio.to_thread(until, lambda: not any(proxy.faults.values()))
+        with pytest.raises(weir.PublishError, match=r"was not published.*stayed busy"):
+            await client.publish({"source": source, "type": "t"}, retry_for=0)
+        with pytest.raises(ConnectError, match="subscription"):
+            await service.ack_deliveries(AckDeliveriesRequest())
+        has_ended.set()
+        assert isinstance((await held)[-1], weir.Receipt)
+
+    proxy.faults.update({BATCH: [hang], "PullDeliveries": [hang] * 2, "ExportEvents": [hang] * 2})
+    asyncio.run(main())
+
+
+def test_concurrent_publishes_keep_their_traces(proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("weir._pools.CALLS_PER_METHOD", 2)
+    client = async_client(proxy.url)
+
+    async def publish(n: int) -> None:
+        with trace.use_span(trace.NonRecordingSpan(trace.SpanContext(n, n, is_remote=False))):
+            await client.publish({"source": source, "type": "t", "id": f"00-{n:032}-{n:016}-00"})
+
+    async def main() -> None:
+        await asyncio.gather(*map(publish, range(1, 6)))
+
+    asyncio.run(main())
+    assert len(proxy.headers) == 5
+    for body, headers in proxy.headers.items():
+        assert [event.id for event in BatchCreateEventsRequest.from_binary(body).events] == [headers["traceparent"]]
 
 
 @pytest.mark.release

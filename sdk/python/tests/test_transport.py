@@ -131,6 +131,24 @@ def test_nothing_needs_closing(client: weir.Client, source: str) -> None:
     assert run(ABANDONS_STREAMS) == ""
 
 
+GATHERS = """
+import resource
+resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
+
+async def main():
+    patient = weir.AsyncClient(*arguments, timeout=60)
+    receipts = await asyncio.gather(*(patient.publish(event, retry_for=0) for _ in range(1500)))
+    assert len({receipt.name for receipt in receipts}) == 1500
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.release
+def test_1500_concurrent_publishes_need_few_files(source: str) -> None:
+    assert run(GATHERS, source) == ""
+
+
 STREAMS_REQUESTS = """
 from connectrpc.errors import ConnectError
 from weir.gen.weir.v1.ingest_connect import IngestServiceClientSync

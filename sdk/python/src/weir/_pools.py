@@ -3,8 +3,9 @@
 import asyncio
 import os
 import socket
-from collections.abc import AsyncGenerator
-from contextlib import suppress
+from collections import defaultdict
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from functools import cache
 from ipaddress import ip_address, ip_network
 from typing import Any
@@ -15,6 +16,7 @@ import httpx2
 
 # A call never waits for a connection that a long stream holds.
 LIMITS = httpx2.Limits(max_connections=None, max_keepalive_connections=100, keepalive_expiry=30)
+CALLS_PER_METHOD = 64
 # A stream without a timeout ends if its server has vanished.
 SOCKET_OPTIONS = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)] + [
     (socket.IPPROTO_TCP, getattr(socket, name), 30)
@@ -24,10 +26,39 @@ SOCKET_OPTIONS = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)] + [
 
 tls_context = cache(httpx2.create_ssl_context)
 
+
+class AsyncPool(httpx2.AsyncHTTPTransport):
+    """Limits the concurrent calls, because each needs a socket and tasks are much cheaper than sockets."""
+
+    def __init__(self, proxy: str | None) -> None:
+        super().__init__(**options(proxy))
+        # Each method has its own, so that a burst of publishes cannot delay an acknowledgement.
+        self.semaphores = defaultdict[tuple[bytes, str], asyncio.Semaphore](lambda: asyncio.Semaphore(CALLS_PER_METHOD))
+
+    @asynccontextmanager
+    async def slot(self, request: httpx2.Request, max_wait: float) -> AsyncIterator[None]:
+        """Surrounds a call. Pulls and streams are not limited, because an idle one would hold up the others."""
+        url, media_type = request.url, request.headers.get("content-type", "")
+        if url.path.endswith("/PullDeliveries") or media_type.startswith("application/connect+"):
+            yield
+            return
+        semaphore = self.semaphores[url.netloc, url.path]
+        try:
+            async with asyncio.timeout(max_wait):
+                await semaphore.acquire()
+        except TimeoutError:
+            advice = "Check that Weir responds, or make fewer calls at once, as publish_all does."
+            raise ConnectionError(f"All {CALLS_PER_METHOD} connections stayed busy. {advice}") from None
+        try:
+            yield
+        finally:
+            semaphore.release()
+
+
 # The keys have a process id, because uWSGI forks without running the hooks of os.register_at_fork. A child leaves the
 # pools that it inherits alone: closing one would also remove its sockets from the parent's event loop.
 pools: dict[tuple[int, str | None], httpx2.HTTPTransport] = {}
-async_pools: dict[tuple[int, str | None, asyncio.AbstractEventLoop], tuple[httpx2.AsyncHTTPTransport, object]] = {}
+async_pools: dict[tuple[int, str | None, asyncio.AbstractEventLoop], tuple[AsyncPool, object]] = {}
 
 
 def pool(proxy: str | None) -> httpx2.HTTPTransport:
@@ -35,14 +66,14 @@ def pool(proxy: str | None) -> httpx2.HTTPTransport:
     return pools.get(key) or pools.setdefault(key, httpx2.HTTPTransport(**options(proxy)))
 
 
-async def async_pool(proxy: str | None) -> httpx2.AsyncHTTPTransport:
+async def async_pool(proxy: str | None) -> AsyncPool:
     """The pool of the running event loop, which closes it when it ends."""
     key = os.getpid(), proxy, asyncio.get_running_loop()
     if key not in async_pools:
         for other in async_pools.copy():
             if other[2].is_closed():
                 async_pools.pop(other, None)
-        created = httpx2.AsyncHTTPTransport(**options(proxy))
+        created = AsyncPool(proxy)
         async_pools[key] = created, (closer := close_with_loop(created))
         await anext(closer)
     return async_pools[key][0]

@@ -16,7 +16,7 @@ import httpx2
 import pyqwest
 from opentelemetry import propagate
 
-from ._pools import async_pool, pool, proxy_of
+from ._pools import AsyncPool, async_pool, pool, proxy_of
 from ._redirects import send, send_async
 
 # In seconds. It also limits calls that have no timeout.
@@ -36,7 +36,7 @@ class Transport:
             self.claim_pyqwest()
             return pyqwest.get_default_sync_transport().execute_sync(request)
         # Connect enforces the deadline only of asynchronous calls.
-        timeout = int(request.headers.get("connect-timeout-ms", "0")) / 1000 or None
+        timeout = timeout_of(request)
         deadline = time.monotonic() + (timeout or math.inf)
 
         def exchange() -> Iterator[Any]:
@@ -77,15 +77,20 @@ class Exchange(AsyncIterator[Any]):
     the nested generators of an unfinished stream all at once, and logs errors if one of them waits.
     """
 
-    def __init__(self, pool: httpx2.AsyncHTTPTransport, request: httpx2.Request) -> None:
+    def __init__(self, pool: AsyncPool, request: httpx2.Request) -> None:
         self.items = asyncio.Queue[object](1)
         self.task = asyncio.create_task(self.run(pool, request))
 
-    async def run(self, pool: httpx2.AsyncHTTPTransport, request: httpx2.Request) -> None:
+    async def run(self, pool: AsyncPool, request: httpx2.Request) -> None:
+        # The wait ends before the deadline, so that the caller learns that nothing was sent.
+        max_wait = min((timeout_of(request) or math.inf) / 2, CONNECT_TIMEOUT)
         try:
             with translated_errors():
-                response = await send_async(pool, request)
-                async with aclosing(response), aclosing(response.aiter_bytes()) as chunks:
+                async with (
+                    pool.slot(request, max_wait),
+                    aclosing(await send_async(pool, request)) as response,
+                    aclosing(response.aiter_bytes()) as chunks,
+                ):
                     await self.items.put(response)
                     async for chunk in chunks:
                         await self.items.put(chunk)
@@ -102,6 +107,10 @@ class Exchange(AsyncIterator[Any]):
 
     async def aclose(self) -> None:
         self.task.cancel()
+
+
+def timeout_of(request: pyqwest.SyncRequest | httpx2.Request) -> float | None:
+    return int(request.headers.get("connect-timeout-ms", "0")) / 1000 or None
 
 
 def to_httpx(request: pyqwest.SyncRequest | pyqwest.Request, timeout: float | None) -> httpx2.Request:
