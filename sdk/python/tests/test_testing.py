@@ -1,0 +1,86 @@
+import asyncio
+from base64 import b64encode
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+from conftest import stored
+from standardwebhooks import Webhook, WebhookVerificationError
+
+import weir
+from weir.testing import create_async_test_client, create_test_client, sign_webhook
+
+EVENT: weir.NewEvent = {"source": "/a", "type": "t"}
+SECRET = f"whsec_{b64encode(bytes(range(32))).decode()}"
+
+
+def test_it_accepts_and_rejects_what_weir_does(client: weir.Client, source: str) -> None:
+    now = datetime.now(UTC)
+    changes: list[Any] = [
+        {
+            "id": "é (1)/",
+            "subject": "s",
+            "data": {"at": now},
+            "extensions": {"a": True, "b": b"\xff", "c": 1, "d": now},
+        },
+        *({name: ""} for name in ("id", "source", "type", "subject", "idempotency_key")),
+        *({name: "a b"} for name in ("specversion", "source", "dataschema", "datacontenttype")),
+        *({name: "a" * 257} for name in ("type", "idempotency_key")),
+        *({"time": now + timedelta(days)} for days in (-91, 2)),
+        *({"extensions": each} for each in ({"tenantId": "a"}, {"a": "\n"}, {"a" * 41: ""}, {"a": "é" * 2049})),
+        {"extensions": {f"a{n}": n for n in range(65)}},
+        {"data": ["a" * 2**20]},
+    ]
+
+    def results(client: weir.Client) -> list[object]:
+        with pytest.raises(weir.BatchError, match=f"{len(changes) - 1} of") as raised:
+            client.publish_all({"source": source, "type": "t", "time": now} | each for each in changes)
+        return [
+            (each.name, each.partition_key, each.stage)
+            if isinstance(each, weir.Receipt)
+            else (each.outcome, each.code, each.reason, [violation.field for violation in each.violations])
+            for each in raised.value.results
+        ]
+
+    recorder = create_test_client()
+    assert results(recorder) == results(client)
+    [recorded], [real] = recorder.published, stored(client, source, 1)
+    assert (replace(recorded, message=real.message), recorded.data) == (real, real.data)
+
+
+def test_the_async_client_records_too_and_neither_does_anything_else() -> None:
+    client = create_async_test_client()
+    receipt = asyncio.run(client.publish(EVENT))
+    assert [event.name for event in client.published] == [receipt.name]
+    with pytest.raises(NotImplementedError, match="can only publish"):
+        asyncio.run(client.consume("a", print))
+    with pytest.raises(NotImplementedError, match="can only publish"):
+        next(create_test_client().search())
+
+
+@pytest.mark.parametrize(
+    ("data", "media_type", "members"),
+    [
+        (None, "text/plain", {}),
+        ({"a": "é"}, "application/json", {"data": {"a": "é"}}),
+        ("12", "text/plain", {"data": "12"}),
+        ("1\n", "application/json", {"data_base64": "MQo="}),
+        (b"\xff", "image/png", {"data_base64": "/w=="}),
+    ],
+)
+def test_a_signed_webhook_is_verified(data: object, media_type: str, members: dict[str, object]) -> None:
+    event: weir.NewEvent = {**EVENT, "id": "1", "time": "2026-11-01T09:30:00Z", "datacontenttype": media_type}
+    request = sign_webhook({**event, "data": data}, SECRET)
+    assert Webhook(SECRET).verify(*request) == {"specversion": "1.0", **event, **members}
+
+
+def test_a_recorded_event_can_be_signed_with_an_id_and_a_time() -> None:
+    client = create_test_client()
+    client.publish(EVENT)
+    request = sign_webhook(client.published[0], SECRET, id="msg_1", timestamp=datetime(2020, 1, 1, tzinfo=UTC))
+    assert request.headers["webhook-id"] == "msg_1"
+    with pytest.raises(WebhookVerificationError, match="too old"):
+        Webhook(SECRET).verify(*request)
+    with pytest.raises(ValueError, match="whsec_"):
+        sign_webhook(EVENT, "secret")
