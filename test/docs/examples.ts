@@ -370,6 +370,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy(
       "test/sdk/python.release.test.ts",
       "# publish_async",
+      "# test_shop",
       "# outbox_psycopg",
       "# outbox_sqlalchemy",
       "# outbox_django",

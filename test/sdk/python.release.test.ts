@@ -68,6 +68,11 @@ describe.skipIf("missing" in python)("the Python package", { timeout: TIMEOUT_MS
       expect(await bash(`pytest -q -m release "$WEIR/sdk/python/tests"`)).toMatch(/^\d+ passed/m);
     });
 
+    test("the README's unit test passes", async () => {
+      const secret = `whsec_${randomBytes(32).toString("base64")}`;
+      expect(await bash(`WEBHOOK_SECRET=${secret} pytest -q test_shop.py`)).toMatch(/^1 passed/m);
+    });
+
     test("the README publishes a pydantic model with the asynchronous client", async () => {
       await bash("mypy --strict publish_async.py");
       const [, id] = /:(\S+)\n$/.exec(await bash("python publish_async.py"))!;

@@ -93,6 +93,12 @@ def stored(client: weir.Client, source: str, count: int) -> list[weir.Event]:
     return list(client.search(f'source = "{source}"', order_by="time", with_data=True))
 
 
+@pytest.fixture(autouse=True)
+def short_pulls(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Stopping a consumer waits for its pull."""
+    monkeypatch.setattr("weir._consume.PULL_WAIT", 0.1)
+
+
 @pytest.fixture
 def client() -> weir.Client:
     return weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"], timeout=LIMIT)

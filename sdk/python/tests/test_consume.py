@@ -1,6 +1,7 @@
 import signal
 import sys
 import threading
+from collections.abc import Sequence
 from functools import partial
 
 import pytest
@@ -18,12 +19,12 @@ from weir.gen.weir.v1.subscription_pb import CreateSubscriptionRequest, Pull, Re
 DELIVERED = pb.DeliveryState.DELIVERED
 
 
-def subscribe(client: weir.Client, source: str, ids: str, lease: int = LIMIT) -> str:
+def subscribe(client: weir.Client, source: str, ids: Sequence[str], lease: int = LIMIT, attempts: int = 21) -> str:
     """Creates a pull subscription with one delivery for each id, and returns its name."""
     subscription = Subscription(
         filter=f'source = "{source}"',
         destination=oneof("pull", Pull(lease=Duration(seconds=lease))),
-        retry=RetryPolicy(delays=[Duration.from_seconds(0.01)] * 20),
+        retry=RetryPolicy(delays=[Duration.from_seconds(0.01)] * (attempts - 1)),
     )
     request = CreateSubscriptionRequest(subscription_id=source[1:], subscription=subscription)
     client.service(SubscriptionServiceClientSync).create_subscription(request)
@@ -33,7 +34,8 @@ def subscribe(client: weir.Client, source: str, ids: str, lease: int = LIMIT) ->
 
 
 def deliveries(client: weir.Client, name: str) -> list[pb.Delivery]:
-    return client.service(DeliveryServiceClientSync).list_deliveries(pb.ListDeliveriesRequest(parent=name)).deliveries
+    request = pb.ListDeliveriesRequest(parent=name, page_size=200)
+    return client.service(DeliveryServiceClientSync).list_deliveries(request).deliveries
 
 
 def test_acks_on_return_and_nacks_on_raise_through_outages(client: weir.Client, proxy: Proxy, source: str) -> None:
@@ -81,8 +83,9 @@ def test_leases_no_more_than_its_concurrency_and_drains_on_ctrl_c(
     assert states == [(pb.DeliveryState.PENDING, False)] * 2 + [(DELIVERED, False)] * 3
 
 
+@pytest.mark.release
 def test_extends_a_lease_until_it_is_lost(client: weir.Client, proxy: Proxy, source: str) -> None:
-    name = subscribe(client, source, "a", lease=1)
+    name = subscribe(client, source, "a", lease=3)
     proxy.faults["ExtendLeases"] = [respond(503)]
     stop, lost = threading.Event(), []
 
@@ -94,7 +97,7 @@ def test_extends_a_lease_until_it_is_lost(client: weir.Client, proxy: Proxy, sou
 
     proxy.client.consume(name, handle, concurrency=1, stop=stop)
     assert lost == [True]
-    assert pb.ExtendLeasesRequest.from_binary(proxy.requests["ExtendLeases"][1]).lease == Duration(seconds=1)
+    assert pb.ExtendLeasesRequest.from_binary(proxy.requests["ExtendLeases"][1]).lease == Duration(seconds=3)
 
 
 def test_tells_a_handler_that_has_reached_max_lease(client: weir.Client, source: str) -> None:

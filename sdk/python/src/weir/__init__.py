@@ -2,9 +2,9 @@
 
 from ._async_client import AsyncClient
 from ._client import Client
-from ._consume import AsyncDelivery, Delivery
 from ._errors import Violation, WeirError
 from ._event import Event
+from ._handler import AsyncDelivery, Delivery, RejectDelivery, RetryDelivery
 from ._new_event import NewEvent
 from ._publish import BatchError, PublishError
 from .gen.weir.v1.event_pb import Receipt
@@ -19,6 +19,8 @@ __all__ = [
     "NewEvent",
     "PublishError",
     "Receipt",
+    "RejectDelivery",
+    "RetryDelivery",
     "Violation",
     "WeirError",
 ]

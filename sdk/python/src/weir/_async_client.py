@@ -9,9 +9,10 @@ from typing import Literal
 from connectrpc.errors import ConnectError
 
 from ._base_client import BaseClient, export_request, search_request
-from ._consume import AsyncDelivery, Consumer
+from ._consume import Consumer
 from ._errors import WeirError, decoded_errors, raise_if_cancelled
 from ._event import Event, to_event
+from ._handler import AsyncDelivery
 from ._new_event import NewEvent
 from ._publish import Publication
 from .gen.weir.v1.delivery_connect import DeliveryServiceClient
@@ -75,17 +76,21 @@ class AsyncClient(BaseClient):
         subscription: str,
         handler: Callable[[Event, AsyncDelivery], object],
         *,
-        concurrency: int = 10,
+        concurrency: int | None = None,
         max_lease: float = 3600,
         stop: asyncio.Event | None = None,
+        stop_timeout: float | None = None,
+        on_error: Callable[[BaseException, AsyncDelivery], object] | None = None,
     ) -> None:
         """Like `Client.consume`. An async handler runs as a task, and an ordinary function in a thread.
 
         Cancelling it is like setting `stop`: the running handlers finish, and their results are reported. Cancelling
-        it again cancels them, and Weir hands their deliveries out again when the leases end.
+        it again cancels them, as `stop_timeout` does, and Weir hands their deliveries out again when the leases end.
         """
         service = self.service(DeliveryServiceClient)
-        consumer = Consumer(service, subscription, handler, concurrency, max_lease, stop, is_async=True)
+        consumer = Consumer(
+            service, subscription, handler, concurrency, max_lease, stop, stop_timeout, on_error, is_async=True
+        )
         running = asyncio.create_task(consumer.run())
         try:
             await asyncio.shield(running)

@@ -1,21 +1,20 @@
 """The blocking client, with the three things that most programs do: publish, search and consume."""
 
 import asyncio
-import inspect
 import math
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property
 from typing import Literal
 
 from connectrpc.errors import ConnectError
 
 from ._base_client import BaseClient, export_request, search_request
-from ._consume import STOP_POLL, Consumer, Delivery
+from ._consume import STOP_POLL, Consumer
 from ._errors import WeirError, decoded_errors
 from ._event import Event, to_event
+from ._handler import Delivery
 from ._new_event import NewEvent
 from ._publish import Publication
 from .gen.weir.v1.delivery_connect import DeliveryServiceClient
@@ -91,30 +90,38 @@ class Client(BaseClient):
         subscription: str,
         handler: Callable[[Event, Delivery], object],
         *,
-        concurrency: int = 10,
+        concurrency: int | None = None,
         max_lease: float = 3600,
         stop: threading.Event | None = None,
+        stop_timeout: float | None = None,
+        on_error: Callable[[BaseException, Delivery], object] | None = None,
     ) -> None:
-        """Calls `handler` for each delivery of a pull subscription, given by id or name, in `concurrency` threads.
+        """Calls `handler` for each delivery of a pull subscription, given by id or name, in threads.
 
-        Returning acknowledges the delivery. Raising records a failed attempt, which Weir retries. While a handler
-        runs, its lease is extended, for at most `max_lease` seconds. Outages are logged and waited out.
+        Returning acknowledges the delivery. Raising records a failed attempt, which Weir retries; see also
+        RejectDelivery and RetryDelivery. Errors go to `on_error`, or else to the log. Outages are waited out.
+
+        `concurrency` limits the deliveries that it holds. Without it, 10 handlers run, and it fetches ahead if they are
+        quick. A lease is extended while its handler runs. After `max_lease` seconds, the handler is abandoned: that is
+        reported as a TimeoutError, and another delivery takes its place.
 
         It stops pulling when `stop` is set, on KeyboardInterrupt, or on a WeirError that a retry would not help. It
-        returns or raises once the running handlers have finished and their results are reported.
+        returns or raises once the running handlers have finished and their results are reported, or abandons them
+        after `stop_timeout` seconds. An abandoned handler does not keep Python from exiting.
         """
-        if inspect.iscoroutinefunction(handler):
-            raise TypeError("handler must be an ordinary function, not async. For an async one, use AsyncClient.")
         service = self.service(DeliveryServiceClient)
-        consumer = Consumer(service, subscription, handler, concurrency, max_lease, stop, is_async=False)
-        with ThreadPoolExecutor(1, "weir-consume") as thread:
-            try:
-                running = thread.submit(lambda: asyncio.run(consumer.run()))
-                # Signal handlers run in this thread, so it holds no lock that `stop.set()` would wait for.
-                while not running.done():
-                    time.sleep(STOP_POLL)
-            finally:
-                consumer.stopping.set()
-        running.result()
+        consumer = Consumer(
+            service, subscription, handler, concurrency, max_lease, stop, stop_timeout, on_error, is_async=False
+        )
+        running = None
+        try:
+            running = consumer.threads.submit(lambda: asyncio.run(consumer.run()))
+            # Signal handlers run in this thread, so it holds no lock that `stop.set()` would wait for.
+            while not running.done():
+                time.sleep(STOP_POLL)
+        finally:
+            consumer.stopping.set()
+            if running is not None:
+                running.result()
         if consumer.fatal is not None:
             raise consumer.fatal

@@ -1,62 +1,51 @@
-"""Pulls deliveries, runs a handler for each, and keeps their leases meanwhile.
+"""Decides when to pull, and when each delivery's handler runs. The rules are those of sdk/deliveries/.
 
-It needs an event loop, which the blocking client runs in a thread.
+It needs an event loop, which the blocking client runs in a thread. All durations are in seconds.
 """
 
 import asyncio
-import contextvars
 import inspect
 import logging
 import threading
 import time
-import traceback
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from collections import deque
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from opentelemetry import context
+from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from protobuf.wkt import Duration
 
 from ._errors import WeirError, backoff, decoded_errors, is_retryable
 from ._event import Event, to_event
-from .gen.weir.v1 import delivery_pb as pb
+from ._handler import AsyncDelivery, DaemonThreads, Delivery, check_callback
+from ._leases import MAX_BATCH, Lease, Leases, Result, result_of
 from .gen.weir.v1.delivery_connect import DeliveryServiceClient
+from .gen.weir.v1.delivery_pb import PullDeliveriesRequest
 
 log = logging.getLogger("weir")
 
-MAX_BATCH = 500
-# In seconds. It is short because stopping lets a pull finish: an abandoned pull would cost its deliveries an attempt.
-PULL_WAIT = 2
-# In seconds. `stop` is polled, because it can be an event of threading or of asyncio.
+DEFAULT_CONCURRENCY = 10
+# It is short because stopping lets a pull finish: a cancelled pull would cost its deliveries an attempt.
+PULL_WAIT = 2.0
+# `stop` is polled, because it can be an event of threading or of asyncio. The time limits are checked as often.
 STOP_POLL = 0.05
-# A lease is extended this many times within its duration, so that it survives a failed call.
-EXTENSIONS_PER_LEASE = 3
+# It fetches ahead what the handlers can begin in this time.
+PREFETCH_TIME = 0.2
+RELEASE_AFTER = 0.5
+# How long an isolated delivery waits for the others, and then they for it.
+ISOLATION_WAIT = 1
+# How long stopping waits for `on_error`, and for a handler that has just reached `max_lease`.
+GRACE = 1
+# Further abandoned handlers keep their slots.
+MAX_ABANDONED = 100
+MAX_UNREPORTED = 1000
+# Further errors are logged instead.
+MAX_ERROR_CALLS = 100
 # These carry no RetryInfo, but are not caused by the request.
 TRANSIENT_REASONS = ("INTERNAL", "CANCELLED")
-
-
-@dataclass(frozen=True)
-class BaseDelivery:
-    name: str
-    """The resource name, "subscriptions/{id}/deliveries/{id}". It is the same for every attempt."""
-    attempt: int
-    """The number of this attempt, from 1."""
-
-
-@dataclass(frozen=True)
-class Delivery(BaseDelivery):
-    """The delivery that a handler is working on."""
-
-    lease_lost: threading.Event = field(default_factory=threading.Event, repr=False)
-    """Set if the lease has ended or has reached `max_lease`. Another consumer may then receive the event."""
-
-
-@dataclass(frozen=True)
-class AsyncDelivery(BaseDelivery):
-    """The delivery that a handler of `AsyncClient` is working on."""
-
-    lease_lost: asyncio.Event = field(default_factory=asyncio.Event, repr=False)
-    """Set if the lease has ended or has reached `max_lease`. Another consumer may then receive the event."""
 
 
 @dataclass
@@ -66,39 +55,98 @@ class Consumer:
     service: DeliveryServiceClient
     subscription: str
     handler: Callable[[Event, Any], object]
-    concurrency: int
+    concurrency: int | None
     max_lease: float
     stop: threading.Event | asyncio.Event | None
+    stop_timeout: float | None
+    on_error: Callable[[BaseException, Any], object] | None
     is_async: bool
     stopping: threading.Event = field(default_factory=threading.Event)
     fatal: BaseException | None = None
     """What `consume` must raise once `run` has returned."""
 
     def __post_init__(self) -> None:
-        check_handler(self.handler)
-        if not isinstance(self.concurrency, int) or self.concurrency < 1:
+        check_callback("handler", self.handler, "the event", is_async=self.is_async)
+        if self.on_error is not None:
+            check_callback("on_error", self.on_error, "the error", is_async=self.is_async)
+        self.slots = DEFAULT_CONCURRENCY if self.concurrency is None else self.concurrency
+        if not isinstance(self.slots, int) or self.slots < 1:
             raise ValueError(f"concurrency must be an integer of at least 1, not {self.concurrency!r}.")
         if not self.max_lease > 0:
             raise ValueError(f"max_lease must be more than 0 seconds, not {self.max_lease}.")
+        if self.stop_timeout is not None and not self.stop_timeout >= 0:
+            raise ValueError(f"stop_timeout must be 0 or more seconds, not {self.stop_timeout}.")
         if "/" not in self.subscription:
             self.subscription = f"subscriptions/{self.subscription}"
-        self.threads = ThreadPoolExecutor(self.concurrency, "weir-handler")
+        self.caller_context = context.get_current()
+        self.threads, self.tasks, self.changed = DaemonThreads(), asyncio.TaskGroup(), asyncio.Event()
+        self.leases = Leases(self.service, self.subscription, self.tasks, self.should_retry, self.free_slot)
+        # The user's code runs outside the task group, which would wait for it.
+        self.handler_tasks: set[asyncio.Task[None]] = set()
+        self.error_tasks: set[asyncio.Task[None]] = set()
+        self.waiting = deque[Lease]()
+        self.running: dict[str, Lease] = {}
+        self.abandoned: set[Lease] = set()
+        self.in_slots: set[Lease] = set()
+        self.is_pulling = self.is_closed = self.may_prefetch = False
+        self.pull_failures, self.next_pull = 0, 0.0
+        self.ahead, self.mean_duration = 0, 0.0
 
     async def run(self) -> None:
-        """Returns once it has stopped, the handlers have finished and their results are reported."""
+        """Returns once it has stopped and all results are reported, or `stop_timeout` later."""
         try:
-            async with asyncio.TaskGroup() as tasks:
-                await self.pull_until_stopped(tasks)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(None) as deadline, self.tasks:
+                    await self.schedule(deadline)
+            for lease in {*self.running.values()} - self.abandoned:
+                self.abandon(lease, "stop_timeout")
+            if self.error_tasks:
+                await asyncio.wait(self.error_tasks, timeout=GRACE)
         finally:
-            self.threads.shutdown(wait=False)
+            for lease in self.running.values():
+                lease.lose()
+            for task in self.handler_tasks | self.error_tasks:
+                task.cancel()
+            self.threads.close()
+
+    async def schedule(self, deadline: asyncio.Timeout) -> None:
+        try:
+            while not self.should_stop():
+                await self.step()
+            self.stopping.set()
+            if self.stop_timeout is not None:
+                deadline.reschedule(asyncio.get_running_loop().time() + self.stop_timeout)
+            while self.is_pulling or self.waiting or self.has_work(self.max_lease + GRACE):
+                await self.step()
+        finally:
+            self.is_closed = True
+
+    async def step(self) -> None:
+        """Does all that is due, and waits for a change."""
+        self.changed.clear()
+        for lease in self.running.values():
+            if lease.run_time() >= self.max_lease and lease not in self.abandoned:
+                self.abandon(lease, "max_lease")
+        for lease in self.abandoned & self.in_slots:
+            if len(self.abandoned - self.in_slots) < MAX_ABANDONED:
+                self.free_slot(lease)
+        kept: list[Lease] = []
+        while self.waiting and not (kept and len(self.in_slots) >= self.slots):
+            if not self.dispatch(lease := self.waiting.popleft()):
+                kept.append(lease)
+        self.waiting.extendleft(reversed(kept))
+        if (request := self.next_request()) is not None:
+            self.is_pulling = True
+            self.tasks.create_task(self.pull(request))
+        timer = asyncio.get_running_loop().call_later(STOP_POLL, self.changed.set)
+        await self.changed.wait()
+        timer.cancel()
+
+    def has_work(self, max_run_time: float) -> bool:
+        return bool(self.leases.unreported) or any(each.run_time() < max_run_time for each in self.running.values())
 
     def should_stop(self) -> bool:
         return self.stopping.is_set() or (self.stop is not None and self.stop.is_set())
-
-    async def pause(self, seconds: float) -> None:
-        end = time.monotonic() + seconds
-        while not self.should_stop() and (left := end - time.monotonic()) > 0:
-            await asyncio.sleep(min(left, STOP_POLL))
 
     def fail(self, error: BaseException) -> None:
         self.fatal = self.fatal or error
@@ -112,148 +160,150 @@ class Consumer:
         self.fail(error)
         return False
 
-    async def pull_until_stopped(self, tasks: asyncio.TaskGroup) -> None:
-        busy: set[asyncio.Task[None]] = set()
-        failures = 0
-        while not self.should_stop():
-            busy = {task for task in busy if not task.done()}
-            if len(busy) == self.concurrency:
-                await asyncio.wait(busy, return_when=asyncio.FIRST_COMPLETED)
-                continue
-            request = pb.PullDeliveriesRequest(
-                subscription=self.subscription,
-                max_count=min(self.concurrency - len(busy), MAX_BATCH),
-                wait=Duration(seconds=PULL_WAIT),
-            )
-            try:
-                with decoded_errors():
-                    response = await self.service.pull_deliveries(request, timeout_ms=(PULL_WAIT + 10) * 1000)
-            except WeirError as error:
-                if self.should_retry(error, "pull from"):
-                    await self.pause(backoff(failures, error.retry_after))
-                failures += 1
-                continue
-            failures = 0
-            if not response.deliveries or response.lease is None:
-                # A server that is shutting down ends every wait at once.
-                await self.pause(backoff(0))
-                continue
-            leases = Leases(self, response.deliveries, response.lease.to_seconds(), tasks)
-            busy |= {tasks.create_task(self.handle(pulled, leases)) for pulled in response.deliveries}
+    def next_request(self) -> PullDeliveriesRequest | None:
+        if self.is_pulling or self.should_stop() or time.monotonic() < self.next_pull:
+            return None
+        free, ahead = self.slots - len(self.in_slots) - len(self.waiting), 0
+        if self.concurrency is not None:
+            free -= len(self.leases.unreported.keys() - self.in_slots)
+        elif len(self.leases.unreported) >= MAX_UNREPORTED:
+            return None
+        elif self.may_prefetch:
+            ahead = self.ahead
+        if free + ahead / 2 <= 0 or self.is_isolating():
+            return None
+        count = min(max(free, 1), MAX_BATCH)
+        return PullDeliveriesRequest(
+            subscription=self.subscription,
+            max_count=count,
+            prefetch_count=min(free + ahead, MAX_BATCH) - count,
+            wait=Duration.from_seconds(PULL_WAIT),
+        )
 
-    async def handle(self, pulled: pb.PulledDelivery, leases: "Leases") -> None:
-        failure = None
+    def is_isolating(self) -> bool:
+        # One that waits for its own earlier handler could hold up the others until `max_lease`.
+        startable = (each for each in self.waiting if each.pulled.name not in self.running)
+        return any(each.pulled.isolated and each.run_time() < ISOLATION_WAIT for each in (*startable, *self.in_slots))
+
+    async def pull(self, request: PullDeliveriesRequest) -> None:
+        sent = time.monotonic()
         try:
-            await self.call_handler(to_event(pulled.event), leases.deliveries[pulled.ack_id])
+            with decoded_errors():
+                response = await self.service.pull_deliveries(request, timeout_ms=int(PULL_WAIT + 10) * 1000)
+        except WeirError as error:
+            if self.should_retry(error, "pull from"):
+                self.next_pull = time.monotonic() + backoff(self.pull_failures, error.retry_after)
+            self.pull_failures += 1
+        else:
+            self.pull_failures, self.may_prefetch = 0, response.may_prefetch
+            if response.deliveries:
+                self.waiting += self.leases.hold(response, sent, AsyncDelivery if self.is_async else Delivery)
+            else:
+                # A server that is shutting down ends every wait at once.
+                self.next_pull = time.monotonic() + backoff(0)
+        self.is_pulling = False
+        self.changed.set()
+
+    def dispatch(self, lease: Lease) -> bool:
+        """Starts the handler or gives the lease up. Returns False if it must go on waiting."""
+        now, earlier = time.monotonic(), self.running.get(lease.pulled.name)
+        due = lease.pull.received + (ISOLATION_WAIT if lease.pulled.isolated else 0)
+        if lease.delivery.lease_lost.is_set() or now >= lease.pull.expiry:
+            lease.lose()
+        elif lease.pull.may_release and (self.should_stop() or now >= due + RELEASE_AFTER):
+            self.ahead = 0
+            self.leases.report(lease, Result("release"))
+        elif earlier in self.abandoned:
+            error = TimeoutError("The handler of an earlier attempt is still running.")
+            self.leases.report(lease, result_of(error))
+            self.notify(error, lease)
+        elif earlier or len(self.in_slots) >= self.slots or (now < due and self.has_work(self.max_lease)):
+            return False
+        else:
+            lease.began, self.running[lease.pulled.name] = now, lease
+            self.in_slots.add(lease)
+            start(self.handle(lease), self.handler_tasks)
+        return True
+
+    def free_slot(self, lease: Lease) -> None:
+        self.changed.set()
+        if lease in self.in_slots:
+            self.in_slots.remove(lease)
+            duration = max(lease.run_time(), 1e-6)
+            self.mean_duration = 0.9 * (self.mean_duration or duration) + 0.1 * duration
+            justified = 0 if lease.pulled.isolated else self.slots * int(PREFETCH_TIME / self.mean_duration)
+            self.ahead = min(self.ahead + 1, MAX_BATCH, justified)
+
+    def abandon(self, lease: Lease, limit: str) -> None:
+        self.abandoned.add(lease)
+        lease.lose()
+        self.notify(TimeoutError(f"The handler did not finish within {limit}, and is abandoned."), lease)
+
+    async def handle(self, lease: Lease) -> None:
+        result = Result("ack")
+        try:
+            with self.trace_of(lease):
+                returned = await self.call(self.handler, to_event(lease.pulled.event), lease.delivery)
+            if inspect.isawaitable(returned) or inspect.isgenerator(returned) or inspect.isasyncgen(returned):
+                unfinished = TypeError("The handler returned a coroutine or generator, so its work was not done.")
+                self.fail(unfinished)
+                raise unfinished
         except BaseException as error:
             # A handler also raises CancelledError if something that it awaits is cancelled, which is only a failure.
-            if isinstance(error, asyncio.CancelledError) and (task := asyncio.current_task()) and task.cancelling():
-                leases.release([pulled.ack_id], is_lost=True)
+            is_cancelled = isinstance(error, asyncio.CancelledError)
+            if self.is_closed or (is_cancelled and (task := asyncio.current_task()) and task.cancelling()):
+                lease.lose()
+                self.free_slot(lease)
                 raise
-            log.exception("The handler failed on %s", pulled.name)
-            # Weir keeps 4 KiB.
-            failure = "".join(traceback.format_exception_only(error)).strip()[:4096].encode(errors="replace").decode()
-            if not isinstance(error, Exception | asyncio.CancelledError):
+            result = result_of(error)
+            self.notify(error, lease)
+            if not isinstance(error, Exception) and not is_cancelled:
                 self.fail(error)
-        await leases.end(pulled.ack_id, failure)
+        finally:
+            del self.running[lease.pulled.name]
+            self.abandoned.discard(lease)
+        if not self.is_closed:
+            self.leases.report(lease, result)
+        # A failure keeps its slot until it is reported, because each may need a call of its own. So does an
+        # isolated delivery, because the next one could crash the process.
+        if result.kind == "ack" and not lease.pulled.isolated:
+            self.free_slot(lease)
 
-    async def call_handler(self, event: Event, delivery: BaseDelivery) -> None:
-        is_async = inspect.iscoroutinefunction(self.handler)
-        result = self.handler(event, delivery) if is_async else await self.start_in_thread(event, delivery)
-        if self.is_async and inspect.isawaitable(result):
-            result = await result
-        if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
-            unfinished = TypeError("The handler returned a coroutine or generator, so its work was not done.")
-            self.fail(unfinished)
-            raise unfinished
-
-    def start_in_thread(self, event: Event, delivery: BaseDelivery) -> asyncio.Future[object]:
-        def call() -> object:
+    def notify(self, error: BaseException, lease: Lease) -> None:
+        async def call(on_error: Callable[..., object]) -> None:
             try:
-                return self.handler(event, delivery)
-            except StopIteration as error:
-                # A future cannot hold this error, and would never end.
-                raise RuntimeError("The handler raised StopIteration.") from error
+                await self.call(on_error, error, lease.delivery)
+            except Exception:
+                log.exception("on_error failed on %r of %s", error, lease.pulled.name)
 
+        with self.trace_of(lease):
+            if self.on_error is not None and len(self.error_tasks) < self.slots + MAX_ERROR_CALLS:
+                start(call(self.on_error), self.error_tasks)
+            else:
+                log.error("The handler failed on %s", lease.pulled.name, exc_info=error)
+
+    async def call(self, function: Callable[..., object], *arguments: object) -> object:
+        if inspect.iscoroutinefunction(function):
+            return await function(*arguments)
         try:
-            return asyncio.wrap_future(self.threads.submit(contextvars.copy_context().run, call))
+            running = self.threads.run(function, *arguments)
         except RuntimeError as error:
             # No thread can be started, as when Python is exiting, so every other delivery would fail too.
             self.fail(error)
             raise
+        returned = await running
+        return await returned if self.is_async and inspect.isawaitable(returned) else returned
+
+    @contextmanager
+    def trace_of(self, lease: Lease) -> Iterator[None]:
+        headers = {"traceparent": lease.pulled.trace_parent, "tracestate": lease.pulled.trace_state}
+        token = context.attach(TraceContextTextMapPropagator().extract(headers, self.caller_context))
+        try:
+            yield
+        finally:
+            context.detach(token)
 
 
-def check_handler(handler: Callable[..., object]) -> None:
-    """A handler that cannot be called would use up an attempt of every waiting delivery."""
-    try:
-        # A decorator may supply some arguments of the function that it wraps.
-        inspect.signature(handler, follow_wrapped=False).bind(None, None)
-    except ValueError:
-        pass  # Some built-in functions have no signature.
-    except TypeError:
-        raise TypeError("handler must be a function with two arguments: the event and the delivery.") from None
-
-
-class Leases:
-    """The leases of one pull. They are extended until each is released."""
-
-    def __init__(
-        self, consumer: Consumer, pulled: list[pb.PulledDelivery], seconds: float, tasks: asyncio.TaskGroup
-    ) -> None:
-        self.consumer = consumer
-        self.seconds = seconds
-        delivery_class = AsyncDelivery if consumer.is_async else Delivery
-        self.deliveries = {each.ack_id: delivery_class(each.name, each.attempt) for each in pulled}
-        self.running = set(self.deliveries)
-        self.extending = tasks.create_task(self.extend_while_running())
-
-    def release(self, ack_ids: list[str], *, is_lost: bool) -> None:
-        for ack_id in self.running.intersection(ack_ids):
-            self.running.remove(ack_id)
-            if is_lost:
-                self.deliveries[ack_id].lease_lost.set()
-        if not self.running:
-            self.extending.cancel()
-
-    async def extend_while_running(self) -> None:
-        consumer = self.consumer
-        limit = time.monotonic() + consumer.max_lease
-        delay = interval = self.seconds / EXTENSIONS_PER_LEASE
-        failures = 0
-        while self.running:
-            await asyncio.sleep(min(delay, limit - time.monotonic()))
-            ack_ids = list(self.running)
-            if time.monotonic() >= limit:
-                self.release(ack_ids, is_lost=True)
-                return
-            lease = Duration.from_seconds(self.seconds)
-            request = pb.ExtendLeasesRequest(subscription=consumer.subscription, ack_ids=ack_ids, lease=lease)
-            try:
-                with decoded_errors():
-                    response = await consumer.service.extend_leases(request)
-                self.release(response.expired_ack_ids, is_lost=True)
-                delay, failures = interval, 0
-            except WeirError as error:
-                if not consumer.should_retry(error, "extend the leases of"):
-                    self.release(ack_ids, is_lost=True)
-                delay, failures = min(interval, backoff(failures, error.retry_after)), failures + 1
-
-    async def end(self, ack_id: str, failure: str | None) -> None:
-        """Acks or nacks. Retries until the lease must have expired; Weir then hands the delivery out again."""
-        self.release([ack_id], is_lost=False)
-        service, name = self.consumer.service, self.consumer.subscription
-        expiry, failures = time.monotonic() + self.seconds, 0
-        while time.monotonic() < expiry:
-            try:
-                with decoded_errors():
-                    if failure is None:
-                        await service.ack_deliveries(pb.AckDeliveriesRequest(subscription=name, ack_ids=[ack_id]))
-                    else:
-                        request = pb.NackDeliveriesRequest(subscription=name, ack_ids=[ack_id], error=failure)
-                        await service.nack_deliveries(request)
-                return
-            except WeirError as error:
-                if not self.consumer.should_retry(error, "report a result to"):
-                    return
-                await asyncio.sleep(min(backoff(failures, error.retry_after), expiry - time.monotonic()))
-                failures += 1
+def start(coroutine: Coroutine[None, None, None], unfinished: set[asyncio.Task[None]]) -> None:
+    unfinished.add(task := asyncio.create_task(coroutine))
+    task.add_done_callback(unfinished.discard)
