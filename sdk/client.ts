@@ -21,6 +21,7 @@ import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 import type { TailOptions } from "./tail/follow.ts";
 import type { WeirTenantClient } from "./tenants.ts";
+import { isWorkerd, isWorkerdGlobalScope } from "./workerd.ts";
 
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
@@ -129,7 +130,7 @@ export interface WeirClient<Events = unknown>
   events(query?: EventQuery, options?: CallOptions): AsyncIterable<Event>;
   /**
    * Creates a publisher, which batches events, keeps their order per key and retries transient failures. Close it when
-   * you are done. Throws a RangeError for a limit below 1.
+   * you are done. Throws a RangeError for a limit below 1. On workerd, each request needs its own.
    *
    * @example
    * ```ts
@@ -141,8 +142,8 @@ export interface WeirClient<Events = unknown>
 }
 
 /**
- * Creates a Weir client for Node.js (20 or later) and browsers. It speaks the Connect protocol in binary protobuf over
- * fetch. Nothing is sent until a method is called, and only publishers need closing. A failed call rejects with a
+ * Creates a Weir client for Node.js (20 or later), browsers, Bun, Deno and workerd. It speaks the Connect protocol
+ * over fetch. Nothing is sent until a method is called, and only publishers need closing. A failed call rejects with a
  * ConnectError, which `weirErrorOf` decodes. Only `publish`, publishers, tails and `consume` retry automatically.
  *
  * Throws a TypeError for an invalid option.
@@ -160,8 +161,13 @@ export function createWeirClient(options: ClientOptions): WeirClient {
   const transport = createTransport(options);
   const ingest = createClient(IngestService, transport);
   const search = createClient(SearchService, transport);
-  const publisher: WeirClient["publisher"] = (publisherOptions) =>
-    createPublisher(ingest, publisherOptions, typeof options.token === "function");
+  const publisher: WeirClient["publisher"] = (publisherOptions) => {
+    if (isWorkerdGlobalScope())
+      throw new TypeError(
+        "Requests cannot share a publisher on workerd. Publish, or create the publisher, in the handler.",
+      );
+    return createPublisher(ingest, publisherOptions, typeof options.token === "function");
+  };
   const delivery = loadOnce(async () => (await import("./deliveries.ts")).createWeirDeliveryClient(options));
   let sharedPublisher: Publisher | undefined;
 
@@ -178,15 +184,8 @@ export function createWeirClient(options: ClientOptions): WeirClient {
 
   async function* eventsWithData(query: EventQuery, callOptions: CallOptions = {}): AsyncIterable<Event> {
     const request = { filter: query.filter ?? "", orderBy: query.orderBy || "time desc", allowPartial: true };
-    // Leaving the loop does not close a Connect stream.
-    const done = new AbortController();
-    const signal = AbortSignal.any([done.signal, ...(callOptions.signal ? [callOptions.signal] : [])]);
-    try {
-      for await (const page of search.exportEvents(request, { timeoutMs: 0, ...callOptions, signal }))
-        yield* eventsOf(page, query);
-    } finally {
-      done.abort();
-    }
+    for await (const page of search.exportEvents(request, { timeoutMs: 0, ...callOptions }))
+      yield* eventsOf(page, query);
   }
 
   return {
@@ -197,6 +196,8 @@ export function createWeirClient(options: ClientOptions): WeirClient {
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"]);
       sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS });
+      // Only calls from one run of synchronous code are sure to belong to one request.
+      if (isWorkerd()) queueMicrotask(() => (sharedPublisher = undefined));
       return toPlainReceipt(await sharedPublisher.publish(fromNewEvent(event), publishOptions));
     },
     async get(name, callOptions = {}) {

@@ -3,6 +3,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { codeFromHttpStatus, errorFromJson, trailerDemux } from "@connectrpc/connect/protocol-connect";
 import { type Reason } from "../../core/reason.ts";
 import { ErrorInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
+import { isWorkerd } from "../workerd.ts";
 import type { ClientOptions } from "./options.ts";
 
 /** Makes a proxy's HTTP 413 look like Weir's own size error, so that a publisher shrinks its batches for both. */
@@ -11,18 +12,14 @@ const MESSAGE_TOO_LARGE = {
   value: { domain: "weir", reason: "MESSAGE_TOO_LARGE" satisfies Reason },
 };
 
-/**
- * A `fetch` that rejects with a ConnectError unless the response is a successful Connect response.
- *
- * On its own, connect-web drops the error body of a failed stream request, has no code for HTTP 413, and loses the status of a
- * response whose JSON is invalid. Retries depend on all three.
- */
+/** A `fetch` that follows no redirect, and throws a ConnectError for any response but a successful Connect response. */
 export async function fetchOrThrow(
   url: string,
   init: RequestInit,
   fetch: ClientOptions["fetch"] = globalThis.fetch,
 ): Promise<Response> {
-  const response = await fetch(url, init);
+  // workerd lacks "error". Elsewhere, "manual" would make fetch copy each request.
+  const response = await fetch(url, { ...init, redirect: isWorkerd() ? "manual" : "error" });
   const expectedType = new Headers(init.headers).get("content-type");
   const type = response.headers.get("content-type")?.toLowerCase();
   if (response.status === 200 && type === expectedType) return response;
