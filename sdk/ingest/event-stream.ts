@@ -1,14 +1,10 @@
 import { type Client, Code, ConnectError, createClient } from "@connectrpc/connect";
+import { validateResponse } from "@connectrpc/connect/protocol-connect";
 // oxlint-disable-next-line no-restricted-imports -- Only node.ts loads this file.
-import { createConnectTransport } from "@connectrpc/connect-node";
+import { createNodeHttpClient, Http2SessionManager } from "@connectrpc/connect-node";
 import { IngestService } from "../gen/weir/v1/ingest_pb.ts";
-import {
-  checkWellFormed,
-  normalizeTimeout,
-  prepareRequest,
-  type ClientOptions,
-  createTransport,
-} from "../rpc/transport.ts";
+import { type PostStream, TRUNCATED } from "../rpc/protocol.ts";
+import { checkWellFormed, type ClientOptions, createTransport } from "../rpc/transport.ts";
 
 /** A stream has no timeout by default, so only a ping notices a connection that has died silently. */
 const PING_INTERVAL_MS = 30_000;
@@ -28,16 +24,7 @@ const NO_HTTP2: readonly unknown[] = ["ERR_HTTP2_ERROR", "ERR_SSL_TLSV1_ALERT_NO
 export function createStreamEvents(
   clientOptions: ClientOptions,
 ): Client<typeof IngestService>["streamEvents"] {
-  const { baseUrl, token } = clientOptions;
-  const transport = clientOptions.transport
-    ? createTransport(clientOptions)
-    : createConnectTransport({
-        baseUrl: baseUrl!,
-        httpVersion: "2",
-        pingIntervalMs: PING_INTERVAL_MS,
-        nodeOptions: { maxSessionMemory: MAX_SESSION_MEMORY_MB },
-        interceptors: [prepareRequest(token)],
-      });
+  const transport = createTransport(clientOptions, postOverHttp2());
   const { streamEvents } = createClient(IngestService, transport);
 
   return async function* (requests, options) {
@@ -60,7 +47,7 @@ export function createStreamEvents(
       }
     }
 
-    const timeoutMs = normalizeTimeout(options?.timeoutMs ?? 0);
+    const timeoutMs = options?.timeoutMs ?? 0;
     try {
       for await (const response of streamEvents(withinCredit(), { ...options, timeoutMs })) {
         credit += response.credit;
@@ -68,7 +55,7 @@ export function createStreamEvents(
         yield response;
       }
     } catch (error) {
-      throw options?.signal?.aborted ? error : explain(ConnectError.from(error));
+      throw error instanceof ConnectError && !options?.signal?.aborted ? explain(error) : error;
     } finally {
       hasEnded = true;
       wake();
@@ -77,15 +64,33 @@ export function createStreamEvents(
   };
 }
 
+function postOverHttp2(): PostStream {
+  let session: Http2SessionManager | undefined;
+  const send = createNodeHttpClient({
+    httpVersion: "2",
+    sessionProvider: (url) =>
+      (session ??= new Http2SessionManager(
+        url,
+        { pingIntervalMs: PING_INTERVAL_MS },
+        { maxSessionMemory: MAX_SESSION_MEMORY_MB },
+      )),
+  });
+  return async (request) => {
+    const response = await send({ ...request, method: "POST" });
+    validateResponse("bidi_streaming", true, response.status, response.header);
+    return response;
+  };
+}
+
 /** Rewords the failures of a connection that Node.js and Connect report as a protocol error or as the caller's doing. */
 function explain(error: ConnectError): ConnectError {
-  const { cause, code, isWireError } = error;
-  if (cause instanceof Error && "code" in cause && NO_HTTP2.includes(cause.code)) {
+  const { cause, code, isWireError, rawMessage } = error;
+  if (NO_HTTP2.includes((cause as { readonly code?: unknown } | undefined)?.code)) {
     const message =
       "StreamEvents needs HTTP/2. Check baseUrl and any proxy in front of Weir, or use weir.publisher().";
     return new ConnectError(message, Code.Unimplemented, undefined, undefined, cause);
   }
-  if (isWireError || (code !== Code.Canceled && code !== Code.InvalidArgument)) return error;
-  const message = "The stream ended unexpectedly. Send every event that has no result again.";
+  if (isWireError || (code !== Code.Canceled && rawMessage !== TRUNCATED)) return error;
+  const message = `${TRUNCATED} Send every event that has no result again.`;
   return new ConnectError(message, Code.Unavailable, undefined, undefined, error);
 }

@@ -114,7 +114,6 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
   "@connectrpc/connect": ["sdk", "server"],
   "@connectrpc/connect/protocol-connect": ["sdk", "server"],
   "@connectrpc/connect-node": ["server"],
-  "@connectrpc/connect-web": ["sdk"],
   "@bufbuild/protobuf": ["sdk", "server", "destinations", "cli", "dev"],
   "@bufbuild/protobuf/wkt": ["sdk", "server", "destinations", "cli", "dev"],
   jose: ["server", "dev"],

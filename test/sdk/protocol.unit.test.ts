@@ -228,6 +228,19 @@ test("leaving the loop closes the stream", async () => {
   await closed;
 });
 
+test("a stream ends at its deadline, even if the user's fetch drops the signal", async () => {
+  respond = (response) =>
+    response.writeHead(200, { "content-type": "application/connect+proto" }).write(PAGE);
+  const weir = createWeirClient({
+    baseUrl,
+    token: "token",
+    fetch: (url, init) => fetch(url, { ...init, signal: null }),
+  });
+  await expect(Array.fromAsync(weir.search.exportEvents({}, { timeoutMs: 50 }))).rejects.toMatchObject({
+    code: Code.DeadlineExceeded,
+  });
+});
+
 test("without Node.js, a client-streaming method says what to use instead", async () => {
   const responses = createClient(IngestService, connect()).streamEvents((async function* () {})());
   await expect(responses[Symbol.asyncIterator]().next()).rejects.toMatchObject({
