@@ -33,7 +33,7 @@ function interrupt(signal: NodeJS.Signals): void {
 /** A check resolves, optionally with a note, if it passes. Otherwise it rejects with the output to show. */
 type Check = () => Promise<string | undefined>;
 
-const sdkBuild = once(async () => await tool("tsc", "-p", "sdk/tsconfig.build.json"));
+const sdkBuild = once(async () => await tool("node", "dev/package/build-sdk.ts"));
 
 // Slowest first. The checks run concurrently, one per processor.
 const CHECKS: Readonly<Record<string, Check>> = {
@@ -46,7 +46,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     await sdkBuild();
     // `npm pack` would build the SDK again, while publint reads it.
     const env = { npm_config_ignore_scripts: "true" };
-    return await toolWith(env, "attw", "--pack", "sdk", "--profile", "esm-only", "--quiet");
+    return await toolWith(env, "attw", "--pack", "sdk", "--quiet");
   },
   "sdk-package": async () => {
     await sdkBuild();

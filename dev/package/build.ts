@@ -25,8 +25,8 @@ const NOT_SHIPPED = [
 rmSync(dist, { recursive: true, force: true });
 copySources();
 writeManifest();
-// The SDK also needs type declarations, and syntax that Node.js 20 and browsers understand.
-tool("tsc", "-p", "sdk/tsconfig.build.json", "--outDir", dist);
+// The SDK also needs type declarations, CommonJS, and syntax that Node.js 20 and browsers understand.
+tool(process.execPath, "dev/package/build-sdk.ts", dist);
 tool(
   "vite",
   "build",

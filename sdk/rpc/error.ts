@@ -79,8 +79,9 @@ function retryAfterMsOf(header: string | null): number | undefined {
 
 /** Appends the root cause, because Node.js reports every network error as just "fetch failed". */
 function messageOf({ rawMessage, cause }: ConnectError): string {
-  const rootCause = cause instanceof Error ? cause.cause : undefined;
+  // Under Jest, the errors of Node.js are not instances of the global Error.
+  const rootCause = (cause as Error | undefined)?.cause as Partial<AggregateError> | undefined;
   // A host with several addresses fails with one error per address and no message of its own.
-  const first: unknown = rootCause instanceof AggregateError ? rootCause.errors[0] : rootCause;
-  return first instanceof Error && first.message !== "" ? `${rawMessage}: ${first.message}` : rawMessage;
+  const first = (rootCause?.errors?.[0] ?? rootCause) as Error | undefined;
+  return first?.message ? `${rawMessage}: ${first.message}` : rawMessage;
 }

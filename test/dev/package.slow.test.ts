@@ -24,7 +24,11 @@ describe("the package, installed from a tarball without install scripts", () => 
       const { createWeirAdminClient } = await import("@weir/platform/sdk/admin");
       console.log(typeof createWeirClient, typeof createWeirAdminClient);`;
     expect(await shell(project, `node --input-type=module -e '${script}'`)).toBe("function function");
-    expect(globSync("node_modules/@weir/platform/dist/sdk/index.d.ts", { cwd: project })).toHaveLength(1);
+    const required = 'typeof require("@weir/platform/sdk").createWeirClient';
+    expect(await shell(project, `node --no-experimental-require-module -p '${required}'`)).toBe("function");
+    expect(globSync("node_modules/@weir/platform/dist/{,cjs/}sdk/index.d.ts", { cwd: project })).toHaveLength(
+      2,
+    );
   });
 
   it("has only the manual of the Python package", () => {

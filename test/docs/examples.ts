@@ -299,7 +299,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     "AbortSignal.any",
   ),
   "sdk/README.md": [
-    ...notRun("It needs a registry. test/sdk/installed.ts packs and installs without one.", "npm pack"),
+    ...notRun("It needs a second project. test/sdk/installed.ts does the same in one.", "npm pack"),
     ...runBy(
       "test/sdk/package.slow.test.ts",
       "Refund",

@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -20,11 +20,19 @@ export interface ScratchProject extends Disposable {
   run(command: string, args: readonly string[], env?: Readonly<Record<string, string>>): Promise<string>;
 }
 
+export const JEST = "jest@30.5.2";
+
+/** Returns the package that installs this Node.js as `node_modules/nodeMAJOR/bin/node`. */
+export function nodePackage(version: string): string {
+  const platform = `${process.platform}-${process.arch}`;
+  return `node${parseInt(version)}@npm:node-${platform === "darwin-arm64" ? "bin-" : ""}${platform}@${version}`;
+}
+
 /**
- * Builds and packs the SDK, and installs the tarball into a new Node.js project. Its dependencies and peers are packed
- * from this repository's node_modules, so nothing is downloaded.
+ * Builds and packs the SDK, and installs the tarball and the given packages into a copy of project/. Its peers have this
+ * repository's versions.
  */
-export async function installPackedSdk(): Promise<ScratchProject> {
+export async function installPackedSdk(packages: readonly string[] = []): Promise<ScratchProject> {
   const folder = mkdtempSync(join(tmpdir(), "weir-sdk-"));
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   const inProject: ScratchProject["run"] = async (command, args, env) => {
@@ -37,41 +45,25 @@ export async function installPackedSdk(): Promise<ScratchProject> {
     return stdout;
   };
   try {
-    // Stale files from an earlier build would be packed too.
-    rmSync(join(ROOT, "sdk/dist"), { recursive: true, force: true });
-    await inProject("tsc", ["-p", join(ROOT, "sdk/tsconfig.build.json")]);
-    const {
-      dependencies,
-      peerDependencies,
-      peerDependenciesMeta: optional = {},
-    } = readJson<Record<string, object>>(join(ROOT, "sdk/package.json"));
-    const libraries = Object.keys({ ...dependencies, ...peerDependencies }).filter(
-      (name) => !(name in optional),
-    );
-    const sources = [join(ROOT, "sdk"), ...libraries.map((name) => join(ROOT, "node_modules", name))];
-    const packs = JSON.parse(
-      await inProject("npm", [
-        "pack",
-        "--ignore-scripts",
-        "--json",
-        "--pack-destination",
-        folder,
-        ...sources,
-      ]),
-    ) as Pack[];
-    writeFileSync(
-      join(folder, "package.json"),
-      JSON.stringify({
-        name: "scratch",
-        private: true,
-        type: "module",
-        dependencies: Object.fromEntries(packs.map(({ name, filename }) => [name, `file:./${filename}`])),
-      }),
-    );
-    await inProject("npm", ["install", "--offline", "--ignore-scripts", "--no-audit", "--no-fund"]);
+    cpSync(join(import.meta.dirname, "project"), folder, { recursive: true });
+    writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, type: "module" }));
+    // A copy, because several test files may build at once.
+    const sdk = join(folder, "sdk");
+    cpSync(join(ROOT, "sdk"), sdk, {
+      recursive: true,
+      filter: (path) => !/\/sdk\/(dist|python)$/.test(path),
+    });
+    await inProject("node", [join(ROOT, "dev/package/build-sdk.ts"), join(sdk, "dist")]);
+    const [pack] = JSON.parse(await inProject("npm", ["pack", "--ignore-scripts", "--json", sdk])) as [Pack];
+    rmSync(sdk, { recursive: true });
+    const { dependencies } = readJson<{ dependencies: Record<string, string> }>(join(ROOT, "package.json"));
+    const { peerDependencies } = readJson<{ peerDependencies: object }>(join(ROOT, "sdk/package.json"));
+    const peers = Object.keys(peerDependencies).map((name) => `${name}@${dependencies[name]}`);
+    const flags = ["--prefer-offline", "--ignore-scripts", "--no-bin-links", "--no-audit", "--no-fund"];
+    await inProject("npm", ["install", ...flags, `./${pack.filename}`, ...peers, ...packages]);
     return {
       folder,
-      packed: packs.find(({ name }) => name === "@weir/sdk")?.files.map(({ path }) => path) ?? [],
+      packed: pack.files.map(({ path }) => path),
       write: (name, content) => writeFileSync(join(folder, name), content),
       run: inProject,
       [Symbol.dispose]: remove,
@@ -90,7 +82,6 @@ export function readmeSnippets(): readonly string[] {
 
 /** The fields used from the output of `npm pack --json`. */
 interface Pack {
-  readonly name: string;
   readonly filename: string;
   readonly files: readonly { readonly path: string }[];
 }

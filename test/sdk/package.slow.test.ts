@@ -8,7 +8,7 @@ import { createRequestSigner, generateSigningKey } from "#destinations/webhook/s
 
 import { blocksOf } from "../docs/markdown.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { installPackedSdk, readmeSnippets, type ScratchProject } from "./installed.ts";
+import { installPackedSdk, JEST, nodePackage, readmeSnippets, type ScratchProject } from "./installed.ts";
 import { untilConsuming } from "./running-consumer.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
@@ -17,15 +17,26 @@ const BROWSER_BUDGET = 53_000;
 const guideBlocks = (language: string): string[] =>
   blocksOf("docs/testing.md").flatMap((block) => (block.language === language ? [block.text] : []));
 
+const NODE_20 = "node_modules/node20/bin/node";
+
 let project: ScratchProject;
+let weir: Weir;
 beforeAll(async () => {
-  project = await installPackedSdk();
-}, 120_000);
-afterAll(() => project[Symbol.dispose]());
+  await Promise.all([
+    installPackedSdk([nodePackage("20.20.2"), JEST]).then((installed) => (project = installed)),
+    startWeir({ workers: true }).then((started) => (weir = started)),
+  ]);
+}, 180_000);
+afterAll(async () => {
+  await weir[Symbol.asyncDispose]();
+  project[Symbol.dispose]();
+});
 
 test("the tarball contains only the build, the README and the licence", () => {
-  const outside = project.packed.filter((path) => !/^dist\/(core|sdk)\/[\w/-]+(\.d\.ts|\.js)$/.test(path));
-  expect(outside.sort()).toEqual(["LICENSE", "README.md", "package.json"]);
+  const outside = project.packed.filter(
+    (path) => !/^dist\/(cjs\/)?(core|sdk)\/[\w/-]+(\.d\.ts|\.js)$/.test(path),
+  );
+  expect(outside.sort()).toEqual(["LICENSE", "README.md", "dist/cjs/package.json", "package.json"]);
   expect(project.packed.filter((path) => path.includes("/testing/"))).toEqual([]);
   // Generated code that only the server needs, such as reflection, is left out.
   const generated = project.packed.filter((path) => path.startsWith("dist/sdk/gen/") && path.endsWith(".js"));
@@ -98,6 +109,14 @@ console.log(JSON.stringify([
   ]);
 });
 
+test("on Node.js 20, every entry point has the same exports and errors in both module formats", async () => {
+  expect(await project.run(NODE_20, ["--no-experimental-require-module", "formats.js"])).toBe("same\n");
+});
+
+test("on Node.js 20, no stream keeps its messages", async () => {
+  expect(await project.run(NODE_20, ["--expose-gc", "memory.js"])).toBe("flat flat flat\n");
+});
+
 test("the outbox entry point works without a database library", async () => {
   project.write(
     "outbox.js",
@@ -117,15 +136,33 @@ test("a customer's TypeScript type-checks against the package, for Node.js and b
     "wrong.ts",
     `import { cloudEvent } from "@weir/sdk";\nexport const event = cloudEvent({ id: "1", source: "/", type: "t" });\n`,
   );
-  const tsc = (file: string, ...args: string[]): Promise<string> =>
-    project.run("tsc", ["--noEmit", "--strict", "--module", "nodenext", "--target", "es2024", ...args, file]);
+  const tsc = (files: readonly string[], ...args: string[]): Promise<string> =>
+    project.run("tsc", [
+      "--noEmit",
+      "--strict",
+      "--module",
+      "nodenext",
+      "--target",
+      "es2024",
+      ...args,
+      ...files,
+    ]);
   const types = join(import.meta.dirname, "../../node_modules/@types");
   // Connect's declarations use HeadersInit, which Node's types lack. The browser check below skips nothing.
-  for (const [name] of snippets) {
-    await tsc(name, "--lib", "es2024", "--types", "node", "--typeRoots", types, "--skipLibCheck");
-  }
-  await tsc("browser.ts", "--lib", "es2024,dom", "--types", "", "--exactOptionalPropertyTypes");
-  await expect(tsc("wrong.ts", "--lib", "es2024,dom", "--types", "")).rejects.toMatchObject({
+  await tsc(
+    snippets.map(([name]) => name),
+    "--lib",
+    "es2024",
+    "--types",
+    "node",
+    "--typeRoots",
+    types,
+    "--skipLibCheck",
+  );
+  await tsc(["browser.ts"], "--lib", "es2024,dom", "--types", "", "--exactOptionalPropertyTypes");
+  await expect(
+    tsc(["wrong.ts"], "--lib", "es2024,dom", "--types", "", "--skipLibCheck"),
+  ).rejects.toMatchObject({
     stdout: expect.stringContaining("Property 'time' is missing") as string,
   });
 }, 120_000);
@@ -172,12 +209,7 @@ describe("the README's snippets, run unchanged against a real Weir", () => {
   const [quickStart, first, second, streaming, third, fourth, consuming, verifying, ...more] =
     readmeSnippets();
 
-  let weir: Weir;
-  beforeAll(async () => {
-    weir = await startWeir({ workers: true });
-    await untilConsuming(weir);
-  }, 180_000);
-  afterAll(() => weir[Symbol.asyncDispose]());
+  beforeAll(() => untilConsuming(weir), 180_000);
 
   async function run(snippet = "", scope = "events.write events.read"): Promise<readonly string[]> {
     project.write("snippet.ts", snippet);
@@ -233,6 +265,17 @@ describe("the README's snippets, run unchanged against a real Weir", () => {
   test("a subscription is consumed, and the process ends after the signal", async () => {
     const scope = "events.write events.read subscriptions.write deliveries.pull";
     expect(await run(consuming, scope)).toEqual(["invoice: 120, attempt 1"]);
+  });
+
+  test("a CommonJS service does the same under Jest with its defaults on Node.js 20", async () => {
+    const scope = "events.write events.read subscriptions.write deliveries.pull";
+    const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope }) };
+    const report = await project.run(
+      NODE_20,
+      ["node_modules/jest/bin/jest.js", "--json", "--cacheDirectory=.cache"],
+      env,
+    );
+    expect(JSON.parse(report)).toMatchObject({ success: true, numPassedTests: 3 });
   });
 
   test("a signed webhook is accepted, and an altered one gets 401", async () => {
