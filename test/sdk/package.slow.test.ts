@@ -70,6 +70,8 @@ console.log(JSON.stringify([
       "DeliveryState",
       "IngestService",
       "PublishError",
+      "RejectDelivery",
+      "RetryDelivery",
       "SearchService",
       "Severity",
       "Stage",
