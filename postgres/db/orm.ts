@@ -37,6 +37,32 @@ export function ormRead(db: Database, signal?: AbortSignal): Omit<Orm, "insert" 
   return orm({ query: async (statement) => ({ rows: await read(db, statement, signal) }) });
 }
 
+type Values = Record<string, unknown>;
+
+/**
+ * Returns a function that runs a query with values for its placeholders, as a prepared statement. Building and planning a
+ * small query costs more than running it.
+ */
+export function prepared<Result>(
+  name: string,
+  build: (db: Orm) => { prepare(name: string): { execute(values: Values): Promise<Result> } },
+): (target: Queryable, values: Values) => Promise<Result> {
+  // Drizzle binds a query to one client, so each concurrent call borrows a copy and points it at its own target.
+  function createCopy(): (target: Queryable, values: Values) => Promise<Result> {
+    let current: Queryable;
+    const query = build(orm({ query: (statement) => current.query(statement) })).prepare(name);
+    return (target, values) => {
+      current = target;
+      return query.execute(values);
+    };
+  }
+  const idle: ReturnType<typeof createCopy>[] = [];
+  return (target, values) => {
+    const run = idle.pop() ?? createCopy();
+    return run(target, values).finally(() => idle.push(run));
+  };
+}
+
 const DIALECT = new PgDialect();
 
 type NoRelations = Record<string, never>;

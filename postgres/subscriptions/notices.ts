@@ -10,9 +10,11 @@ import { notices } from "../schema/tables/deliveries.ts";
 export async function addChanges(tx: Tx, changes: readonly DeliveryChange[]): Promise<void> {
   const reported = changes.filter(isReported);
   if (reported.length > 0)
-    await orm(tx)
-      .insert(notices)
-      .values({ kind: "changes", body: JSON.stringify(reported) });
+    await tx.query({
+      name: "notices.add-changes",
+      text: "insert into delivery.notice (kind, body) values ('changes', $1)",
+      values: [JSON.stringify(reported)],
+    });
 }
 
 /** Queues a `weir.subscription.*` event for the events topic. */

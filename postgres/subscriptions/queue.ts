@@ -1,8 +1,9 @@
-import { eq, type SQL } from "../db/drizzle.ts";
-import { orm } from "../db/orm.ts";
+import { eq, type SQL, sql } from "../db/drizzle.ts";
+import { prepared } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { queues, subscriptions } from "../schema/tables/deliveries.ts";
+import { isNamed, type SubscriptionRef } from "./restriction.ts";
 
 /**
  * Planner settings for pools that work on queues. A backlog grows faster than statistics are refreshed, and a plan that
@@ -26,12 +27,44 @@ export interface LockedQueue {
   readonly queue: typeof queues.$inferSelect;
 }
 
+const [KEY, ID, TENANT] = [
+  sql`${sql.placeholder("key")}`,
+  sql`${sql.placeholder("id")}`,
+  sql`${sql.placeholder("tenant")}`,
+];
+const keyOfName = (tenant?: SQL): SQL =>
+  sql`(select ${subscriptions.key} from ${subscriptions} where ${isNamed({ id: ID, restriction: { tenant } })})`;
+const locking = (name: string, key: SQL) =>
+  prepared(name, (db) => db.select().from(queues).where(eq(queues.id, key)).for("no key update"));
+
+const lockByKey = locking("queues.lock", KEY);
+const lockByName = locking("queues.lock-named", keyOfName());
+const lockForTenant = locking("queues.lock-for-tenant", keyOfName(TENANT));
+const readSubscription = prepared("queues.subscription", (db) =>
+  db.select().from(subscriptions).where(eq(subscriptions.key, KEY)),
+);
+
 /** Takes the queue lock until `tx` ends. Returns undefined if the subscription's rows have been removed. */
-export async function lockQueue(tx: Tx, key: number | SQL): Promise<LockedQueue | undefined> {
-  const [queue] = await orm(tx).select().from(queues).where(eq(queues.id, key)).for("no key update");
+export async function lockQueue(tx: Tx, key: number): Promise<LockedQueue | undefined> {
+  return withSubscription(tx, await lockByKey(tx, { key }));
+}
+
+/** Like {@link lockQueue}, for a subscription that a request names. */
+export async function lockNamedQueue(
+  tx: Tx,
+  { id, restriction: { tenant } }: SubscriptionRef,
+): Promise<LockedQueue | undefined> {
+  const lock = tenant === undefined ? lockByName : lockForTenant;
+  return withSubscription(tx, await lock(tx, { id, tenant }));
+}
+
+async function withSubscription(
+  tx: Tx,
+  [queue]: readonly LockedQueue["queue"][],
+): Promise<LockedQueue | undefined> {
   if (queue === undefined) return undefined;
   // A separate statement, because a join would return the subscription as it was before the wait for the lock.
-  const [subscription] = await orm(tx).select().from(subscriptions).where(eq(subscriptions.key, queue.id));
+  const [subscription] = await readSubscription(tx, { key: queue.id });
   return subscription && { tx, subscription, queue };
 }
 

@@ -39,7 +39,10 @@ export const IS_PRIVATE = `(delivery.event_type is not null
 export const IS_NOT_BEING_REMOVED = `(subscription.deleted_at is null
   or not exists (select from delivery.removal where removal.subscription = subscription.key))`;
 
-function ownedBy({ tenant }: Restriction): SQL | undefined {
+/** A restriction whose tenant may be a placeholder. */
+type SqlRestriction = Restriction | { readonly tenant: SQL | undefined };
+
+function ownedBy({ tenant }: SqlRestriction): SQL | undefined {
   return tenant === undefined ? undefined : eq(subscriptions.tenant, tenant);
 }
 
@@ -55,7 +58,7 @@ export function shownBy({ tenant }: Restriction): SQL | undefined {
 }
 
 /** SQL: the subscription is this one, and is not deleted. */
-export function isNamed({ id, restriction }: SubscriptionRef): SQL {
+export function isNamed({ id, restriction }: { id: string | SQL; restriction: SqlRestriction }): SQL {
   return and(eq(subscriptions.id, id), isNull(subscriptions.deletedAt), ownedBy(restriction))!;
 }
 

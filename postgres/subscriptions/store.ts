@@ -5,7 +5,7 @@ import { and, count, eq, isNull, type PgUpdateSetSource, sql } from "../db/drizz
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
-import { type LockedQueue, lockQueue, type SubscriptionRow, retryAllNow } from "./queue.ts";
+import { type LockedQueue, lockNamedQueue, type SubscriptionRow, retryAllNow } from "./queue.ts";
 import { changeRecipients } from "./recipients.ts";
 import { announceSubscriptionChange } from "./wakeups.ts";
 import { queues, subscriptions } from "../schema/tables/deliveries.ts";
@@ -62,10 +62,7 @@ export async function createSubscription(
 
 /** Takes the queue lock of a subscription. Returns undefined if there is none. */
 export async function lockSubscription(tx: Tx, ref: SubscriptionRef): Promise<LockedQueue | undefined> {
-  const locked = await lockQueue(
-    tx,
-    sql`(select ${subscriptions.key} from ${subscriptions} where ${isNamed(ref)})`,
-  );
+  const locked = await lockNamedQueue(tx, ref);
   return locked?.subscription.deletedAt === null ? locked : undefined;
 }
 

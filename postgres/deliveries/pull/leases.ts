@@ -11,7 +11,7 @@ import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
 import { and, eq, isNotNull, lte, type SQL, sql } from "../../db/drizzle.ts";
 import { fromNow } from "../../db/lease.ts";
-import { orm } from "../../db/orm.ts";
+import { type Orm, orm, prepared } from "../../db/orm.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { type LockedQueue } from "../../subscriptions/queue.ts";
 import { type EventSource } from "../due.ts";
@@ -116,7 +116,7 @@ from delivery.delivery as expired where id = any($2::int8[])`;
 
 /** Records a failed attempt for a batch of expired leases, and returns how many. */
 export async function expireLeases(locked: LockedQueue, store: EventSource): Promise<number> {
-  const expired = await selectLeased(locked, IS_LEASE_EXPIRED).limit(MAX_EXPIRED_AT_ONCE);
+  const expired = await readExpired(locked.tx, { key: locked.subscription.key });
   if (expired.length === 0) return 0;
   const { key, retry, destination } = locked.subscription;
   const { leaseMs } = destination as PullDestination;
@@ -133,9 +133,16 @@ export async function expireLeases(locked: LockedQueue, store: EventSource): Pro
 
 type Leased = Awaited<ReturnType<typeof selectLeased>>[number];
 
-function selectLeased({ tx, subscription }: LockedQueue, condition: SQL) {
+const readExpired = prepared("deliveries.expired-leases", (db) =>
+  selectLeased(db, IS_LEASE_EXPIRED).limit(MAX_EXPIRED_AT_ONCE),
+);
+const readListed = prepared("deliveries.listed-leases", (db) =>
+  selectLeased(db, sql`${deliveries.id} = any(${sql.placeholder("ids")})`),
+);
+
+function selectLeased(db: Orm, condition: SQL) {
   const { leasedAt, dueAt, ageFrom, createdAt } = deliveries;
-  return orm(tx)
+  return db
     .select({
       ...QUEUED_DELIVERY,
       failureReason: deliveries.failureReason,
@@ -146,12 +153,15 @@ function selectLeased({ tx, subscription }: LockedQueue, condition: SQL) {
       durationMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
     })
     .from(deliveries)
-    .where(and(eq(deliveries.subscription, subscription.key), isNotNull(leasedAt), condition));
+    .where(and(eq(deliveries.subscription, sql.placeholder("key")), isNotNull(leasedAt), condition));
 }
 
 async function findCurrent(locked: LockedQueue, leases: readonly PullLease[]): Promise<readonly Leased[]> {
   const given = new Set(leases.map(({ id, leasedAt }) => `${id} ${leasedAt}`));
-  const current = await selectLeased(locked, withIds(leases));
+  const current = await readListed(locked.tx, {
+    key: locked.subscription.key,
+    ids: leases.map(({ id }) => id),
+  });
   return current.filter(({ id, leasedAt }) => given.has(`${id} ${leasedAt}`));
 }
 
