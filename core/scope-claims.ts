@@ -1,4 +1,5 @@
 import { isSubscriptionId } from "./subscriptions/name.ts";
+import { quote } from "./violations.ts";
 
 /** Every scope that a token can carry. */
 export const SCOPES = [
@@ -22,7 +23,7 @@ export const SCOPES = [
 /** One of SCOPES. */
 export type Scope = (typeof SCOPES)[number];
 
-const INCLUDED_IN: Readonly<Partial<Record<Scope, Scope>>> = {
+const INCLUDED_IN: Readonly<Partial<Record<Scope | NarrowScope, Scope>>> = {
   "admin.read": "admin.write",
   "subscriptions.read": "subscriptions.write",
   "tenants.read": "tenants.write",
@@ -30,20 +31,80 @@ const INCLUDED_IN: Readonly<Partial<Record<Scope, Scope>>> = {
   "sources.read": "sources.write",
 };
 
-const PULL_PREFIX = "deliveries.pull:";
+/** The scopes that have a narrow form. */
+export const NARROWABLE_SCOPES = ["events.write", "events.read", "deliveries.pull"] as const;
 
-/** The scope `deliveries.pull`, limited to the subscription with this id. */
-export type PullScope = `${typeof PULL_PREFIX}${string}`;
+/** One of NARROWABLE_SCOPES. */
+export type NarrowableScope = (typeof NARROWABLE_SCOPES)[number];
 
-/** Whether a scope is `deliveries.pull:ID` with a valid subscription id. */
-export function isPullScope(scope: string): scope is PullScope {
-  return scope.startsWith(PULL_PREFIX) && isSubscriptionId(scope.slice(PULL_PREFIX.length));
+/** A scope that is limited by a pattern: to some sources, to some event types, or to one subscription. */
+export type NarrowScope = `${NarrowableScope}:${string}`;
+
+const PREFIX_RULE = 'or a prefix and one final "*", in at most 1024 characters';
+
+const PATTERNS: Readonly<Record<NarrowableScope, { isValid: (text: string) => boolean; rule: string }>> = {
+  "events.write": {
+    isValid: (text) => /^[\w.~:/?#[\]@!$&'()+,;=%-]{1,1024}\*?$/.test(text),
+    rule: `a source, ${PREFIX_RULE} of a URI, such as /billing or /billing/*`,
+  },
+  "events.read": {
+    isValid: (text) => /^[^\s*\p{Cc}\p{Cs}]{1,1024}\*?$/u.test(text),
+    rule: `an event type, ${PREFIX_RULE} without white space, such as com.acme.order.*`,
+  },
+  "deliveries.pull": { isValid: isSubscriptionId, rule: "the id of one subscription, such as invoices" },
+};
+
+/** Splits a narrow scope at its first colon, without checking the pattern. Returns undefined for any other text. */
+export function splitScope(
+  text: string,
+): { readonly full: NarrowableScope; readonly pattern: string } | undefined {
+  const full = NARROWABLE_SCOPES.find((each) => text.startsWith(`${each}:`));
+  return full && { full, pattern: text.slice(full.length + 1) };
+}
+
+/** Whether a text is one of SCOPES, or a narrow scope with a valid pattern. Nothing else grants anything. */
+export function isKnownScope(text: string): text is Scope | NarrowScope {
+  const narrow = splitScope(text);
+  return narrow ? PATTERNS[narrow.full].isValid(narrow.pattern) : SCOPES.some((scope) => scope === text);
+}
+
+/** Says how to correct a text that is not a scope. */
+export function scopeAdvice(text: string): string {
+  const full = splitScope(text)?.full;
+  return full === undefined
+    ? `Use ${SCOPES.join(", ")}, events.write:SOURCE, events.read:TYPE or deliveries.pull:ID.`
+    : `After the colon, put ${PATTERNS[full].rule}. To allow all, use ${full} alone.`;
+}
+
+/** Says why a text is not a scope and how to correct it, or returns undefined if it is one. */
+export function scopeProblem(text: string): string | undefined {
+  return isKnownScope(text) ? undefined : `${quote(text)} is not a scope. ${scopeAdvice(text)}`;
+}
+
+/** The sorted patterns to which a token's scope is limited, of which it may have none. Undefined if it has the full scope. */
+export function patternsOf(granted: ReadonlySet<string>, scope: Scope): readonly string[] | undefined {
+  if (includesScope(granted, scope)) return undefined;
+  const prefix = `${scope}:`;
+  return [...granted]
+    .filter((each) => each.startsWith(prefix) && isKnownScope(each))
+    .map((each) => each.slice(prefix.length))
+    .toSorted();
+}
+
+/** Whether a value equals the pattern, or begins with what precedes its final `*`. Nothing is normalised. */
+export function matchesPattern(pattern: string, value: string): boolean {
+  return pattern.endsWith("*") ? value.startsWith(pattern.slice(0, -1)) : value === pattern;
 }
 
 /** Whether a token's scopes include the needed one, itself or as part of a wider one. */
-export function includesScope(granted: ReadonlySet<string>, needed: Scope | PullScope): boolean {
-  const wider = isPullScope(needed) ? "deliveries.pull" : INCLUDED_IN[needed];
-  return granted.has(needed) || (wider !== undefined && granted.has(wider));
+export function includesScope(granted: ReadonlySet<string>, needed: Scope | NarrowScope): boolean {
+  if (granted.has(needed)) return true;
+  const wider = INCLUDED_IN[needed];
+  if (wider !== undefined) return granted.has(wider);
+  const narrow = splitScope(needed);
+  if (narrow === undefined) return false;
+  // A prefix contains no "*", so a pattern that matches another's text also matches all of its values.
+  return patternsOf(granted, narrow.full)?.some((each) => matchesPattern(each, narrow.pattern)) ?? true;
 }
 
 /** Where a token keeps its scopes. */

@@ -5,7 +5,7 @@ import { parseArgs } from "node:util";
 import { SignJWT } from "jose";
 
 import { parseDuration } from "#core/duration.ts";
-import { DEFAULT_SCOPE_CLAIMS, isPullScope, SCOPES } from "#core/scope-claims.ts";
+import { DEFAULT_SCOPE_CLAIMS, isKnownScope, scopeAdvice, SCOPES } from "#core/scope-claims.ts";
 import { type Config, loadConfig, settingText } from "#runtime/config.ts";
 import { IS_CLONE, weirCommand } from "#runtime/installation.ts";
 import { JWT } from "#runtime/settings/jwt.ts";
@@ -20,7 +20,7 @@ export const ALL_SCOPES: readonly string[] = SCOPES;
 const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope SCOPES] [--sub NAME] [--ttl DURATION]
 
   --scope  comma-separated scopes (${SCOPES.join(",")}); all of them by default.
-           deliveries.pull:ID allows pulling from one subscription only
+           events.write:SOURCE, events.read:TYPE and deliveries.pull:ID are their narrow forms
   --sub    the subject; "dev" by default
   --ttl    the lifetime, such as 30m, 12h or 7d; 24h by default, at most 365d
 `;
@@ -116,11 +116,8 @@ async function main(): Promise<void> {
   });
   if (values.help) return void process.stdout.write(USAGE);
   const scopes = values.scope.split(/[\s,]+/).filter((scope) => scope !== "");
-  const unknown = scopes.filter((scope) => !ALL_SCOPES.includes(scope) && !isPullScope(scope));
-  if (unknown.length > 0 || scopes.length === 0)
-    throw new Error(
-      `--scope: ${unknown.join(", ") || "an empty value"} is not a scope. Choose from ${SCOPES.join(", ")}, deliveries.pull:ID.`,
-    );
+  const unknown = scopes.length === 0 ? "an empty value" : scopes.find((scope) => !isKnownScope(scope));
+  if (unknown !== undefined) throw new Error(`--scope: ${unknown} is not a scope. ${scopeAdvice(unknown)}`);
   // Weir rejects tokens without a subject, and "$USER" is empty in many containers.
   if (values.sub === "") throw new Error("--sub is empty. Give the name of a user or service.");
   if (/^(apiKeys|sources)\/|^weir:system$/.test(values.sub))

@@ -1,4 +1,10 @@
-import { type PullScope, type Scope, SCOPES } from "../core/scope-claims.ts";
+import {
+  type NarrowableScope,
+  type NarrowScope,
+  type Scope,
+  SCOPES,
+  splitScope,
+} from "../core/scope-claims.ts";
 
 // What the CLI and the console both say about scopes. These are not exports of the package.
 
@@ -35,12 +41,16 @@ const EXPLANATIONS: Readonly<Record<Scope, ScopeExplanation>> = {
   "sources.write": { allows: "Change and delete inbound webhooks", isIrreversible: true },
 };
 
+const NARROW_EXPLANATIONS: Readonly<Record<NarrowableScope, string>> = {
+  "events.write": "Publish events with this source only",
+  "events.read": "Search, follow and export events of this type only",
+  "deliveries.pull": "Pull and acknowledge the events of this subscription only",
+};
+
 /** Says what a scope allows. */
-export function explainScope(scope: Scope | PullScope): ScopeExplanation {
-  const known = SCOPES.find((each) => each === scope);
-  return known
-    ? EXPLANATIONS[known]
-    : { allows: "Pull and acknowledge the events of this subscription only" };
+export function explainScope(scope: Scope | NarrowScope): ScopeExplanation {
+  const narrow = splitScope(scope);
+  return narrow ? { allows: NARROW_EXPLANATIONS[narrow.full] } : EXPLANATIONS[scope as Scope];
 }
 
 /** The scopes of common kinds of key, by name. */

@@ -85,7 +85,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.admin.v1.AccountingService.GetStorage": "Returns how much space the stored events take, how fast it grows, and what retention has set aside.\n\nErrors:\n- UNAVAILABLE (DATABASE_UNAVAILABLE) with RetryInfo if the store is unavailable.\n- DEADLINE_EXCEEDED (QUERY_TIMEOUT) if a query times out.",
   "weir.admin.v1.ApiKey": "An API key, without its secret. It cannot be changed.",
   "weir.admin.v1.ApiKey.name": "Output only. \"apiKeys/{id}\".",
-  "weir.admin.v1.ApiKey.scopes": "What it allows, such as \"events.write\" or \"deliveries.pull:invoices\". From 1 to 50 scopes.",
+  "weir.admin.v1.ApiKey.scopes": "What it allows, such as \"admin.read\", \"events.write:/billing\", \"events.read:com.acme.order.*\" or\n\"deliveries.pull:invoices\". From 1 to 50 scopes.",
   "weir.admin.v1.ApiKey.description": "Your own note. At most 200 characters, on one line.",
   "weir.admin.v1.ApiKey.expire_time": "When it stops working. It must be in the future. If unset, the key works until it is deleted.",
   "weir.admin.v1.ApiKey.create_time": "Output only. When it was created.",

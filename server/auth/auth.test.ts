@@ -224,13 +224,13 @@ describe("a scope", () => {
     ["deliveries.pull:orders", "deliveries.pull", true],
     ["deliveries.pull:orders", "subscriptions.read", false],
     ["deliveries.pull: deliveries.pull:* deliveries.pull:Orders", "deliveries.pull", false],
-    ["events.read:orders", "events.read", false],
+    ["events.read:orders", "events.write", false],
     ["", "events.read", false],
     [undefined, "events.read", false],
     [["events.read"], "events.read", true],
   ] as const)("%j for %s: %j", async (granted, needed, ok) => {
     const token = await sign({ ...GOOD, scope: granted });
-    const authorization = authorizeWith()(`Bearer ${token}`, needed);
+    const authorization = authorizeWith()(`Bearer ${token}`, needed, { narrowScope: true });
     const rejected = {
       code: "PermissionDenied",
       reason: "SCOPE_MISSING",
@@ -322,4 +322,17 @@ describe("an unusable key fails startup", () => {
   ])("%s", (_, algorithm, key, line) => {
     expect(() => authorizeWith({ algorithm, key })).toThrow(line);
   });
+});
+
+describe("narrow scopes", () => {
+  it.each(["events.write", "events.read", "deliveries.pull"] as const)(
+    "admits a narrow %s only to a call with that scope that opts in",
+    async (scope) => {
+      const authorize = authorizeWith();
+      const header = `Bearer ${await sign({ ...GOOD, scope: `${scope}:a ${scope}:* admin.read:a` })}`;
+      expect((await authorize(header, scope, { narrowScope: true })).scopes).toEqual(new Set([`${scope}:a`]));
+      await expect(authorize(header, scope)).rejects.toThrow("A narrow form of it is not enough.");
+      await expect(authorize(header, "admin.read", { narrowScope: true })).rejects.toThrow("lacks the scope");
+    },
+  );
 });

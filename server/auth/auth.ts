@@ -5,12 +5,12 @@ import {
   createContextKey,
   type HandlerContext,
 } from "@connectrpc/connect";
-import { type PullScope } from "#core/scope-claims.ts";
+import { NARROWABLE_SCOPES, type NarrowScope } from "#core/scope-claims.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 import { TenantAccess } from "#gen/weir/v1/options_pb.ts";
 import { type KeyRow } from "#postgres/keys/keys.ts";
 import { type Failure, toConnectError } from "../rpc/errors.ts";
-import { type Access, includesScope, mayCall, type Scope } from "./scopes.ts";
+import { type Access, type Exceptions, hasOnlyNarrow, includesScope, type Scope } from "./scopes.ts";
 
 /** Who makes a request. */
 export interface Caller {
@@ -47,28 +47,23 @@ const ANONYMOUS: Caller = { principal: "", scopes: new Set(), expiresAt: Infinit
  */
 export type Authenticate = (header: string | null | undefined, access?: Access) => Promise<Caller | Failure>;
 
-/**
- * Returns the caller of a request, or rejects with the ConnectError to send back.
- *
- * @param tenants which tenant tokens are allowed. Default: none.
- * @param anyKey whether an API key needs no scope.
- */
+/** Returns the caller of a request, or rejects with the ConnectError to send back. */
 export type Authorize = (
   header: string | null | undefined,
   access: Access,
-  tenants?: TenantAccess,
-  anyKey?: boolean,
+  exceptions?: Exceptions,
 ) => Promise<Caller>;
 
 /** Creates the check that every RPC and HTTP request passes before its body is read (invariant 1). */
 export function createAuthorize(authenticate: Authenticate): Authorize {
-  return async (header, access, tenants, anyKey = false) => {
+  return async (header, access, { tenants, anyKey = false, narrowScope = false } = {}) => {
     if (access === "open") return ANONYMOUS;
     const caller = await authenticate(header, access);
     if ("reason" in caller) throw toConnectError(caller);
     if (anyKey && caller.key !== undefined) return caller;
     if (caller.tenant !== undefined) checkTenantAccess(caller.tenant, tenants);
-    else if (!mayCall(caller.scopes, access)) throw scopeMissing(access);
+    else if (!includesScope(caller.scopes, access) && !(narrowScope && hasOnlyNarrow(caller.scopes, access)))
+      throw scopeMissing(caller, access);
     return caller;
   };
 }
@@ -98,20 +93,21 @@ export function tenantIdOf(context: Context): string | undefined {
 }
 
 /** Whether the caller has a scope besides the method's own. */
-export function hasScope(context: Context, scope: Scope | PullScope): boolean {
+export function hasScope(context: Context, scope: Scope | NarrowScope): boolean {
   return includesScope(callerOf(context).scopes, scope);
 }
 
 /** Throws SCOPE_MISSING unless the caller has a scope that the method needs besides its own. */
-export function requireScope(context: Context, scope: Scope | PullScope): void {
-  if (!hasScope(context, scope)) throw scopeMissing(scope);
+export function requireScope(context: Context, scope: Scope | NarrowScope): void {
+  if (!hasScope(context, scope)) throw scopeMissing(callerOf(context), scope);
 }
 
-function scopeMissing(scope: string): ConnectError {
+function scopeMissing({ scopes }: Caller, scope: string): ConnectError {
+  const isNarrow = NARROWABLE_SCOPES.some((each) => each === scope && hasOnlyNarrow(scopes, each));
   return toConnectError({
     code: Code.PermissionDenied,
     reason: "SCOPE_MISSING",
-    message: `The token lacks the scope ${scope}, which this call needs.`,
+    message: `The token lacks the scope ${scope}, which this call needs.${isNarrow ? " A narrow form of it is not enough." : ""}`,
     metadata: { scope },
   });
 }

@@ -2,11 +2,10 @@ import { hash } from "node:crypto";
 import { Code } from "@connectrpc/connect";
 import { errors, jwtVerify } from "jose";
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
-import { readScopes, type ScopeClaims } from "#core/scope-claims.ts";
+import { isKnownScope, readScopes, type ScopeClaims } from "#core/scope-claims.ts";
 import { type Failure } from "../rpc/errors.ts";
 import { type Authenticate, type Caller } from "./auth.ts";
 import { createCallerCache } from "./caller-cache.ts";
-import { isKnownScope } from "./scopes.ts";
 import { KeysUnavailableError, type TokenKeys } from "./token-keys.ts";
 
 /** How tokens are verified. */

@@ -1,6 +1,12 @@
 import { type DescMethod, getOption, hasOption } from "@bufbuild/protobuf";
-import { includesScope, isPullScope, type Scope, SCOPES } from "#core/scope-claims.ts";
-import { scope as scopeOption, tenant_access, TenantAccess } from "#gen/weir/v1/options_pb.ts";
+import { includesScope, patternsOf, type Scope, SCOPES } from "#core/scope-claims.ts";
+import {
+  any_api_key,
+  narrow_scope,
+  scope as scopeOption,
+  tenant_access,
+  TenantAccess,
+} from "#gen/weir/v1/options_pb.ts";
 
 export { includesScope, type Scope, SCOPES };
 
@@ -85,6 +91,31 @@ export function tenantMethods(methods: Iterable<DescMethod>): ReadonlyMap<DescMe
   return new Map(opened);
 }
 
+/** Who may call a method or route without its full scope. By default, nobody may. */
+export interface Exceptions {
+  /** Which tenant tokens. */
+  readonly tenants?: TenantAccess | undefined;
+  /** Every API key. */
+  readonly anyKey?: boolean;
+  /** Tokens with a narrow form of the scope. The handler must keep them to its patterns. */
+  readonly narrowScope?: boolean;
+}
+
+/**
+ * Reads the exceptions of each method from its proto options.
+ *
+ * @throws AccessError in the same cases as tenantMethods.
+ */
+export function methodExceptions(methods: readonly DescMethod[]): ReadonlyMap<DescMethod, Exceptions> {
+  const forTenants = tenantMethods(methods);
+  const read = (method: DescMethod): Exceptions => ({
+    tenants: forTenants.get(method),
+    anyKey: getOption(method, any_api_key),
+    narrowScope: getOption(method, narrow_scope),
+  });
+  return new Map(methods.map((method) => [method, read(method)]));
+}
+
 /** The parts of an HTTP route that decide access. */
 export interface ScopedRoute {
   readonly method: string;
@@ -109,17 +140,9 @@ export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): Readonl
   return resolveAccess(listed, "add a scope to the route");
 }
 
-/**
- * Whether a token may call a method or route with this scope. The scope of one subscription admits it to the pull
- * methods, which check the subscription once they have read the request.
- */
-export function mayCall(granted: ReadonlySet<string>, scope: Scope): boolean {
-  return includesScope(granted, scope) || (scope === "deliveries.pull" && [...granted].some(isPullScope));
-}
-
-/** Whether a value of a token's claim is one of Weir's scopes. */
-export function isKnownScope(value: string): boolean {
-  return SCOPES.some((scope) => scope === value) || isPullScope(value);
+/** Whether a token has only a narrow form of this scope. */
+export function hasOnlyNarrow(granted: ReadonlySet<string>, scope: Scope): boolean {
+  return (patternsOf(granted, scope)?.length ?? 0) > 0;
 }
 
 interface Listed<T> {

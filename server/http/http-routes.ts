@@ -41,6 +41,8 @@ export interface HttpRoute {
   readonly path: string;
   /** The required scope. Only the open routes in auth/scopes.ts have none. */
   readonly scope?: Scope;
+  /** Also admits tokens with a narrow form of the scope. The handler must keep them to its patterns. */
+  readonly narrowScope?: true;
   /** The body size limit, before and after decompression. If unset, the body is not read. */
   readonly maxBodyBytes?: number;
   /** Shortens the deadline of a request to this path, in milliseconds. */
@@ -103,7 +105,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
         );
       const timeoutMs = Math.min(options.timeoutMs, route.timeoutMs?.(requested) ?? Infinity);
       return await withDeadline(timeoutMs, response, async (signal) => {
-        const caller = await options.authorize(request.headers.authorization, needed);
+        const caller = await options.authorize(request.headers.authorization, needed, route);
         const body =
           route.maxBodyBytes === undefined
             ? NO_BODY

@@ -1,8 +1,8 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { API_KEY_PREFIX, formatApiKeyName, isApiKeyId, parseApiKeyName } from "#core/api-keys.ts";
-import { type PullScope } from "#core/scope-claims.ts";
-import { createViolationCollector, quote } from "#core/violations.ts";
+import { type NarrowScope, type Scope, scopeProblem } from "#core/scope-claims.ts";
+import { createViolationCollector } from "#core/violations.ts";
 import {
   type ApiKey,
   ApiKeySchema,
@@ -12,7 +12,6 @@ import {
 import { type Database } from "#postgres/db/pool.ts";
 import { createKey, deleteKey, type KeyRow, listKeys, MAX_KEYS, type NewKey } from "#postgres/keys/keys.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
-import { isKnownScope, type Scope, SCOPES } from "../auth/scopes.ts";
 import { createSecret } from "../auth/secrets.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { callKey } from "../rpc/call.ts";
@@ -37,7 +36,7 @@ export function createApiKeyService(options: ApiKeyServiceOptions): ServiceImpl<
   return {
     async createApiKey(request, context) {
       const values = readKey(request);
-      for (const scope of values.scopes) requireScope(context, scope as Scope | PullScope);
+      for (const scope of values.scopes) requireScope(context, scope as Scope | NarrowScope);
       const { secret, hash } = createSecret(API_KEY_PREFIX);
       const row = await withPermit(context, () => createKey(database, { ...values, hash }));
       if (row === "exists") {
@@ -89,14 +88,10 @@ function readKey({ apiKeyId: id, apiKey = create(ApiKeySchema) }: CreateApiKeyRe
       "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.",
     );
   const scopes = [...new Set(apiKey.scopes)];
-  const unknown = scopes.find((scope) => !isKnownScope(scope));
-  if (unknown !== undefined)
-    invalid(
-      "api_key.scopes",
-      `${quote(unknown)} is not a scope. Use ${SCOPES.join(", ")} or deliveries.pull:ID.`,
-    );
+  for (const problem of scopes.slice(0, MAX_SCOPES).map(scopeProblem))
+    if (problem !== undefined) invalid("api_key.scopes", problem);
   if (scopes.length === 0 || scopes.length > MAX_SCOPES)
-    invalid("api_key.scopes", `Give the key 1 to ${MAX_SCOPES} scopes, such as events.write.`);
+    invalid("api_key.scopes", `Give the key 1 to ${MAX_SCOPES} scopes, such as events.write:/billing.`);
   checkLabel(description, "api_key.description", violations);
   const expiresAt = expireTime === undefined ? null : (toMicros(expireTime) ?? 0n);
   if (expiresAt !== null && expiresAt <= BigInt(Date.now()) * 1_000n)

@@ -1,6 +1,6 @@
 import { type DescMessage, type DescMethod, getOption, type JsonObject } from "@bufbuild/protobuf";
 import { type CodeSample, type Content, type Operation } from "#core/openapi.ts";
-import { scope, tenant_access, TenantAccess } from "#gen/weir/v1/options_pb.ts";
+import { narrow_scope, scope, tenant_access, TenantAccess } from "#gen/weir/v1/options_pb.ts";
 import { commentOn, paragraphs } from "./comments.ts";
 import { command, jsonBody, jsonWord, TOKEN_HEADER, urlWord } from "./curl.ts";
 import { ERRORS } from "./errors.ts";
@@ -28,8 +28,9 @@ export function pathOf(method: DescMethod): string {
 export function describeMethod(method: DescMethod, schemas: Schemas, tenantsOnly: boolean): Operation {
   const isUnary = method.methodKind === "unary";
   const scopes = tenantsOnly ? [] : [getOption(method, scope)];
+  const narrow = getOption(method, narrow_scope) ? " A narrow form of it is enough." : "";
   const access = [
-    ...scopes.map((each) => `Needs the scope \`${each}\`.`),
+    ...scopes.map((each) => `Needs the scope \`${each}\`.${narrow}`),
     TENANTS[getOption(method, tenant_access)],
   ];
   const contentOf = (message: DescMessage): Content =>

@@ -198,8 +198,11 @@ function headersOf(failure: Failure): Record<string, string> {
 
 /** The WWW-Authenticate challenge (RFC 6750 section 3) for a missing token, an invalid one, or a missing scope. */
 function challengeOf({ code, reason, metadata }: Failure): string | undefined {
-  if (reason === "SCOPE_MISSING")
-    return `Bearer realm="weir", error="insufficient_scope", scope="${metadata?.["scope"] ?? ""}"`;
+  if (reason === "SCOPE_MISSING") {
+    // An event type can have characters that the header does not allow in a scope.
+    const scope = /^[!#-[\]-~]+$/.exec(metadata?.["scope"] ?? "")?.[0];
+    return `Bearer realm="weir", error="insufficient_scope"${scope === undefined ? "" : `, scope="${scope}"`}`;
+  }
   if (code !== Code.Unauthenticated) return undefined;
   return reason === "TOKEN_MISSING" ? 'Bearer realm="weir"' : 'Bearer realm="weir", error="invalid_token"';
 }

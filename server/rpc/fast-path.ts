@@ -28,7 +28,7 @@ import { setTraceHeaders } from "./adapter.ts";
 import { readBody } from "../http/request-body.ts";
 import { type RequestSpan } from "../http/request-span.ts";
 import { type MeasureOptions, measureCall, methodName } from "./call.ts";
-import { type Scope } from "../auth/scopes.ts";
+import { type Exceptions, type Scope } from "../auth/scopes.ts";
 
 // The fast path for ingest. A simple unary Connect call is just a POST with a message or a JSON error as its response.
 // connect-node spends more CPU on such a call (Headers, URLs, async iterators, abort signals) than ingest itself does;
@@ -43,6 +43,7 @@ const COMPRESS_BYTES = 1024;
 /** Options of {@link serveFastPath}. */
 export interface UnaryOptions extends MeasureOptions {
   readonly authorize: Authorize;
+  readonly exceptions: ReadonlyMap<DescMethod, Exceptions>;
   readonly withDeadline: WithDeadline;
   readonly readLimitBytes: number;
   readonly bodies: BodyBudget;
@@ -143,13 +144,15 @@ function hostOf(headers: ServerRequest["headers"]): string {
 }
 
 async function call(
-  { authorize, readLimitBytes, bodies }: UnaryOptions,
+  { authorize, exceptions, readLimitBytes, bodies }: UnaryOptions,
   { method, impl, fromBytes, serialization }: UnaryMethod,
   scope: Scope,
   call: Pick<ContextParts, "request" | "span" | "signal" | "timeoutMs">,
 ): Promise<HttpResponse> {
   const { request, signal } = call;
-  const caller = await authorize(request.headers.authorization, scope);
+  // The other exceptions do not apply, because this path does not limit tenants or watch keys.
+  const narrowScope = exceptions.get(method)?.narrowScope ?? false;
+  const caller = await authorize(request.headers.authorization, scope, { narrowScope });
   const body = await readBody(request, { maxBytes: readLimitBytes, bodies }, signal);
   const isBinary = request.headers["content-type"]?.toLowerCase() === "application/proto";
   checkMessage(body, !isBinary, method.input);

@@ -1,11 +1,10 @@
-import { type DescMethod, type DescService, getOption } from "@bufbuild/protobuf";
+import { type DescMethod, type DescService } from "@bufbuild/protobuf";
 import {
   type ConnectRouter,
   createConnectRouter,
   type HandlerContext,
   type ServiceImpl,
 } from "@connectrpc/connect";
-import { any_api_key } from "#gen/weir/v1/options_pb.ts";
 import { type KeyRow } from "#postgres/keys/keys.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Tracer } from "#runtime/telemetry/tracing.ts";
@@ -23,7 +22,7 @@ import { hasTenantToken } from "../tenants/tokens.ts";
 import { workKey, type WorkMeter } from "../tenants/work.ts";
 import { type AdapterOptions, serveCall } from "./adapter.ts";
 import { type Call, callKey, measureCall, methodName, onAbort, outcomeOf } from "./call.ts";
-import { type Access, isOpenService, methodAccess, tenantMethods } from "../auth/scopes.ts";
+import { type Access, isOpenService, methodAccess, methodExceptions } from "../auth/scopes.ts";
 import { createInterceptor } from "./interceptor.ts";
 import { createStreamRegistry } from "./streams.ts";
 import { type FastPath, canUseFastPath, serveFastPath, type UnaryMethod, unaryMethods } from "./fast-path.ts";
@@ -110,7 +109,7 @@ export function createRpc(options: RpcOptions): Rpc {
       const needed = access.get(method);
       if (needed === undefined) throw new Error("The method was registered after startup");
       const header = context.requestHeader.get("authorization");
-      const authorizing = options.authorize(header, needed, forTenants.get(method), forAnyKey.has(method));
+      const authorizing = options.authorize(header, needed, exceptions.get(method));
       const caller = await abortable(authorizing, signal);
       values.set(callerKey, caller);
       if (caller.key !== undefined) options.watchKey?.(caller.key, needed, call);
@@ -150,8 +149,7 @@ export function createRpc(options: RpcOptions): Rpc {
   };
   options.routes(observeServices(router, onService));
   const access = methodAccess(router.handlers.map(({ method }) => method));
-  const forTenants = tenantMethods(access.keys());
-  const forAnyKey = new Set([...access.keys()].filter((method) => getOption(method, any_api_key)));
+  const exceptions = methodExceptions([...access.keys()]);
   const openOptions = {
     ...options,
     readLimitBytes: OPEN_MESSAGE_BYTES,
@@ -166,7 +164,7 @@ export function createRpc(options: RpcOptions): Rpc {
   };
   const optionsFor = (needed: Access | undefined, header: string | null | undefined): AdapterOptions =>
     needed === "open" ? openOptions : hasTenantToken(header) ? tenantOptions : options;
-  const unaryOptions = { ...options, withDeadline: createCallDeadlines(options.shutdown) };
+  const unaryOptions = { ...options, exceptions, withDeadline: createCallDeadlines(options.shutdown) };
   const handlers = new Map(router.handlers.map((handler) => [handler.requestPath, handler]));
 
   return {

@@ -3,7 +3,7 @@ import "./keys.css";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { useState } from "react";
 
-import { includesScope, isPullScope, SCOPES } from "#core/scope-claims.ts";
+import { includesScope, isKnownScope, SCOPES } from "#core/scope-claims.ts";
 import { api } from "../admin/clients.ts";
 import { session } from "../auth/session.ts";
 import { useStore } from "../lib/store.ts";
@@ -24,7 +24,9 @@ const LIFETIMES = [
 /** Creates a key with some of the user's own scopes, and shows its secret once. */
 export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
   const own = useStore(session)?.scopes ?? [];
-  const offered = [...SCOPES, ...own.filter(isPullScope)].filter((each) => includesScope(new Set(own), each));
+  const offered = [...new Set([...SCOPES, ...own.filter(isKnownScope)])].filter((each) =>
+    includesScope(new Set(own), each),
+  );
   const [id, setId] = useState("");
   const [description, setDescription] = useState("");
   const [scopes, setScopes] = useState<readonly string[]>([]);

@@ -1,12 +1,12 @@
 import { useId } from "react";
 
-import { type PullScope, type Scope } from "#core/scope-claims.ts";
+import { type NarrowScope, type Scope } from "#core/scope-claims.ts";
 import { explainScope, SCOPE_PRESETS } from "#sdk/scopes.ts";
 import { Badge } from "../ui/feedback.tsx";
 import { Checkbox, Segmented } from "../ui/fields.tsx";
 
 interface ScopePickerProps {
-  readonly offered: readonly (Scope | PullScope)[];
+  readonly offered: readonly (Scope | NarrowScope)[];
   /** In the order of `offered`. */
   readonly chosen: readonly string[];
   readonly onChange: (chosen: readonly string[]) => void;

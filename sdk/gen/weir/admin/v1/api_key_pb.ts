@@ -29,7 +29,8 @@ export type ApiKey = Message<"weir.admin.v1.ApiKey"> & {
   name: string;
 
   /**
-   * What it allows, such as "events.write" or "deliveries.pull:invoices". From 1 to 50 scopes.
+   * What it allows, such as "admin.read", "events.write:/billing", "events.read:com.acme.order.*" or
+   * "deliveries.pull:invoices". From 1 to 50 scopes.
    *
    * @generated from field: repeated string scopes = 2;
    */
