@@ -61,6 +61,7 @@ const ROWS: Readonly<Record<string, (broker: BenchBroker, plan: Plan) => Promise
   connect: (broker, plan) => measureSingles(broker, plan, "Connect unary, protobuf", unaryRequest),
   "fast-path": compareFastPath,
   "api-key": compareTokens,
+  "narrow-key": compareNarrowKey,
   source: compareSource,
   batch: measureBatches,
   processes: compareProcesses,
@@ -133,6 +134,33 @@ async function compareTokens(broker: BenchBroker, plan: Plan): Promise<void> {
   });
 }
 
+/** The key has five patterns, of which only the last one matches. */
+async function compareNarrowKey(broker: BenchBroker, plan: Plan): Promise<void> {
+  await using postgres = await startDurablePostgres();
+  await using database = await createTestDatabase(postgres.url);
+  const scopes = ["/accounts", "/ads/*", "/alerts", "/audit/*", "/bench/*"].map(
+    (each) => `events.write:${each}`,
+  );
+  const narrowKey = await createApiKey({ databaseUrl: database.url }, { scopes });
+  const fullKey = await createApiKey({ databaseUrl: database.url }, { scopes: ["events.write"] });
+  await using weir = await startServer(broker, { WEIR_DATABASE_URL: database.url });
+  const measure = (token: string): Promise<Load> =>
+    load(weir, { request: unaryRequest(token), connections: CONNECTIONS }, plan);
+  const { narrow, full } = await alternate(plan.rounds, {
+    narrow: () => measure(narrowKey),
+    full: () => measure(fullKey),
+  });
+  const ratio = ratiosOf(rates(narrow), rates(full));
+  printRow({
+    what: "CreateEvent with a key for five sources; baseline: the same server with a key for any source",
+    measured: describeLoads(narrow),
+    baseline: describeLoads(full),
+    ratio: describeRatio(ratio),
+    target: "≥ 95 %",
+    isMet: ratio.median >= 0.95,
+  });
+}
+
 /** Stripe's requests cost a source the most: an HMAC, a timestamp, and parsing the body for its id, type and subject. */
 async function compareSource(broker: BenchBroker, plan: Plan): Promise<void> {
   await using postgres = await startDurablePostgres();
@@ -155,7 +183,6 @@ async function compareSource(broker: BenchBroker, plan: Plan): Promise<void> {
     source: () => measure(stripeRequest("bench", secret)),
     binding: () => measure(jsonRequest(weir.token)),
   });
-  const rates = (loads: readonly Load[]): number[] => loads.map(({ perSecond }) => perSecond);
   const ratio = ratiosOf(rates(source), rates(binding));
   printRow({
     what: "A Stripe source; baseline: the same server with single CloudEvents of the same size, in JSON",
@@ -181,6 +208,10 @@ async function load(
   const { result, watchedCpu } = await runClient<LoadReport>("ingest/load-task.ts", whole, [pid]);
   const requests = result.perSecond * seconds;
   return { ...result, microsEach: watchedCpu === undefined ? undefined : (watchedCpu * 1e6) / requests };
+}
+
+function rates(loads: readonly Load[]): number[] {
+  return loads.map(({ perSecond }) => perSecond);
 }
 
 function describeLoads(loads: readonly Load[]): string {

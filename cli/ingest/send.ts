@@ -29,8 +29,12 @@ interface Options extends ConnectionOptions, ReadOptions {
 
 /** Codes that mean that the event itself is invalid. */
 const INVALID_EVENT_CODES: readonly number[] = [Code.InvalidArgument, Code.OutOfRange];
-/** Reasons that mean the same: the event is too large even when sent alone, or cannot be encoded. */
-const INVALID_EVENT_REASONS: readonly string[] = ["MESSAGE_TOO_LARGE", "INVALID_ATTRIBUTES"];
+/** Reasons that mean the same: it is too large even when sent alone, cannot be encoded, or has a denied source. */
+const INVALID_EVENT_REASONS: readonly string[] = [
+  "MESSAGE_TOO_LARGE",
+  "INVALID_ATTRIBUTES",
+  "SOURCE_NOT_ALLOWED",
+];
 /** Limits on the records held while the oldest is unfinished. The last record may exceed the byte limit. */
 const MAX_WAITING = 20_000;
 const MAX_WAITING_BYTES = 64 * 1024 * 1024;

@@ -21,6 +21,7 @@ import { type TraceContext } from "#runtime/telemetry/trace-context.ts";
 
 import { type Failure, failureOf } from "../rpc/errors.ts";
 import { type Acceptance } from "../rpc/mappers.ts";
+import { checkSource, type Publisher } from "./publisher.ts";
 
 /** Options of {@link createAdmission}. */
 export interface AdmissionOptions {
@@ -44,8 +45,7 @@ export interface Submission {
   readonly decoded: Decoded;
   /** Maps a violation's field to its path in the sender's request. */
   readonly path: (field: string) => string;
-  /** The subject of the sender's token. */
-  readonly principal: string;
+  readonly publisher: Publisher;
   readonly trace: TraceContext;
   readonly protocol: "rpc" | "http";
 }
@@ -63,7 +63,7 @@ export type Admitted =
 /** Validates and publishes events. Every protocol goes through it. */
 export interface Admission {
   /** All violations for which the event would be rejected now. Empty if it would be published. */
-  check(decoded: Decoded): readonly Violation[];
+  check(decoded: Decoded, publisher: Publisher): readonly Violation[];
   /**
    * Validates the event, publishes it, and waits for the log's acknowledgement. If the signal is aborted, a record
    * that was sent may be in the log (PUBLISH_OUTCOME_UNKNOWN), and an unsent one never will be (PRODUCER_UNAVAILABLE).
@@ -103,25 +103,29 @@ export function createAdmission(options: AdmissionOptions): Admission {
   const { producer, limits, topic, partitions, telemetry, now = Date.now } = options;
 
   /** Whether the event would make a provider's later request a duplicate. With a time, it has another identity. */
-  const takesIdOfSource = ({ time, source }: CloudEvent, principal: string | undefined): boolean => {
+  const takesIdOfSource = ({ time, source }: CloudEvent, { principal }: Publisher): boolean => {
     const id = time === undefined ? sourceIdIn(source) : undefined;
     return id !== undefined && principal !== sourceName(id) && options.hasSource(id);
   };
 
-  const check = (decoded: Decoded, principal?: string): readonly Violation[] => {
+  const check = (decoded: Decoded, publisher: Publisher): readonly Violation[] => {
     const violations = checkDecoded(decoded, now(), limits);
-    if (!decoded.ok || violations.length > 0) return violations;
-    if (takesIdOfSource(decoded.value, principal)) return [RESERVED_SOURCE];
+    if (!decoded.ok) return violations;
+    const denial = checkSource(publisher, decoded.value.source);
+    if (denial !== undefined) return [denial, ...violations];
+    if (violations.length > 0) return violations;
+    if (takesIdOfSource(decoded.value, publisher)) return [RESERVED_SOURCE];
     return recordSizeViolations(decoded.value, options.maxRecordBytes);
   };
 
   const prepare = (submission: Submission): Prepared | Extract<Admitted, { ok: false }> => {
-    const { decoded, path, principal, trace } = submission;
-    const [violation, ...further] = check(decoded, principal);
+    const { decoded, path, publisher, trace } = submission;
+    const [violation, ...further] = check(decoded, publisher);
     if (violation !== undefined) return { ok: false, failure: failureOf([violation, ...further], path) };
     if (!decoded.ok) throw new Error("An undecodable event must have a violation.");
     const event = decoded.value;
     const acceptTime = now();
+    const { principal } = publisher;
     const { traceParent, traceState } = trace;
     const record = encodeRecord({ event, acceptTime, principal, traceParent, traceState }, topic, partitions);
     return { ok: true, event, key: partitionKey(event), acceptTime, record };

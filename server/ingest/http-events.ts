@@ -13,6 +13,7 @@ import { type HttpCall } from "../http/http-routes.ts";
 import { type DocumentedRoute } from "../openapi/routes.ts";
 import { type Validate } from "./validate.ts";
 import { warnOfHeaderKey, withHeaderKey } from "./idempotency-header.ts";
+import { publisherOf } from "./publisher.ts";
 import { receiptJson } from "./receipt-json.ts";
 import { batchDoc, handshakeDoc, publishDoc, validateDoc } from "./route-docs.ts";
 
@@ -40,7 +41,7 @@ export function createEventRoutes({
   limits,
   maxBodyBytes,
 }: EventRoutesOptions): readonly DocumentedRoute[] {
-  const shared = { method: "POST", scope: "events.write", maxBodyBytes } as const;
+  const shared = { method: "POST", scope: "events.write", narrowScope: true, maxBodyBytes } as const;
   async function admitBatch(call: HttpCall): Promise<HttpResponse> {
     throwIfInvalid(batchSizeViolations({ bytes: call.body.byteLength }, limits, ""));
     const arrivals = decodeBatch(call, limits.batchEvents);
@@ -68,7 +69,8 @@ export function createEventRoutes({
       path: "/v1/events:validate",
       doc: validateDoc,
       async handle(call) {
-        const validation = await validate(withHeaderKey(decodeEvent(call), call.headers), call.signal);
+        const arrival = withHeaderKey(decodeEvent(call), call.headers);
+        const validation = await validate(submissionsOf(call)(arrival), call.signal);
         // Protobuf JSON omits false, but here it is the result.
         const { valid } = validation;
         return jsonResponse(200, { valid, ...toMessageJson(ValidateEventResponseSchema, validation) });
@@ -94,13 +96,8 @@ function handshake(call: HttpCall): HttpResponse {
 /** Returns a function that adds the sender to the request's events. */
 function submissionsOf(call: HttpCall): (arrival: Arrival) => Submission {
   const trace = traceContextOf((name) => headerOf(call, name));
-  return ({ decoded, path }) => ({
-    decoded,
-    path,
-    principal: call.caller.principal,
-    trace,
-    protocol: "http",
-  });
+  const publisher = publisherOf(call.caller);
+  return ({ decoded, path }) => ({ decoded, path, publisher, trace, protocol: "http" });
 }
 
 /** Joins repeated headers, as HTTP allows for list-valued ones. */

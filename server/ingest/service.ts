@@ -16,6 +16,7 @@ import { type BatchLimits, batchSizeViolations, toBatchResponse } from "./event-
 import { keyHeaderOf, warnOfHeaderKey, withHeaderKey } from "./idempotency-header.ts";
 import { type FromBytes } from "../rpc/fast-path.ts";
 import { messageSize } from "../rpc/message-size.ts";
+import { publisherOf } from "./publisher.ts";
 import { waitTime } from "./receipts.ts";
 import { type StageWatch } from "./stage-watch.ts";
 import { streamResponses } from "./stream-events.ts";
@@ -98,7 +99,7 @@ export function createIngest({ admission, validate, limits, stored, stopping }: 
       const submission = submissionOf(fromCloudEventMessage(event), context);
       const unsupported = stageViolations(waitFor);
       if (unsupported.length > 0) {
-        const violations = admission.check(submission.decoded);
+        const violations = admission.check(submission.decoded, submission.publisher);
         throwIfInvalid([
           ...violations.map((violation) => ({ ...violation, field: submission.path(violation.field) })),
           ...unsupported,
@@ -166,7 +167,7 @@ function senderOf(context: HandlerContext): Omit<Submission, "decoded"> {
   const { requestHeader } = context;
   return {
     path: requestPath,
-    principal: callerOf(context).principal,
+    publisher: publisherOf(callerOf(context)),
     trace: traceContextOf((name) => requestHeader.get(name)),
     protocol: "rpc",
   };

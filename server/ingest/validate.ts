@@ -5,16 +5,15 @@ import { type Violation } from "#core/reason.ts";
 import { isTenantId, TENANT_EXTENSION, TENANT_ID_RULE } from "#core/tenants/tenant.ts";
 import { type ValidateEventResponse, ValidateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { type FindWarnings } from "../event-types/warnings.ts";
-import { type Admission } from "./admit.ts";
-import { type Arrival } from "./event-formats.ts";
+import { type Admission, type Submission } from "./admit.ts";
 
 /** Answers ValidateEvent, over RPC or HTTP. */
-export type Validate = (arrival: Arrival, signal: AbortSignal) => Promise<ValidateEventResponse>;
+export type Validate = (submission: Submission, signal: AbortSignal) => Promise<ValidateEventResponse>;
 
 /** Creates a validator. An event that cannot be decoded gets no warnings. */
 export function createValidator(admission: Admission, findWarnings: FindWarnings): Validate {
-  return async ({ decoded, path }, signal) => {
-    const violations = admission.check(decoded);
+  return async ({ decoded, path, publisher }, signal) => {
+    const violations = admission.check(decoded, publisher);
     const warnings = decoded.ok
       ? [
           ...checkTenant(decoded.value),

@@ -57,7 +57,7 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
   CreateSource: { sourceId: "ID", source: { scheme: { provider: "PROVIDER_STRIPE" } }, secret: "SECRET" },
   UpdateSource: { source: { name: "sources/ID", description: "Payments" }, updateMask: "description" },
   RotateSourceSecret: { name: "sources/ID", secret: "SECRET", overlap: "3600s" },
-  CreateApiKey: { apiKeyId: "ID", apiKey: { scopes: ["events.write"] } },
+  CreateApiKey: { apiKeyId: "ID", apiKey: { scopes: ["events.write:/billing"] } },
   RestartConsumer: { name: "consumers/GROUP", stored: {} },
   ResolveDeadLetters: { all: true },
   RequeueOutboxEntries: POISONED,

@@ -32,7 +32,7 @@ export function anyBytes(description: string): Content {
 
 /** Completes the description of a route from its declaration. */
 export function describeRoute(
-  { path, scope }: Pick<HttpRoute, "path" | "scope">,
+  { path, scope, narrowScope }: Pick<HttpRoute, "path" | "scope" | "narrowScope">,
   { tag, curl = { curl: [] }, ...operation }: RouteDescription,
 ): Operation {
   const token = scope === undefined ? [] : [TOKEN_HEADER];
@@ -41,7 +41,9 @@ export function describeRoute(
     tags: [tag.name],
     description: paragraphs(
       operation.description,
-      scope === undefined ? "Needs no token." : `Needs the scope \`${scope}\`.`,
+      scope === undefined
+        ? "Needs no token."
+        : `Needs the scope \`${scope}\`.${narrowScope ? " A narrow form of it is enough." : ""}`,
     ),
     security: scope === undefined ? [] : [{ token: [scope] }],
     responses: { ...ERRORS, ...operation.responses },

@@ -58,6 +58,7 @@ export interface Failure {
 
 /** The codes of violations that are not INVALID_ARGUMENT. */
 const CODES: Partial<Record<Reason, Code>> = {
+  SOURCE_NOT_ALLOWED: Code.PermissionDenied,
   TIME_OUT_OF_WINDOW: Code.OutOfRange,
   STAGE_UNSUPPORTED: Code.Unimplemented,
 };

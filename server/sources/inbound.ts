@@ -126,7 +126,7 @@ export function createInboundRoute({
       {
         decoded: { ok: true, value: read.event },
         path: (field) => field,
-        principal: sourceName(source.id),
+        publisher: { principal: sourceName(source.id), sources: "any" },
         trace: NO_TRACE,
         protocol: "http",
       },

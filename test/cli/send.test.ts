@@ -170,6 +170,17 @@ test("stops immediately if the token lacks the scope, without writing a refused 
   expect(readdirSync(folder)).toEqual(["orders.ndjson"]);
 });
 
+test("refuses a record whose source the token does not allow, and sends the others", async () => {
+  write(
+    "orders.ndjson",
+    ["/cli/own", "/cli/other", "/cli/own"].map((source, at) => line(source, at)).join("\n"),
+  );
+  const WEIR_TOKEN = await weir.token({ scope: "events.write:/cli/own" });
+  expect(await weirRun(["send", "orders.ndjson"], { WEIR_TOKEN })).toMatchObject({ code: 1 });
+  expect(read("orders.refused.ndjson")).toMatch(/^.*SOURCE_NOT_ALLOWED.*\n$/);
+  expect([...(await logged("/cli/own")).keys()].toSorted()).toEqual(["0", "2"]);
+});
+
 test("generate sends the requested number and types of events", async () => {
   const type = `com.example.${randomUUID()}`;
   const { code, stdout, stderr } = await weirRun([

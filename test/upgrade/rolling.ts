@@ -13,10 +13,12 @@ import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } fro
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { untilCompleted } from "../deliveries/recovery.ts";
 import { queryOnce } from "../faults/query.ts";
+import { postEvent } from "../keys/publish.ts";
 import { diagnose } from "../postgres/compatibility/diagnose.ts";
-import { rejectionOf } from "../server/clients.ts";
+import { createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { defaultEventLog } from "../support/event-log.ts";
+import { createApiKey } from "../support/keys.ts";
 import { silentLogger } from "../support/logger.ts";
 import { createCaller } from "../telemetry/caller.ts";
 import { install, type Installation } from "./installation.ts";
@@ -125,6 +127,21 @@ function declareTests(): void {
     const expected = { code: 0, stdout: expect.stringMatching(/^To (retry|cancel) +0$/m) as string };
     for (const words of ["recover --since now-1h --filter type=a", "cancel --all --pause"])
       expect(await run(`${words} --dry-run`)).toMatchObject(expected);
+  });
+
+  test("the release grants nothing for events.write:SOURCE and events.read:TYPE", async () => {
+    const { weir } = previous!;
+    const scopes = ["events.write:/own", "events.read:own.*"];
+    const denied = { reason: "SCOPE_MISSING" };
+    for (const token of [
+      await createApiKey(weir, { scopes }),
+      await weir.token({ scope: scopes.join(" ") }),
+    ]) {
+      expect(await httpRejectionOf(await postEvent(weir, token, "/own"))).toMatchObject(denied);
+      expect(await rejectionOf(createClients(weir.baseUrl, token).search.searchEvents({}))).toMatchObject(
+        denied,
+      );
+    }
   });
 
   test("the release goes on through the migration", { timeout: SLOW }, async () => {

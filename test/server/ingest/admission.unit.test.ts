@@ -27,7 +27,9 @@ test("the check finds an event that exceeds the topic's limit once it is encoded
       datacontenttype,
     });
     const data = { bytes: new Uint8Array(bytes).fill(1), protoType: undefined };
-    return admission.check(buildEvent({ attributes, data })).map(({ reason }) => reason);
+    return admission
+      .check(buildEvent({ attributes, data }), { principal: "test", sources: "any" })
+      .map(({ reason }) => reason);
   };
   expect(check("text/plain", 900_000)).toEqual([]);
   expect(check("application/cloudevents", 700_000)).toEqual([]);
