@@ -8,7 +8,7 @@ import {
 
 // What the CLI and the console both say about scopes. These are not exports of the package.
 
-export { SCOPES };
+export { SCOPES, splitScope };
 
 /** What a scope allows, for someone who chooses the scopes of a key. */
 export interface ScopeExplanation {
@@ -18,7 +18,7 @@ export interface ScopeExplanation {
 }
 
 const EXPLANATIONS: Readonly<Record<Scope, ScopeExplanation>> = {
-  "events.write": { allows: "Publish events" },
+  "events.write": { allows: "Publish events with any source" },
   "events.read": { allows: "Search, follow and export events, with their payloads" },
   "admin.read": { allows: "See dead letters with payloads, consumers, outboxes and the audit log" },
   "admin.write": {
@@ -51,6 +51,23 @@ const NARROW_EXPLANATIONS: Readonly<Record<NarrowableScope, string>> = {
 export function explainScope(scope: Scope | NarrowScope): ScopeExplanation {
   const narrow = splitScope(scope);
   return narrow ? { allows: NARROW_EXPLANATIONS[narrow.full] } : EXPLANATIONS[scope as Scope];
+}
+
+/** A scope that lets one service act as another, and that a service should have only in its narrow form. */
+export interface WideScope {
+  readonly scope: NarrowableScope;
+  /** How a list marks a key that has it. */
+  readonly label: string;
+}
+
+const WIDE_SCOPES: readonly WideScope[] = [
+  { scope: "events.write", label: "Publishes as any source" },
+  { scope: "deliveries.pull", label: "Pulls every subscription" },
+];
+
+/** The wide scopes among those of a key. */
+export function wideScopesIn(scopes: readonly string[]): readonly WideScope[] {
+  return WIDE_SCOPES.filter(({ scope }) => scopes.includes(scope));
 }
 
 /** The scopes of common kinds of key, by name. */

@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { type ApiKey, createWeirAdminClient, toApiJson } from "../../sdk/admin.ts";
-import { explainScope, SCOPE_PRESETS, SCOPES } from "../../sdk/scopes.ts";
+import { wideScopesIn } from "../../sdk/scopes.ts";
 import { duration, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
@@ -12,12 +12,11 @@ import { createHandleWith, EXIT_CODES, readPages, type SubcommandContext } from 
 import { toDate } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { type KeysClient, LOCAL_CLIENT, LocalError } from "./local.ts";
+import { adviseOnWideScopes, chooseScopes, describeScopes, type ScopeOptions } from "./scopes.ts";
 
 type Context<Options = object> = SubcommandContext<KeysClient, Options>;
 
-interface CreateOptions {
-  readonly scope?: readonly string[];
-  readonly preset?: readonly string[];
+interface CreateOptions extends ScopeOptions {
   readonly ttl?: number;
   readonly description?: string;
   readonly local?: true;
@@ -51,8 +50,19 @@ export function define(keys: WeirCommand): void {
       .description("Create a key, and print its secret once")
       .argument("<id>", "lower-case letters, digits and hyphens, such as billing")
       .option(
+        "--source <source>",
+        "it may publish with this source, or a prefix such as '/billing/*'; repeatable",
+        repeated,
+      )
+      .option(
+        "--type <type>",
+        "it may read this event type, or a prefix such as 'com.acme.order.*'; repeatable",
+        repeated,
+      )
+      .option("--subscription <id>", "it may pull this subscription; repeatable", repeated)
+      .option(
         "--scope <scopes>",
-        "what it allows, such as events.write; comma-separated or repeated (default with --local: every scope)",
+        "what else it allows, such as admin.read; comma-separated or repeated (with --local, a key that is given no scope gets all)",
         repeated,
       )
       .option(
@@ -78,16 +88,6 @@ export function define(keys: WeirCommand): void {
   );
 }
 
-function describeScopes(): string {
-  const line = (name: string, text: string): string => `  ${name.padEnd(21)}${text}\n`;
-  const scopes = [...SCOPES, "deliveries.pull:ID" as const].map((scope) => {
-    const { allows, isIrreversible } = explainScope(scope);
-    return line(scope, isIrreversible ? `${allows} (irreversible)` : allows);
-  });
-  const presets = [...SCOPE_PRESETS].map(([name, each]) => line(name, each.join(", ")));
-  return `\nScopes:\n${scopes.join("")}\nPresets:\n${presets.join("")}`.trimEnd();
-}
-
 function handle<Options, Args extends unknown[]>(
   command: WeirCommand,
   scopes: string,
@@ -109,23 +109,13 @@ function handle<Options, Args extends unknown[]>(
   );
 }
 
-function itemsOf(lists: readonly string[]): string[] {
-  return lists.flatMap((list) => list.trim().split(/[\s,]+/));
-}
-
-function scopesOfPreset(name: string): readonly string[] {
-  const scopes = SCOPE_PRESETS.get(name);
-  if (scopes !== undefined) return scopes;
-  throw new UsageError(
-    `Unknown preset ${JSON.stringify(name)}. Use ${[...SCOPE_PRESETS.keys()].join(", ")}.`,
-  );
-}
-
 async function createKey({ client, options, print }: Context<CreateOptions>, id: string): Promise<void> {
-  const { scope = [], preset = [], ttl, description = "", local } = options;
-  const chosen = [...new Set([...itemsOf(preset).flatMap(scopesOfPreset), ...itemsOf(scope)])];
+  const { ttl, description = "", local } = options;
+  const chosen = chooseScopes(options);
   if (chosen.length === 0 && !local)
-    throw new UsageError("Say what the key may do, such as --scope events.write or --preset read-only.");
+    throw new UsageError(
+      "Say what the key may do, such as --source /billing, --subscription invoices or --preset read-only.",
+    );
   const expireTime = ttl === undefined ? undefined : fromMillis(Date.now() + ttl);
   const response = await client.createApiKey({
     apiKeyId: id,
@@ -138,6 +128,7 @@ async function createKey({ client, options, print }: Context<CreateOptions>, id:
   process.stderr.write(
     `${key.name} has ${scopes}, and works until ${until}. Its secret is not shown again.\n`,
   );
+  if (chosen.length > 0) process.stderr.write(adviseOnWideScopes(key.scopes));
 }
 
 async function listKeys({ client, print }: Context): Promise<void> {
@@ -145,14 +136,17 @@ async function listKeys({ client, print }: Context): Promise<void> {
     const { apiKeys, nextPageToken } = await client.listApiKeys(page);
     return [apiKeys, nextPageToken];
   });
-  const titles = ["KEY ", "CREATED ", "LAST USED ", "EXPIRES ", "SCOPES ", "DESCRIPTION "];
+  const titles = ["KEY ", "CREATED ", "LAST USED ", "EXPIRES ", "SCOPES ", "DESCRIPTION ", "NOTE "];
   await print(items, table(titles, items.map(toRow), "No keys."));
 }
 
 function toRow({ name, createTime, lastUseTime, expireTime, scopes, description }: ApiKey): string[] {
   const isExpired = expireTime !== undefined && toDate(expireTime).getTime() <= Date.now();
   const expires = isExpired ? "expired" : time(expireTime) || "never";
-  return [name, time(createTime), time(lastUseTime) || "never", expires, scopes.join(","), description];
+  const note = wideScopesIn(scopes)
+    .map(({ label }) => label.toLowerCase())
+    .join(", ");
+  return [name, time(createTime), time(lastUseTime) || "never", expires, scopes.join(","), description, note];
 }
 
 async function deleteKey({ client, print }: Context, id: string): Promise<void> {

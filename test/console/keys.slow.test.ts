@@ -31,6 +31,14 @@ test("a key signs in, creates a key with some of its own scopes, and deletes it"
   expect(await checked()).toEqual(["keys.read", "keys.write"]);
   await button(page, "Publisher").click();
   expect(await checked()).toEqual(["events.write"]);
+  await page.getByLabel("Publishes as").fill("/keys /*/billing");
+  await expectText(page, "is not a scope");
+  await page.getByLabel("Publishes as").fill("/keys /billing/*");
+  expect(await checked()).toEqual([]);
+  await page.getByLabel("events.write").check();
+  await expectText(page, "would lift this limit");
+  expect(await button(page, "Create key").isDisabled()).toBe(true);
+  await page.getByLabel("events.write").uncheck();
   await page.getByLabel("Valid for").selectOption("30 days");
   await expectAccessible(page);
   await screenshot(page, "key-new");
@@ -38,9 +46,12 @@ test("a key signs in, creates a key with some of its own scopes, and deletes it"
   const secret = (await page.getByText(/^weir_ak_/).textContent())!;
   await button(page, "I have saved it").click();
   expect((await postEvent(suite.weir, secret)).status).toBe(200);
+  expect((await postEvent(suite.weir, secret, "/shop")).status).toBe(403);
 
   const row = rows(page, "Keys").filter({ hasText: "billing" });
   await row.getByText(HOSTILE_HTML).waitFor();
+  const marked = rows(page, "Keys").filter({ hasText: "Publishes as any source" });
+  expect(await marked.allInnerTexts()).toEqual([expect.stringMatching(/^admin/)]);
   await screenshot(page, "keys");
   await row.getByRole("button", { name: "Delete key" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Delete key" }).click();

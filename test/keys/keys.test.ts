@@ -13,6 +13,7 @@ import { sketch, toMessage } from "../server/events.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createApiKey, WITHOUT_JWT } from "../support/keys.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
+import { describeNarrowPublishing } from "./narrow-publishing.ts";
 import { postEvent } from "./publish.ts";
 
 const PATIENT = { timeout: 60_000, interval: 100 };
@@ -68,6 +69,21 @@ test("nobody gives a key a scope that they lack, but a wider scope covers a narr
   expect(await rejectionOf(create("wider", ["admin.write"], reader))).toMatchObject({
     reason: "SCOPE_MISSING",
   });
+});
+
+describeNarrowPublishing(() => weir);
+
+test("a narrow key passes on only what its patterns contain, and never stands in for the full scope", async () => {
+  const others = SCOPES.filter((scope) => !scope.startsWith("events."));
+  const team = as(await create("team", [...others, "events.write:/team/*", "events.read:team.*"]));
+  await create("member", ["events.write:/team/a/*", "events.read:team.a"], team);
+  const expectMissing = async (scope: string, call: Promise<unknown>): Promise<void> =>
+    expect(await rejectionOf(call)).toMatchObject({ reason: "SCOPE_MISSING", metadata: { scope } });
+  for (const scope of ["events.write", "events.write:/team*", "events.read", 'events.read:"注文"'])
+    await expectMissing(scope, create("wider", [scope], team));
+  await expectMissing("events.write", team.sources.createSource({ sourceId: "team" }));
+  await expectMissing("events.read", team.subscriptions.createSubscription({ subscriptionId: "team" }));
+  await expectMissing("events.read", team.tenants.createTenantToken({ parent: "tenants/team" }));
 });
 
 test("deleting a key ends its open streams, and its id then gets a key with another secret", async () => {
@@ -170,7 +186,7 @@ describe("weir keys", () => {
     );
     await as(secret).search.searchEvents({});
     expect((await run("keys list")).stdout).toMatch(
-      /^apiKeys\/cli .* events.write,events.read,keys.read *$/m,
+      /^apiKeys\/cli .* events.write,events.read,keys.read +publishes as any source *$/m,
     );
 
     const mistake = await run(`keys delete ${secret}`);
@@ -187,6 +203,31 @@ describe("weir keys", () => {
     expect(stderr).toContain("apiKeys/preset has deliveries.pull, events.write, events.read, and works");
     expect((await run("keys create typo --preset reader")).stderr).toContain("Unknown preset");
     expect(await run("keys delete preset --yes")).toMatchObject({ code: 0 });
+  });
+
+  test("narrows a preset, and marks only wide keys", async () => {
+    const narrow = await run(
+      "keys create narrow --preset publisher --source /a --source /b/* --type t.* --subscription s",
+    );
+    expect(narrow.stderr).toMatch(
+      / has events.write:\/a, events.write:\/b\/\*, events.read:t.\*, deliveries.pull:s, and .*\n$/,
+    );
+    expect((await run("keys list")).stdout).toMatch(/^apiKeys\/narrow .*,deliveries.pull:s *$/m);
+    expect((await run("keys create wide --preset consumer")).stderr).toContain(
+      "It pulls every subscription.",
+    );
+  });
+
+  test.each([
+    ["--source /a --scope events.write", "would lift the limit"],
+    ["--source /a,/b", "Repeat the option"],
+    ["--source *", "use events.write alone"],
+    ["--type=", "After the colon, put an event type"],
+  ])("rejects %s", async (options, message) => {
+    expect(await run(`keys create mistake ${options}`)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(message) as string,
+    });
   });
 
   test("lists all keys, of which there are never more than the limit", async () => {

@@ -11,6 +11,7 @@ import { CodeBlock } from "../ui/details.tsx";
 import { ShownOnceDialog } from "../ui/dialog.tsx";
 import { Select, TextField } from "../ui/fields.tsx";
 import { FormDialog } from "../ui/form-dialog.tsx";
+import { NarrowFields, type NarrowTexts, scopesOf } from "./narrow-fields.tsx";
 import { ScopePicker } from "./scope-picker.tsx";
 
 const LIFETIMES = [
@@ -29,7 +30,8 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
   );
   const [id, setId] = useState("");
   const [description, setDescription] = useState("");
-  const [scopes, setScopes] = useState<readonly string[]>([]);
+  const [texts, setTexts] = useState<NarrowTexts>({});
+  const [checked, setChecked] = useState<readonly string[]>([]);
   const [days, setDays] = useState("");
   const [secret, setSecret] = useState<string>();
   if (secret !== undefined) {
@@ -43,17 +45,19 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
       </ShownOnceDialog>
     );
   }
+  const draft = { own: new Set(own), texts, checked };
+  const scopes = scopesOf(draft);
   const create = () => {
     const expireTime = days === "" ? undefined : timestampFromMs(Date.now() + Number(days) * 86_400_000);
     return api.apiKeys.createApiKey({
       apiKeyId: id,
-      apiKey: { scopes: [...scopes], description, expireTime },
+      apiKey: { scopes, description, expireTime },
     });
   };
   return (
     <FormDialog
       title="New key"
-      description="A key can have only scopes that you have yourself."
+      description="Name what the service publishes, reads and pulls. A key can have only scopes that you have yourself."
       action="Create key"
       wide
       values={[id, description, scopes, days]}
@@ -74,7 +78,14 @@ export function CreateKeyDialog({ onClose }: { readonly onClose: () => void }) {
         <TextField label="Description" placeholder="Optional" value={description} onChange={setDescription} />
         <Select label="Valid for" options={LIFETIMES} value={days} onChange={setDays} />
       </div>
-      <ScopePicker offered={offered} chosen={scopes} onChange={setScopes} />
+      <NarrowFields
+        draft={draft}
+        onChange={(full, text) => {
+          setTexts({ ...texts, [full]: text });
+          setChecked(checked.filter((scope) => scope !== full));
+        }}
+      />
+      <ScopePicker offered={offered} chosen={checked} onChange={setChecked} />
     </FormDialog>
   );
 }

@@ -3,6 +3,7 @@ import { KeyRound, Plus } from "lucide-react";
 import { useState } from "react";
 
 import { type ApiKey, ApiKeyService } from "#gen/weir/admin/v1/api_key_pb.ts";
+import { wideScopesIn } from "#sdk/scopes.ts";
 import { ActionButton } from "../admin/action-button.tsx";
 import { api } from "../admin/clients.ts";
 import { Pager, usePageToken } from "../admin/navigation.tsx";
@@ -10,7 +11,7 @@ import { idOf, Text } from "../admin/values.tsx";
 import { session } from "../auth/session.ts";
 import { toMs } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
-import { EmptyState } from "../ui/feedback.tsx";
+import { Badge, EmptyState } from "../ui/feedback.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
@@ -23,6 +24,16 @@ const COLUMNS: readonly Column<ApiKey>[] = [
   { header: "Key", width: 180, cell: ({ name }) => <Text className="mono">{idOf(name)}</Text> },
   { header: "Description", cell: ({ description }) => <Text>{description}</Text> },
   { header: "Scopes", cell: ({ scopes }) => <Text>{scopes.join(", ")}</Text> },
+  {
+    header: "Note",
+    width: 190,
+    cell: ({ scopes }) =>
+      wideScopesIn(scopes).map(({ label }) => (
+        <div key={label}>
+          <Badge tone="warning">{label}</Badge>
+        </div>
+      )),
+  },
   { header: "Created", width: 110, cell: ({ createTime }) => <Time value={createTime} relative /> },
   {
     header: "Last used",
