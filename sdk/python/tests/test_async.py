@@ -99,6 +99,21 @@ def test_busy_publishes_hold_up_only_publishes(proxy: Proxy, source: str, monkey
     asyncio.run(main())
 
 
+def test_publishes_wait_their_turn_until_weir_is_down(
+    proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("weir._publish_queue.CONCURRENT_CALLS", 1)
+    client = async_client(proxy.url)
+
+    async def publish_three() -> list[object]:
+        calls = [client.publish({"source": source, "type": "t"}, retry_for=0) for _ in range(3)]
+        return [getattr(each, "outcome", type(each)) for each in await asyncio.gather(*calls, return_exceptions=True)]
+
+    assert asyncio.run(publish_three()) == [weir.Receipt] * 3
+    proxy.faults[BATCH] = [lambda body, forward: None]
+    assert asyncio.run(publish_three()) == ["unknown", "refused", "refused"]
+
+
 def test_concurrent_publishes_keep_their_traces(proxy: Proxy, source: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("weir._pools.CALLS_PER_METHOD", 2)
     client = async_client(proxy.url)

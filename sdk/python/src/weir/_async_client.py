@@ -15,6 +15,7 @@ from ._event import Event, to_event
 from ._handler import AsyncDelivery
 from ._new_event import NewEvent
 from ._publish import Publication
+from ._publish_queue import PublishQueue
 from .gen.weir.v1.delivery_connect import DeliveryServiceClient
 from .gen.weir.v1.event_pb import Receipt
 from .gen.weir.v1.ingest_connect import IngestServiceClient
@@ -28,6 +29,10 @@ class AsyncClient(BaseClient):
     def _ingest(self) -> IngestServiceClient:
         return self.service(IngestServiceClient)
 
+    @cached_property
+    def _queues(self) -> dict[asyncio.AbstractEventLoop, PublishQueue]:
+        return {}
+
     async def publish(self, event: NewEvent, *, retry_for: float = 30) -> Receipt:
         """Like `Client.publish`. If it is cancelled, the event may have been published."""
         return (await self._send(Publication([event], retry_for))).receipt()
@@ -37,14 +42,15 @@ class AsyncClient(BaseClient):
         return (await self._send(Publication(events, retry_for))).receipts()
 
     async def _send(self, publication: Publication) -> Publication:
-        while (request := publication.next_request()) is not None:
-            try:
-                with decoded_errors():
-                    delay = publication.record(await self._ingest.batch_create_events(request))
-            except WeirError as error:
-                delay = publication.record(error)
-            if delay:
-                await asyncio.sleep(delay)
+        loop, queues = asyncio.get_running_loop(), self._queues
+        queue = queues[loop] = queues.get(loop) or PublishQueue(self._ingest)
+        queue.size += 1
+        try:
+            await queue.send(publication)
+        finally:
+            queue.size -= 1
+            if queue.size == 0:
+                del queues[loop]
         return publication
 
     async def search(

@@ -51,10 +51,10 @@ class Client(BaseClient):
         return self._send(Publication(events, retry_for)).receipts()
 
     def _send(self, publication: Publication) -> Publication:
-        while (request := publication.next_request()) is not None:
+        while publication.queue:
             try:
                 with decoded_errors():
-                    delay = publication.record(self._ingest.batch_create_events(request))
+                    delay = publication.record(self._ingest.batch_create_events(publication.next_request()))
             except WeirError as error:
                 delay = publication.record(error)
             if delay:

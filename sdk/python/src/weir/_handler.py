@@ -46,7 +46,7 @@ class RetryDelivery(Exception):  # noqa: N818
 
     def __init__(self, message: str, *, delay: float | None = None) -> None:
         if delay is not None and not (isinstance(delay, int | float) and 0 <= delay <= MAX_RETRY_DELAY):
-            raise ValueError(f"delay must be from 0 to {MAX_RETRY_DELAY} seconds, not {delay!r}.")
+            raise ValueError(f"delay must be a number of seconds from 0 to {MAX_RETRY_DELAY}, not {delay!r}.")
         super().__init__(message)
         self.delay = delay
 

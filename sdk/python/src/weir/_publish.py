@@ -83,10 +83,8 @@ class Publication:
         self.retry_for = retry_for
         self.failures, self.deadline = 0, time.monotonic() + retry_for
 
-    def next_request(self) -> BatchCreateEventsRequest | None:
-        """Returns None when there is nothing more to send."""
-        if not self.queue:
-            return None
+    def next_request(self) -> BatchCreateEventsRequest:
+        """Takes the next batch from `queue`, which must not be empty."""
         self.batch = take(self.queue, self.limit)
         return BatchCreateEventsRequest(events=[entry.message for entry in self.batch])
 
@@ -123,6 +121,11 @@ class Publication:
         # At the front, so that no later event with the same key overtakes them.
         self.queue.extendleft(reversed(retries))
         return min(backoff(self.failures, retry_after), left)
+
+    def give_up(self, cause: WeirError) -> None:
+        """Fails the events that are left, without another attempt."""
+        while self.queue:
+            self.queue.pop().last = cause
 
     def receipt(self) -> Receipt:
         """Returns the receipt of the only event, or raises its PublishError."""
