@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Option } from "commander";
 
+import { ReleaseDelivery } from "../../sdk/deliveries/errors.ts";
 import { type Event, weirErrorOf } from "../../sdk/index.ts";
 import { integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -71,7 +72,7 @@ function follow(
   return client.consume(
     subscription,
     async (_, { message }) => {
-      if (!(await print(message))) throw new Error(NOT_PRINTED);
+      if (!(await print(message))) throw new ReleaseDelivery();
     },
     // The only error is that the output has ended, which ends the command.
     { concurrency: BATCH, signal, onError() {}, ...connectionNotices(url) },

@@ -35,3 +35,6 @@ export class RetryDelivery extends Error {
     this.delayMs = delayMs;
   }
 }
+
+/** Gives a delivery back without using an attempt. It is not public, because a handler that always threw it would loop. */
+export class ReleaseDelivery extends Error {}

@@ -4,7 +4,7 @@ import { type DeliveryService } from "../gen/weir/v1/delivery_pb.ts";
 import { backoffMs } from "../rpc/retry.ts";
 import { createTimers, pause } from "../timers.ts";
 import { createBatcher } from "./batcher.ts";
-import { RejectDelivery, RetryDelivery } from "./errors.ts";
+import { RejectDelivery, ReleaseDelivery, RetryDelivery } from "./errors.ts";
 
 /** The most deliveries or ack ids in one call. */
 export const MAX_BATCH = 500;
@@ -19,7 +19,7 @@ export interface Lease {
   /** Aborted if the lease is abandoned, or has ended by Weir's word or by the local clock. */
   readonly signal: AbortSignal;
   ack(): Promise<void>;
-  /** Nacks or rejects the delivery, depending on what its handler threw. */
+  /** Nacks, rejects or releases the delivery, depending on what its handler threw. */
   fail(thrown: unknown): Promise<void>;
   /** Gives the delivery back without using an attempt. */
   release(): Promise<void>;
@@ -64,6 +64,7 @@ export function createLeaseKeeper({ service, subscription, onFailure }: LeaseOpt
   );
 
   async function fail(ackId: string, thrown: unknown, options: CallOptions): Promise<void> {
+    if (thrown instanceof ReleaseDelivery) return await release(ackId);
     const error = describe(thrown).slice(0, MAX_ERROR_LENGTH).toWellFormed();
     const request = { subscription, ackIds: [ackId], error };
     if (thrown instanceof RejectDelivery && (await isImplemented(service.rejectDeliveries(request, options))))

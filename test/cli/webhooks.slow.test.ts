@@ -186,6 +186,17 @@ describe("weir deliveries", () => {
     });
   });
 
+  test("uses no attempt for an event that it could not print", async () => {
+    const queue = await fixture.pull();
+    await queue.publish("a");
+    for (const flags of [["--follow"], []]) {
+      const pulling = startCommand(["deliveries", "pull", queue.name, ...flags], { cwd: ROOT, env });
+      pulling.closeOutput();
+      await pulling.ended;
+      expect(await queue.delivery("a")).toMatchObject({ leased: false, attempts: [] });
+    }
+  });
+
   test("says why a retried delivery waits", async () => {
     await using receiver = await startReceiver(() => 400);
     const subscription = await fixture.webhook({ url: receiver.url });
