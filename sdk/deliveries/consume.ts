@@ -31,7 +31,7 @@ export interface ConsumeOptions {
   readonly onError?: ((error: unknown, delivery: ConsumedDelivery) => unknown) | undefined;
   /** Called when the first pull succeeds, and again after each outage. */
   readonly onOpen?: (() => void) | undefined;
-  /** Called for each failed pull that will be retried. */
+  /** Called for each failed pull that will be retried. Default: write to `console.error`, at most once a minute. */
   readonly onLost?: ((error: WeirError) => void) | undefined;
 }
 
@@ -40,6 +40,7 @@ const WAIT_MS = 20_000;
 const PULL_TIMEOUT_MS = WAIT_MS + 10_000;
 /** How long stopping waits for a pull from a backlog. Cancelling it could leave deliveries leased to nobody. */
 const LAST_PULL_MS = 2_000;
+const OUTAGE_LOG_MS = 60_000;
 /** Reasons that carry no RetryInfo but are not caused by the request. */
 const TRANSIENT_REASONS: readonly unknown[] = ["INTERNAL", "CANCELLED"];
 
@@ -59,13 +60,14 @@ export async function consume<Data>(
     stopTimeoutMs = Infinity,
     onError,
     onOpen,
-    onLost,
+    onLost = createOutageLog(name),
   } = options;
+  if (typeof name !== "string") throw new TypeError("name must be the id or name of a subscription");
   if (typeof handler !== "function") throw new TypeError("handler must be a function");
   if (onError !== undefined && typeof onError !== "function")
     throw new TypeError("onError must be a function");
   if (concurrency !== undefined && (!Number.isInteger(concurrency) || concurrency < 1))
-    throw new RangeError(`concurrency must be an integer of at least 1, not ${concurrency}`);
+    throw new RangeError(`concurrency must be an integer of at least 1, not ${JSON.stringify(concurrency)}`);
   if (!(maxLeaseMs >= 1)) throw new RangeError(`maxLeaseMs must be at least 1, not ${maxLeaseMs}`);
   if (typeof stopTimeoutMs !== "number" || !(stopTimeoutMs >= 0))
     throw new RangeError(`stopTimeoutMs must be a number of at least 0, not ${stopTimeoutMs}`);
@@ -155,7 +157,7 @@ export async function consume<Data>(
         const retryAfterMs = isStopping() ? undefined : onFailure(error);
         if (retryAfterMs === undefined) return;
         isOpen = false;
-        onLost?.(weirErrorOf(error)!);
+        onLost(weirErrorOf(error)!);
         await pause(backoffMs(failures++, retryAfterMs), stopping.signal);
         continue;
       }
@@ -181,4 +183,15 @@ export async function consume<Data>(
     );
   }
   if (permanentErrors.length > 0) throw permanentErrors[0];
+}
+
+/** Without it, a consumer with a wrong URL would look like one with nothing to do. */
+function createOutageLog(name: string): (error: WeirError) => void {
+  let loggedAt = -Infinity;
+  return ({ message }) => {
+    if (performance.now() - loggedAt < OUTAGE_LOG_MS) return;
+    loggedAt = performance.now();
+    // oxlint-disable-next-line no-console -- It is the only log that every runtime has.
+    console.error("Weir: cannot pull from %s, and will keep trying: %s", name, message);
+  };
 }

@@ -101,7 +101,8 @@ export function createScheduler({ concurrency, maxLeaseMs, onChange }: Scheduler
     const { name, lease, call } = task;
     const startedAt = performance.now();
     const limit = setTimeout(
-      () => abandon(new Error(`The handler ran longer than ${maxLeaseMs} ms.`)),
+      () =>
+        abandon(new Error(`The handler ran longer than maxLeaseMs (${maxLeaseMs} ms), and is abandoned.`)),
       Math.min(maxLeaseMs, MAX_TIMER_MS),
     );
     function abandon(reason: Error): void {

@@ -203,6 +203,7 @@ export function createPublisher(
 
 function encode(event: CloudEvent): Pick<Entry, "key" | "request" | "bytes"> | PublishError {
   try {
+    if (event.attributes === undefined) throw new TypeError("a publisher takes the result of cloudEvent()");
     if (!isWellFormed(event))
       throw new TypeError("it contains a lone surrogate, which is not valid in UTF-8");
     const request = toBinary(

@@ -66,7 +66,7 @@ test("leases no more than its concurrency, drains on the signal and acks in one 
 
 test.each([
   ["the lease is lost", 1_000, undefined, "The lease has ended."],
-  ["it reaches maxLeaseMs", 60_000, 50, "The handler ran longer than 50 ms."],
+  ["it reaches maxLeaseMs", 60_000, 50, "The handler ran longer than maxLeaseMs (50 ms), and is abandoned."],
 ])("aborts the handler's signal when %s", async (_, leaseMs, maxLeaseMs, message) => {
   const subscription = await fixture.pull({ lease: millis(leaseMs) });
   await subscription.publish("a");
@@ -151,7 +151,10 @@ test("a handler that hangs runs once and is reported, and neither other events n
   await consumer.stop();
   expect(hang).toHaveBeenCalledOnce();
   expect(lastAttempt!.error).toContain("still running");
-  expect(onError.mock.calls[0]).toMatchObject([{ message: "The handler ran longer than 50 ms." }, { name }]);
+  expect(onError.mock.calls[0]).toMatchObject([
+    { message: "The handler ran longer than maxLeaseMs (50 ms), and is abandoned." },
+    { name },
+  ]);
 });
 
 test("cut off from Weir, it aborts the signal by its own clock, and still sends the ack", async () => {

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 
@@ -14,4 +14,18 @@ test.each(["127.0.0.1", "localhost"])("reports why %s is unreachable", async (ho
   const weir = createWeirClient({ baseUrl: `http://${host}:${port}`, token: "token" });
   const error: unknown = await weir.search.searchEvents({}).catch((thrown: unknown) => thrown);
   expect(weirErrorOf(error)?.message).toMatch(new RegExp(`^fetch failed: connect ECONNREFUSED .*:${port}$`));
+});
+
+test("a consumer logs an outage, but not each failed pull", async () => {
+  const log = vi.spyOn(console, "error").mockImplementation(() => {});
+  onTestFinished(() => log.mockRestore());
+  const stop = new AbortController();
+  let pulls = 0;
+  const fetch = async (): Promise<Response> => {
+    if (++pulls === 3) stop.abort();
+    throw new TypeError("fetch failed");
+  };
+  const weir = createWeirClient({ baseUrl: "http://weir.invalid", token: "token", fetch });
+  await weir.consume("invoices", () => {}, { signal: stop.signal });
+  expect(log.mock.calls).toEqual([[expect.stringContaining("cannot pull"), "invoices", "fetch failed"]]);
 });
