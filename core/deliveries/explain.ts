@@ -7,7 +7,7 @@ import { UNREADABLE_REASONS } from "../payload/read.ts";
 import { describeUnmet, quoteValue } from "../subscriptions/mismatch-text.ts";
 import { findUnmet, isOnType, readsPayload } from "../subscriptions/mismatch.ts";
 import { TENANT_EXTENSION, tenantOf } from "../tenants/tenant.ts";
-import { isVisible, type Visibility } from "../tenants/visibility.ts";
+import { isVisible, type FullVisibility } from "../tenants/visibility.ts";
 
 /** Why an event has no delivery for a subscription. NoDeliveryReason in proto/weir/v1/delivery.proto describes each reason. */
 export interface Explanation {
@@ -30,7 +30,7 @@ export interface Explanation {
 export interface Circumstances {
   readonly filter: Filter | undefined;
   /** The events that the subscription's owner may get. */
-  readonly visibility: Visibility;
+  readonly visibility: FullVisibility;
   /** The event names the owner as its tenant, but the store does not find it for that tenant. */
   readonly isOwnerless: boolean;
   /** It was created after the event was stored. */

@@ -1,15 +1,34 @@
-import { type Visibility } from "../tenants/visibility.ts";
+import { isLimited, type Visibility } from "../tenants/visibility.ts";
 import { conjunctsOf } from "./conjuncts.ts";
 import { type Filter } from "./tree.ts";
 
-/** Narrows a filter to the visible events, with a top-level condition that `withoutField` never removes. */
+/** Narrows a filter to the visible events, with top-level conditions that `withoutField` never removes. */
 export function restrictFilter(filter: Filter | undefined, visibility: Visibility): Filter | undefined {
-  if (visibility.tenant === undefined) return filter;
-  const visible: Filter = { kind: "visible", to: visibility };
-  return filter === undefined ? visible : { kind: "and", of: [visible, ...conjunctsOf(filter)] };
+  const restrictions = restrictionsOf(visibility);
+  if (restrictions.length === 0) return filter;
+  const of = [...restrictions, ...(filter === undefined ? [] : conjunctsOf(filter))];
+  return of.length > 1 ? { kind: "and", of } : of[0];
 }
 
-/** Whether {@link restrictFilter} has narrowed the filter to a tenant. */
+/** The filter that matches the visible events. Undefined if all are visible. */
+export function filterOfVisible(visibility: Visibility): Filter | undefined {
+  return restrictFilter(undefined, visibility);
+}
+
+/** Whether {@link restrictFilter} has added this condition. */
+export function isRestriction(condition: Filter): boolean {
+  return condition.kind === "visible" || "isRestriction" in condition;
+}
+
+/** Whether {@link restrictFilter} has narrowed the filter. */
 export function isRestricted(filter: Filter | undefined): boolean {
-  return filter !== undefined && conjunctsOf(filter).some(({ kind }) => kind === "visible");
+  return filter !== undefined && conjunctsOf(filter).some(isRestriction);
+}
+
+function restrictionsOf(visibility: Visibility): readonly Filter[] {
+  if (!isLimited(visibility))
+    return visibility.tenant === undefined ? [] : [{ kind: "visible", to: visibility }];
+  // They are marked rather than wrapped, so that indexes and rollups serve them like any other condition.
+  const marked = conjunctsOf(visibility.only).map((each) => ({ ...each, isRestriction: true }));
+  return [...restrictionsOf(visibility.within), ...marked];
 }

@@ -15,7 +15,7 @@ export type Filter =
   | Visible
   | Condition;
 
-/** The events that a tenant sees. It has no syntax: only a store adds it, with `restrictFilter`. */
+/** The events that a tenant sees. It has no syntax: only `restrictFilter` adds it. */
 export interface Visible {
   readonly kind: "visible";
   readonly to: TenantVisibility;

@@ -1,8 +1,9 @@
+import { isRestriction } from "./restrict.ts";
 import { type Field, type Filter } from "./tree.ts";
 
 /**
  * Removes the top-level AND operands that test only the given field, including ones built with OR or NOT. Returns
- * undefined if nothing remains.
+ * undefined if nothing remains. The conditions of a visibility always remain.
  */
 export function withoutField(filter: Filter | undefined, field: Field): Filter | undefined {
   if (filter === undefined || testsOnly(filter, field)) return undefined;
@@ -14,6 +15,7 @@ export function withoutField(filter: Filter | undefined, field: Field): Filter |
 
 /** Whether every condition in the filter tests the field. */
 function testsOnly(filter: Filter, field: Field): boolean {
+  if (isRestriction(filter)) return false;
   switch (filter.kind) {
     case "and":
     case "or":

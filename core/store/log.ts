@@ -64,7 +64,7 @@ export interface StoredOffsets {
 
 /** The input of {@link StoredLog.readLog}. */
 export interface LogQuery {
-  /** Tails share what is read, and each checks `isVisible`. */
+  /** Tails share what is read, and each applies its own visibility. */
   readonly visibility: AllEvents;
   readonly from: LogOffsets;
   readonly to: LogOffsets;

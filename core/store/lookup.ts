@@ -1,6 +1,6 @@
 import { type EventIdentity } from "../event-name.ts";
 import { type EventSummary, type LogPosition, type StoredEvent } from "../event.ts";
-import { type AllEvents, type Visibility } from "../tenants/visibility.ts";
+import { type AllEvents, type FullVisibility, type Visibility } from "../tenants/visibility.ts";
 import { type FullKey } from "./writer.ts";
 
 /** Finds single events by name or position. An event that is not visible is treated as if it were not stored. */
@@ -10,20 +10,20 @@ export interface EventLookup {
   /** Returns the time of the event that each key selects, in order; undefined where there is none. */
   timesOf(
     keys: readonly EventKey[],
-    visibility: Visibility,
+    visibility: FullVisibility,
     signal?: AbortSignal,
   ): Promise<readonly (bigint | undefined)[]>;
   /** Returns the type of each event, in order; undefined where there is none. */
   typesOf(
     keys: readonly FullKey[],
-    visibility: Visibility,
+    visibility: FullVisibility,
     signal?: AbortSignal,
   ): Promise<readonly (string | undefined)[]>;
   /** Returns the first `limit` events with a name, in the order of acceptance. With a time, only that event. */
   findByName(
     key: EventKey,
     limit: number,
-    visibility: Visibility,
+    visibility: FullVisibility,
     signal?: AbortSignal,
   ): Promise<readonly EventRecord[]>;
   /** Returns up to `limit` events stored from these positions, including those of a topic that was since recreated. */

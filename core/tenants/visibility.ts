@@ -1,8 +1,12 @@
 import { type CloudEvent } from "../event.ts";
+import { type Filter } from "../filter/tree.ts";
 import { TENANT_EXTENSION } from "./tenant.ts";
 
 /** The events that a reader may see. */
-export type Visibility = AllEvents | TenantVisibility;
+export type Visibility = FullVisibility | LimitedVisibility;
+
+/** All that the operator or one tenant sees. A read that asks for this type cannot serve a limited reader. */
+export type FullVisibility = AllEvents | TenantVisibility;
 
 /** What the operator sees. A read that asks for this type cannot be limited to a tenant, and must not serve one. */
 export interface AllEvents {
@@ -19,8 +23,26 @@ export interface TenantVisibility {
   readonly publicTypes: ReadonlySet<string>;
 }
 
+/**
+ * A part of what the operator or a tenant sees: the types of `events.read:TYPE`, or the matches of a viewer token's filter.
+ * It has no `tenant`, so that code which takes a missing tenant for every event does not compile with it.
+ */
+export interface LimitedVisibility {
+  readonly within: FullVisibility;
+  /** Tests attributes only, and no times. */
+  readonly only: Filter;
+}
+
+/** Tells the two kinds of visibility apart. */
+export function isLimited(visibility: Visibility): visibility is LimitedVisibility {
+  return "only" in visibility;
+}
+
 /** A tenant sees an event only if it is theirs and its type is public. */
-export function isVisible(event: Pick<CloudEvent, "type" | "extensions">, visibility: Visibility): boolean {
+export function isVisible(
+  event: Pick<CloudEvent, "type" | "extensions">,
+  visibility: FullVisibility,
+): boolean {
   if (visibility.tenant === undefined) return true;
   return (
     event.extensions.get(TENANT_EXTENSION) === visibility.tenant && visibility.publicTypes.has(event.type)

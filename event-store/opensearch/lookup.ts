@@ -1,13 +1,15 @@
 import { type LogPosition } from "#core/event.ts";
+import { filterOfVisible } from "#core/filter/restrict.ts";
 import { type EventKey, type EventRecord, type FoundEvent } from "#core/store/lookup.ts";
 import { type FullKey } from "#core/store/writer.ts";
-import { type Visibility } from "#core/tenants/visibility.ts";
+import { type FullVisibility, type Visibility } from "#core/tenants/visibility.ts";
 
 import { toRecord, toStoredEvent } from "./document.ts";
 import { visibleTo } from "./filter/compile.ts";
 import { ALL, and, anyOf, compareLong, type Query } from "./filter/query.ts";
 import { listPositions } from "./log/positions.ts";
 import { type Hit, listHits, loadSources, type Order, ORDERS } from "./search/hits.ts";
+import { exactQuery } from "./search/scan.ts";
 import { openView, type Reader, type View } from "./search/view.ts";
 
 // Implements EventLookup.
@@ -17,15 +19,17 @@ const asAccepted = (a: Hit, b: Hit): number =>
   a.acceptTime - b.acceptTime || a.partition - b.partition || Number(a.offset - b.offset);
 const MAX_OTHER_TIMES = 100;
 
-function named(source: string, ids: readonly string[], visibility: Visibility): Query {
-  return and(anyOf("source", [source]), anyOf("id", ids), visibleTo(visibility));
+function named(source: string, ids: readonly string[]): Query {
+  return and(anyOf("source", [source]), anyOf("id", ids));
 }
 
-function listNamed(view: View, { source, id, time }: EventKey, size: number, visibility: Visibility) {
-  const query = and(
-    named(source, [id], visibility),
-    time === undefined ? ALL : compareLong("time", "=", time),
-  );
+/** Selects the visible events with a key's name, whatever their time. */
+function namesakes(view: View, { source, id }: EventKey, visibility: Visibility): Promise<Query> {
+  return exactQuery(view, { filter: filterOfVisible(visibility), now: 0 }, named(source, [id]));
+}
+
+function listFirst(view: View, all: Query, time: bigint | undefined, size: number) {
+  const query = and(all, time === undefined ? ALL : compareLong("time", "=", time));
   return listHits(view, [{ query, order: AS_ACCEPTED, size }]);
 }
 
@@ -36,14 +40,14 @@ export async function getEvent(
   signal?: AbortSignal,
 ): Promise<FoundEvent | undefined> {
   const view = await openView(reader, {}, signal);
-  const all = named(key.source, [key.id], visibility);
+  const all = await namesakes(view, key, visibility);
   const size = MAX_OTHER_TIMES + 2;
   // Unsorted, because OpenSearch would first ask each shard for its range of values.
   const some = await listHits(view, [{ query: all, size }]);
   const isComplete = some.length < size;
   const [hit] = isComplete
     ? some.filter(({ occurredAt }) => occurredAt === (key.time ?? occurredAt)).toSorted(asAccepted)
-    : await listNamed(view, key, 1, visibility);
+    : await listFirst(view, all, key.time, 1);
   if (hit === undefined) return undefined;
   const oldest = isComplete ? some : await listHits(view, [{ query: all, order: ORDERS.time, size }]);
   const otherTimes = oldest
@@ -58,7 +62,7 @@ export async function getEvent(
 export async function timesOf(
   reader: Reader,
   keys: readonly EventKey[],
-  visibility: Visibility,
+  visibility: FullVisibility,
   signal?: AbortSignal,
 ): Promise<readonly (bigint | undefined)[]> {
   const full = keys.flatMap(({ source, id, time }) =>
@@ -72,7 +76,8 @@ export async function timesOf(
   );
   const listings = [...Map.groupBy(names, ({ source }) => source)].map(([source, some]) => {
     const ids = some.map(({ id }) => id);
-    return { query: named(source, ids, visibility), order: AS_ACCEPTED, size: ids.length, distinct: "id" };
+    const query = and(named(source, ids), visibleTo(visibility));
+    return { query, order: AS_ACCEPTED, size: ids.length, distinct: "id" };
   });
   const firsts = new Map(
     (await listHits(view, listings)).map((hit) => [`${hit.source}\0${hit.eventId}`, hit]),
@@ -86,7 +91,7 @@ export async function timesOf(
 export async function typesOf(
   reader: Reader,
   keys: readonly FullKey[],
-  visibility: Visibility,
+  visibility: FullVisibility,
   signal?: AbortSignal,
 ): Promise<readonly (string | undefined)[]> {
   const view = await openView(
@@ -102,11 +107,12 @@ export async function findByName(
   reader: Reader,
   key: EventKey,
   limit: number,
-  visibility: Visibility,
+  visibility: FullVisibility,
   signal?: AbortSignal,
 ): Promise<readonly EventRecord[]> {
   const view = await openView(reader, key.time === undefined ? {} : [key.time], signal);
-  return loadRecords(view, await listNamed(view, key, limit, visibility));
+  const all = await namesakes(view, key, visibility);
+  return loadRecords(view, await listFirst(view, all, key.time, limit));
 }
 
 export async function findAt(

@@ -1,11 +1,13 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type LogPosition } from "#core/event.ts";
+import { filterOfVisible } from "#core/filter/restrict.ts";
 import { idTerm } from "#core/search/terms.ts";
 import { type EventKey, type EventRecord, type FoundEvent } from "#core/store/lookup.ts";
 import { type FullKey } from "#core/store/writer.ts";
-import { type AllEvents, type Visibility } from "#core/tenants/visibility.ts";
+import { type AllEvents, type FullVisibility, type Visibility } from "#core/tenants/visibility.ts";
 import { encodeArray, encodeTimestamptz } from "#postgres/db/binary-format.ts";
 import { microsSql } from "#postgres/db/columns.ts";
+import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { encodePositions } from "#postgres/log/positions.ts";
@@ -18,7 +20,7 @@ import {
   toStoredEvent,
   toSummary,
 } from "./event-row.ts";
-import { isVisibleSql } from "#postgres/filter/compile.ts";
+import { compileFilter, isVisibleSql } from "#postgres/filter/compile.ts";
 import { INCOMPLETE } from "#postgres/filter/text.ts";
 import { isStorable } from "#postgres/filter/values.ts";
 
@@ -27,40 +29,42 @@ import { isStorable } from "#postgres/filter/values.ts";
 /** SQL: whether a row is visible. A statement that uses it starts its values with {@link valuesOf}. */
 const IS_VISIBLE = `($1::text is null or ${isVisibleSql("$1", "$2::text[]")})`;
 
-function valuesOf(visibility: Visibility): readonly unknown[] {
+function valuesOf(visibility: FullVisibility): readonly unknown[] {
   return visibility.tenant === undefined ? [null, null] : [visibility.tenant, [...visibility.publicTypes]];
 }
 
-const NAMED = `from events.event where ${IS_VISIBLE} and source = $3 and id = $4`;
-const BY_KEY = `${NAMED} and occurred_at = $5::timestamptz`;
-// The id's term finds its rows, except those with incomplete terms.
-const BY_NAME = `${NAMED} and (terms @> $5::int4[] or ${INCOMPLETE})`;
 const AS_ACCEPTED = `order by receive_time, partition, "offset"`;
 
-/** Selects up to `limit` rows with a key's name, the first accepted first. */
-function selectNamed(
-  name: string,
-  columns: string,
-  { source, id, time }: EventKey,
-  limit: number,
-  visibility: Visibility,
-) {
-  return time === undefined
-    ? {
-        name: `${name}.${limit}`,
-        text: `select ${columns} ${BY_NAME} ${AS_ACCEPTED} limit ${limit}`,
-        values: [...valuesOf(visibility), source, id, [idTerm(id)]],
-      }
-    : {
-        name: `${name}.at`,
-        text: `select ${columns} ${BY_KEY}`,
-        values: [...valuesOf(visibility), source, id, encodeTimestamptz(time)],
-      };
+/** SQL: the FROM and WHERE clauses for the visible rows that a key names. */
+function fromNamed({ source, id, time }: EventKey, visibility: Visibility, parameters: Parameters): string {
+  const { bind } = parameters;
+  const visible = filterOfVisible(visibility);
+  const conditions = [
+    `source = ${bind(source, "text")} and id = ${bind(id, "text")}`,
+    // The id's term finds its rows, except those with incomplete terms.
+    time === undefined
+      ? `(terms @> ${bind([idTerm(id)], "int4[]")} or ${INCOMPLETE})`
+      : `occurred_at = ${bind(encodeTimestamptz(time), "timestamptz")}`,
+    ...(visible === undefined ? [] : [`(${compileFilter(visible, { parameters, now: 0 })}) is true`]),
+  ];
+  return `from events.event where ${conditions.join(" and ")}`;
 }
 
-const OTHER_TIMES = `
-select ${microsSql("occurred_at")} as micros from (select * ${BY_NAME} and occurred_at <> $6::timestamptz offset 0) as event
-order by occurred_at limit 100`;
+/** Selects up to `limit` rows with a key's name, the first accepted first. */
+function selectNamed(columns: string, key: EventKey, limit: number, visibility: Visibility) {
+  const parameters = createParameters();
+  const all = `select ${columns} ${fromNamed(key, visibility, parameters)}`;
+  return parameters.statement(key.time === undefined ? `${all} ${AS_ACCEPTED} limit ${limit}` : all);
+}
+
+function selectOtherTimes({ source, id }: EventKey, time: bigint, visibility: Visibility) {
+  const parameters = createParameters();
+  const others = `select * ${fromNamed({ source, id }, visibility, parameters)}
+    and occurred_at <> ${parameters.bind(encodeTimestamptz(time), "timestamptz")} offset 0`;
+  return parameters.statement(
+    `select ${microsSql("occurred_at")} as micros from (${others}) as event order by occurred_at limit 100`,
+  );
+}
 
 export async function getEvent(
   db: Database,
@@ -70,17 +74,12 @@ export async function getEvent(
 ): Promise<FoundEvent | undefined> {
   const { source, id } = key;
   if (!isStorable(source) || !isStorable(id)) return undefined;
-  const [row] = await read<EventRow>(
-    db,
-    selectNamed("lookup.get", EVENT_COLUMNS, key, 1, visibility),
-    signal,
-  );
+  const [row] = await read<EventRow>(db, selectNamed(EVENT_COLUMNS, key, 1, visibility), signal);
   if (row === undefined) return undefined;
   const event = toStoredEvent(row);
-  const values = [...valuesOf(visibility), source, id, [idTerm(id)], encodeTimestamptz(occurredAt(event))];
   const others = await read<{ micros: string }>(
     db,
-    { name: "lookup.other-times", text: OTHER_TIMES, values },
+    selectOtherTimes(key, occurredAt(event), visibility),
     signal,
   );
   return { event, otherTimes: others.map(({ micros }) => BigInt(micros)) };
@@ -102,7 +101,7 @@ left join lateral (
 export async function timesOf(
   db: Database,
   keys: readonly EventKey[],
-  visibility: Visibility,
+  visibility: FullVisibility,
   signal?: AbortSignal,
 ): Promise<readonly (bigint | undefined)[]> {
   const times = keys.map(({ time }) => time);
@@ -128,7 +127,7 @@ from unnest($3::timestamptz[], $4::text[], $5::text[]) with ordinality as wanted
 export async function typesOf(
   db: Database,
   keys: readonly FullKey[],
-  visibility: Visibility,
+  visibility: FullVisibility,
   signal?: AbortSignal,
 ): Promise<readonly (string | undefined)[]> {
   const times = keys.map((key) => key.occurredAt);
@@ -157,14 +156,10 @@ export async function findByName(
   db: Database,
   key: EventKey,
   limit: number,
-  visibility: Visibility,
+  visibility: FullVisibility,
   signal?: AbortSignal,
 ): Promise<readonly EventRecord[]> {
-  const rows = await read<RecordRow>(
-    db,
-    selectNamed("lookup.named", RECORD_COLUMNS, key, limit, visibility),
-    signal,
-  );
+  const rows = await read<RecordRow>(db, selectNamed(RECORD_COLUMNS, key, limit, visibility), signal);
   return rows.map(toRecord);
 }
 

@@ -1,4 +1,4 @@
-import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
+import { ALL_EVENTS, type FullVisibility } from "#core/tenants/visibility.ts";
 
 import { eq } from "../db/drizzle.ts";
 import { type Orm, ormRead } from "../db/orm.ts";
@@ -45,7 +45,7 @@ export function createPublicTypes(db: Database): PublicTypes {
 export async function readVisibility(
   reader: Pick<Orm, "select">,
   tenant: string | undefined,
-): Promise<Visibility> {
+): Promise<FullVisibility> {
   return tenant === undefined ? ALL_EVENTS : { tenant, publicTypes: await readPublicTypes(reader) };
 }
 

@@ -1,7 +1,7 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
-import { type Visibility } from "#core/tenants/visibility.ts";
+import { type FullVisibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
@@ -65,7 +65,7 @@ export async function arrivalsOf(
   store: EventLookup,
   group: string,
   events: readonly EventKey[],
-  visibility: Visibility,
+  visibility: FullVisibility,
   signal: AbortSignal,
 ): Promise<readonly (Arrival | undefined)[]> {
   const find = (keys: readonly EventKey[], storedTimes: readonly (bigint | undefined)[]) => {

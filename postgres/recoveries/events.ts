@@ -2,7 +2,7 @@ import { type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type EventRef } from "#core/store/steps.ts";
 import { type EventWriter } from "#core/store/writer.ts";
-import { isVisible, type Visibility } from "#core/tenants/visibility.ts";
+import { isVisible, type FullVisibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
@@ -43,7 +43,7 @@ export async function loadRecoverable<T extends EventRef>(
     subscription,
     mode,
     visibility,
-  }: Pick<RecoveryRow, "subscription" | "mode"> & { readonly visibility: Visibility },
+  }: Pick<RecoveryRow, "subscription" | "mode"> & { readonly visibility: FullVisibility },
   refs: readonly T[],
 ): Promise<readonly (T & Recoverable)[]> {
   const times = refs.map(({ occurredAt }) => occurredAt);
@@ -67,6 +67,9 @@ export async function loadRecoverable<T extends EventRef>(
 }
 
 /** Whether an event is stored, not erased, and visible. */
-export function isReadable(stored: StoredEvent | undefined, visibility: Visibility): stored is StoredEvent {
+export function isReadable(
+  stored: StoredEvent | undefined,
+  visibility: FullVisibility,
+): stored is StoredEvent {
   return stored !== undefined && stored.eraseTime === undefined && isVisible(stored.event, visibility);
 }

@@ -2,7 +2,7 @@ import { occurredAt } from "#core/event-time.ts";
 import { type CloudEvent, type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type EventKey } from "#core/store/lookup.ts";
 import { type EventWriter, type FullKey } from "#core/store/writer.ts";
-import { isVisible, type Visibility } from "#core/tenants/visibility.ts";
+import { isVisible, type FullVisibility } from "#core/tenants/visibility.ts";
 
 import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
 import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
@@ -93,7 +93,7 @@ export async function fetchOrHeld(
 export async function findHeld(
   db: Database,
   key: EventKey,
-  visibility: Visibility,
+  visibility: FullVisibility,
   signal: AbortSignal,
 ): Promise<StoredEvent | undefined> {
   const text = `select envelope, null as data from delivery.held_event

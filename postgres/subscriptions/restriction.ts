@@ -1,5 +1,5 @@
 import { type ChildName } from "#core/subscriptions/name.ts";
-import { type Visibility } from "#core/tenants/visibility.ts";
+import { type FullVisibility } from "#core/tenants/visibility.ts";
 
 import { and, eq, isNotNull, isNull, type SQL, sql } from "../db/drizzle.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";
@@ -8,7 +8,7 @@ import { subscriptions } from "../schema/tables/deliveries.ts";
 // cannot be called without a restriction.
 
 /** What a caller can reach: one tenant's subscriptions, or without a tenant, all. */
-export type Restriction = Pick<Visibility, "tenant">;
+export type Restriction = Pick<FullVisibility, "tenant">;
 
 /** The subscription with this id, if the restriction allows it. */
 export interface SubscriptionRef {

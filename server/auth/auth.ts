@@ -5,6 +5,7 @@ import {
   createContextKey,
   type HandlerContext,
 } from "@connectrpc/connect";
+import { type Filter } from "#core/filter/tree.ts";
 import { NARROWABLE_SCOPES, type NarrowScope } from "#core/scope-claims.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 import { TenantAccess } from "#gen/weir/v1/options_pb.ts";
@@ -33,6 +34,8 @@ export interface CallerTenant {
   readonly limits: TenantLimits;
   /** Whether the token can only read. */
   readonly readOnly: boolean;
+  /** Set for a viewer token, which sees only the events that match. */
+  readonly filter?: Filter;
   /** The hash by which the token is checked again while a call lasts. */
   readonly tokenDigest: string;
 }

@@ -8,7 +8,7 @@ import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type Violation } from "#core/reason.ts";
 import { sourceIdIn } from "#core/sources/name.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
-import { ALL_EVENTS, isVisible, type Visibility } from "#core/tenants/visibility.ts";
+import { ALL_EVENTS, isVisible, type FullVisibility } from "#core/tenants/visibility.ts";
 import { type ExplainDeliveryRequest } from "#gen/weir/v1/delivery_pb.ts";
 import { ormRead } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -112,7 +112,7 @@ export async function explain(sources: Sources, { ref, key }: Question): Promise
 async function findEvent(
   { database, store, signal }: Sources,
   key: EventKey,
-  visibility: Visibility,
+  visibility: FullVisibility,
 ): Promise<KnownEvent | undefined> {
   const stored = await store.get(key, visibility, signal);
   const event = stored?.event ?? (await findHeld(database, key, visibility, signal));
@@ -128,7 +128,7 @@ async function findEvent(
 async function isOwnerless(
   { store, signal }: Sources,
   stored: StoredEvent,
-  owner: Visibility,
+  owner: FullVisibility,
 ): Promise<boolean> {
   const { event } = stored;
   if (owner.tenant === undefined || !isVisible(event, owner)) return false;

@@ -4,7 +4,7 @@ import { formatEventTypeName } from "#core/event-types/name.ts";
 import { compareStrings } from "#core/filter/strings.ts";
 import { type EventSearch } from "#core/store/search.ts";
 import { quote } from "#core/violations.ts";
-import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
+import { ALL_EVENTS, type FullVisibility } from "#core/tenants/visibility.ts";
 import { type EventType, EventTypeSchema } from "#gen/weir/v1/event_type_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
@@ -38,7 +38,7 @@ const MAX_PAGE_BYTES = 3 * 1024 * 1024;
 export async function listTypes(
   { database, store }: Catalogue,
   { after, containing, size, describedOnly }: CataloguePage,
-  visibility: Visibility,
+  visibility: FullVisibility,
   signal: AbortSignal,
 ): Promise<{ readonly eventTypes: EventType[]; readonly hasMore: boolean }> {
   const range = { after, containing, limit: size + 1 };

@@ -13,7 +13,7 @@ import { type AdminLimiter, type Limiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { readQuery } from "../search/query.ts";
-import { OPERATOR, type ViewerOf } from "../tenants/viewer.ts";
+import { OPERATOR, requireFull, type ViewerOf } from "../tenants/viewer.ts";
 import { type Catalogue, getPublicType, getType, listTypes, lookUpType, toMessage } from "./catalogue.ts";
 import { checkEvents, samplePayloads } from "./scans.ts";
 import { type SchemaRunner } from "./schema-runner.ts";
@@ -62,7 +62,7 @@ export function createEventTypeService(
       throwIfInvalid(violations);
       const page = { after, containing: query, size: size.value, describedOnly };
       const { eventTypes, hasMore } = await withPermit(context, (signal) =>
-        listTypes(options, page, visibility, signal),
+        listTypes(options, page, requireFull(visibility), signal),
       );
       return { eventTypes, nextPageToken: hasMore ? encrypt(tokenAfter(eventTypes.at(-1)!.type)) : "" };
     },

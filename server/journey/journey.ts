@@ -44,7 +44,7 @@ import { acceptanceOf, type Skipped, stationsOf } from "./stations.ts";
 import { tenantJourney } from "./tenant-journey.ts";
 import { type Outboxes, type OutboxSearch } from "../outbox/outboxes.ts";
 import { type RunRead } from "../search/reads.ts";
-import { type ViewerOf } from "../tenants/viewer.ts";
+import { requireFull, type ViewerOf } from "../tenants/viewer.ts";
 
 /** Dependencies of GetEventJourney. */
 export interface JourneyOptions extends Omit<LogOptions, "semaphore"> {
@@ -82,7 +82,7 @@ export function createGetEventJourney(options: JourneyOptions) {
   const log = { ...options, semaphore: createSemaphore(LOG_LIMITS) };
   return async (request: GetEventJourneyRequest, context: HandlerContext): Promise<JourneyResponse> => {
     const { signal } = context;
-    const { visibility } = await options.viewerOf(context);
+    const visibility = requireFull((await options.viewerOf(context)).visibility);
     const target = readTarget(request, visibility.tenant);
     if (visibility.tenant !== undefined)
       return options.runRead({ method: "journey", tenant: visibility.tenant, signal }, async () => {

@@ -4,7 +4,7 @@ import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connec
 import { parseEventName } from "#core/event-name.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
-import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
+import { ALL_EVENTS, type FullVisibility } from "#core/tenants/visibility.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type WaitForEventRequest, type WaitForEventResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -18,7 +18,7 @@ import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type Outboxes } from "../outbox/outboxes.ts";
 import { type RunRead } from "../search/reads.ts";
-import { type Viewer, type ViewerOf } from "../tenants/viewer.ts";
+import { requireFull, type Viewer, type ViewerOf } from "../tenants/viewer.ts";
 import { createArrivalWatch } from "./arrival-watch.ts";
 import { toRecorded } from "./outbox-stations.ts";
 
@@ -54,7 +54,7 @@ export function createWaitForEvent(options: WaitForEventOptions) {
   const { database, store, runRead, group, stopping } = options;
   const lookUp = (
     events: readonly EventKey[],
-    visibility: Visibility,
+    visibility: FullVisibility,
     signal: AbortSignal,
     tenant?: string,
   ) =>
@@ -72,7 +72,7 @@ export function createWaitForEvent(options: WaitForEventOptions) {
     const arrivals: (Arrival | undefined)[] = keys.map(() => undefined);
     for (const [index, key] of keys.entries())
       if (times[index] !== undefined)
-        [arrivals[index]] = await lookUp([key], await key.viewer.currentVisibility(), stopping);
+        [arrivals[index]] = await lookUp([key], requireFull(await key.viewer.currentVisibility()), stopping);
     return arrivals;
   }
 
@@ -91,7 +91,7 @@ export function createWaitForEvent(options: WaitForEventOptions) {
     const { event, timeoutMs } = readRequest(request);
     const endsAt = performance.now() + Math.min(timeoutMs, waitTime(context.timeoutMs() ?? Infinity));
     const viewer = await options.viewerOf(context);
-    const { visibility } = viewer;
+    const visibility = requireFull(viewer.visibility);
     const join = () =>
       visibility.tenant === undefined ? watch.join(event) : tenantWatch.join({ ...event, viewer });
     using waiter = timeoutMs > 0 ? join() : undefined;

@@ -12,7 +12,7 @@ import { decodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.
 import { tagsOf } from "#core/search/tags.ts";
 import { clampMicros, clampMillis, floorMicros, isTimestampInRange } from "#core/encoding/timestamp.ts";
 import { decodeUtf8 } from "#core/encoding/utf8.ts";
-import { type Visibility } from "#core/tenants/visibility.ts";
+import { type FullVisibility } from "#core/tenants/visibility.ts";
 import {
   type CloudEvent as CloudEventMessage,
   type CloudEvent_CloudEventAttributeValue as AttributeValue,
@@ -156,7 +156,7 @@ export function toEventMessage(stored: StoredView, json = false): Event {
 }
 
 /** Removes what a tenant may not know of an event: its position and its principal. */
-export function shownTo({ tenant }: Pick<Visibility, "tenant">, message: Event): Event {
+export function shownTo({ tenant }: Pick<FullVisibility, "tenant">, message: Event): Event {
   if (tenant === undefined) return message;
   const { position: _, ...shown } = message;
   return { ...shown, principal: "" };

@@ -4,11 +4,12 @@ import { type StoredEvent } from "#core/event.ts";
 import { type ScanQuery } from "#core/store/search.ts";
 import { ALL_EVENTS, isVisible } from "#core/tenants/visibility.ts";
 import { ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
-import { OPERATOR } from "../tenants/viewer.ts";
+import { OPERATOR, requireFull } from "../tenants/viewer.ts";
 import { exportMessages } from "./export.ts";
 import { type SearchQuery } from "./query.ts";
 
 const query: SearchQuery = {
+  tenant: undefined,
   visibility: ALL_EVENTS,
   filter: undefined,
   now: 0,
@@ -82,7 +83,9 @@ describe("export messages", () => {
     });
     const read = ({ visibility, after }: ScanQuery) => {
       const rest = stored.slice(Number(after?.offset ?? -1) + 1);
-      return eachOf([{ events: rest.filter(({ event }) => isVisible(event, visibility)), next: undefined }]);
+      return eachOf([
+        { events: rest.filter(({ event }) => isVisible(event, requireFull(visibility))), next: undefined },
+      ]);
     };
     let visibility = { tenant: "acme", publicTypes: new Set(["old"]) };
     const changed = { tenant: "acme", publicTypes: new Set(["new"]) };

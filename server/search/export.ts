@@ -38,7 +38,7 @@ export async function* exportMessages(
         continue restart;
       }
       rest = { ...rest, after: next.after, hint: next.hint };
-      yield { events: events.map((event) => shownTo(visibility, event)), ...query.continueAt(next) };
+      yield { events: events.map((event) => shownTo(query, event)), ...query.continueAt(next) };
     }
     return;
   }

@@ -9,7 +9,7 @@ import { fromMicros } from "../rpc/mappers.ts";
 import { type Viewer } from "../tenants/viewer.ts";
 
 /** A validated search. Its `now` is when the first page was requested. */
-export interface SearchQuery extends Omit<ScanQuery, "budgetMs"> {
+export interface SearchQuery extends Omit<ScanQuery, "budgetMs">, Pick<Viewer, "tenant"> {
   /** Returns the response fields that say where to continue. */
   continueAt(this: void, next: Continuation): ContinuationFields;
 }
@@ -36,10 +36,10 @@ const ORDERS: readonly EventOrder[] = ["time desc", "time"];
  */
 export function readQuery(
   fields: QueryFields,
-  { visibility, encrypt, decrypt }: Viewer,
+  { tenant, visibility, encrypt, decrypt }: Viewer,
 ): Result<SearchQuery> {
   const violations: Violation[] = [];
-  const parsed = readFilter(fields.filter, allowedFieldsOf(visibility.tenant));
+  const parsed = readFilter(fields.filter, allowedFieldsOf(tenant));
   if (!parsed.ok) violations.push(...parsed.violations);
   const wanted = fields.orderBy.trim().replace(/\s+/g, " ") || DEFAULT_ORDER;
   const order = ORDERS.find((each) => each === wanted);
@@ -58,6 +58,7 @@ export function readQuery(
   const now = cursor?.value.requestedAt ?? Date.now();
   const value: SearchQuery = {
     filter: parsed.value.filter,
+    tenant,
     visibility,
     now,
     order,

@@ -73,7 +73,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const page = runRead(
         {
           method: "search",
-          tenant: query.visibility.tenant,
+          tenant: query.tenant,
           signal,
           advice: timeoutAdvice(store.adviceFor(query), request),
         },
@@ -90,7 +90,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const { events, next, starts } = await page;
       return {
         events: events.map((event, index) =>
-          shownTo(query.visibility, withPreview(toEventMessage(event), starts[index])),
+          shownTo(query, withPreview(toEventMessage(event), starts[index])),
         ),
         ...(next && query.continueAt(next)),
         ...(await summarized),
@@ -99,15 +99,15 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
 
     async getEvent(request, context) {
       const key = readKey(request);
-      const { visibility } = await viewerOf(context);
+      const viewer = await viewerOf(context);
       const { signal } = context;
-      const found = await runRead({ method: "get", tenant: visibility.tenant, signal }, async () => {
-        const event = await store.get(key, visibility, signal);
+      const found = await runRead({ method: "get", tenant: viewer.tenant, signal }, async () => {
+        const event = await store.get(key, viewer.visibility, signal);
         if (event === undefined) throw notStored(request);
         return event;
       });
       return {
-        event: shownTo(visibility, toEventMessage(viewOf(found.event), wantsJson(context))),
+        event: shownTo(viewer, toEventMessage(viewOf(found.event), wantsJson(context))),
         otherTimes: found.otherTimes.map(fromMicros),
       };
     },
@@ -136,7 +136,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const query = valueOf(readQuery(request, viewer));
       const { signal } = context;
       try {
-        using turns = await admitExport(viewer.visibility.tenant, workOf(context), signal);
+        using turns = await admitExport(viewer.tenant, workOf(context), signal);
         const budgetMs = request.allowPartial ? options.budgetMs : undefined;
         const read = (rest: ScanQuery) => turns.inTurn(exportStore.export({ ...rest, budgetMs }, signal));
         yield* exportMessages(read, query, viewer, wantsJson(context));

@@ -62,11 +62,11 @@ export type SummariesMessage = Pick<
  */
 export async function summarize(
   { store, runRead, mapError, facetExtensions }: SummariesOptions,
-  query: OrderedQuery,
+  query: OrderedQuery & Pick<Read, "tenant">,
   wanted: readonly SummaryKind[],
   signal: AbortSignal,
 ): Promise<SummariesMessage> {
-  const { tenant } = query.visibility;
+  const { tenant } = query;
   const missing: MessageInitShape<typeof MissingSummarySchema>[] = [];
   const partial: MessageInitShape<typeof PartialSummarySchema>[] = [];
   const attempt = async <T>(

@@ -1,8 +1,9 @@
-import { expect, test, vi } from "vitest";
+import { expect, expectTypeOf, test, vi } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
-import { ALL_EVENTS } from "#core/tenants/visibility.ts";
+import { ALL_EVENTS, type FullVisibility, type LimitedVisibility } from "#core/tenants/visibility.ts";
+import { filterOf } from "#core/testing/event-sketch.ts";
 
 import { createChunk } from "./chunk.ts";
 
@@ -50,6 +51,18 @@ test("tails share filter results and messages for an event", () => {
   }
   expect(matches).toHaveBeenCalledTimes(3);
   expect(data.mock.calls.length).toBeLessThan(10);
+});
+
+test("a limited tail shares no matches with others that have its filter, whichever comes first", () => {
+  expectTypeOf<LimitedVisibility>().not.toExtend<FullVisibility>();
+  expectTypeOf<LimitedVisibility>().not.toHaveProperty("tenant");
+  const events = [0n, 1n, 2n].map((offset) => examine(stored(offset)));
+  const chunk = createChunk(new Map(), { events, next: new Map([[0, 3n]]) });
+  const only = (id: string): LimitedVisibility => ({ within: ALL_EVENTS, only: filterOf(`id = "${id}"`)! });
+  const found = [only("1"), ALL_EVENTS, only("2")].map((visibility) =>
+    Array.from(chunk.matching({ canonical: "", matches: () => true }, 0, visibility)),
+  );
+  expect(found).toEqual([[1], [0, 1, 2], [2]]);
 });
 
 test("the match cache is limited, however many filters there are", () => {

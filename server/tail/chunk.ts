@@ -1,9 +1,10 @@
 import { toBinary } from "@bufbuild/protobuf";
-import { type Evaluator } from "#core/filter/evaluate.ts";
+import { createEvaluator, type Evaluator } from "#core/filter/evaluate.ts";
 import { type ExaminedEvent } from "#core/filter/examine.ts";
+import { filterOfVisible } from "#core/filter/restrict.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type LogChunk } from "#core/store/log.ts";
-import { isVisible, type Visibility } from "#core/tenants/visibility.ts";
+import { isLimited, type Visibility } from "#core/tenants/visibility.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { toEventMessage, viewOf, withPreview } from "../rpc/mappers.ts";
 
@@ -39,8 +40,8 @@ export interface Chunk {
   /** Estimated memory use in bytes. */
   readonly bytes: number;
   /**
-   * The indices of the visible, matching events from `first` on, in order. The operator's results for the first few
-   * filters are cached, with `now` fixed at the first call. Other filters are evaluated lazily.
+   * The indices of the visible, matching events from `first` on, in order. Readers of all events share the results for
+   * the first few filters, with `now` fixed at the first call. All other results are evaluated lazily.
    */
   matching(filter: TailFilter, first: number, visibility: Visibility): Iterable<number>;
 }
@@ -73,11 +74,12 @@ export function createChunk(start: LogOffsets, { events: read, next }: LogChunk)
     }, CHUNK_BYTES),
     matching({ canonical, matches }, first, visibility) {
       const now = Date.now();
+      const isVisible = evaluatorOf(visibility);
       const isMatch = (index: number): boolean => {
         const { examined } = events[index]!;
-        return isVisible(examined.stored.event, visibility) && matches(examined, now);
+        return isVisible(examined, now) && matches(examined, now);
       };
-      const isShared = visibility.tenant === undefined;
+      const isShared = !isLimited(visibility) && visibility.tenant === undefined;
       let indices = isShared ? cache.get(canonical) : undefined;
       const entryBytes = CACHE_ENTRY_BYTES + 2 * canonical.length;
       if (isShared && indices === undefined && entryBytes + 8 * events.length <= room) {
@@ -91,6 +93,18 @@ export function createChunk(start: LogOffsets, { events: read, next }: LogChunk)
       })();
     },
   };
+}
+
+const evaluators = new WeakMap<Visibility, Evaluator>();
+
+/** Prepares a visibility once, rather than for every chunk. */
+function evaluatorOf(visibility: Visibility): Evaluator {
+  let evaluator = evaluators.get(visibility);
+  if (evaluator === undefined) {
+    evaluator = createEvaluator(filterOfVisible(visibility));
+    evaluators.set(visibility, evaluator);
+  }
+  return evaluator;
 }
 
 function createTailEvent(examined: ExaminedEvent): TailEvent {

@@ -97,7 +97,12 @@ test("an idle tail sends a heartbeat exactly when the requested interval has pas
 /** A tenant's tail with ON_LAG_SKIP. It is a million records behind, of which the first are its own, of these types. */
 function laggingTenant(types: readonly string[]) {
   const state = { visibility: { tenant: "acme", publicTypes: new Set(types) } };
-  const viewer = { ...OPERATOR, ...state, currentVisibility: () => Promise.resolve(state.visibility) };
+  const viewer = {
+    ...OPERATOR,
+    tenant: "acme",
+    ...state,
+    currentVisibility: () => Promise.resolve(state.visibility),
+  };
   const query = readTailRequest(create(TailEventsRequestSchema, { onLag: OnLag.SKIP }), {
     topic: "t",
     now: 0,

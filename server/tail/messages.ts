@@ -1,6 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
 import { StoreUnavailableError } from "#core/store/store.ts";
+import { isLimited } from "#core/tenants/visibility.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type TailEventsResponseSchema } from "#gen/weir/v1/tail_pb.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -69,7 +70,7 @@ function createTail(
   signal: AbortSignal,
   onEnd: () => void,
 ): () => Promise<TailMessage> {
-  const self = { tenant: viewer.visibility.tenant, work };
+  const self = { tenant: viewer.tenant, work };
   const { ring } = reader;
   let { offsets, since } = from;
   // The number of the next chunk in the ring (undefined if the tail is outside the ring) and its first unread event.
@@ -78,7 +79,7 @@ function createTail(
   // A tail that asked to start in the past only counts as lagging after it has caught up once.
   let maySkip = skips && (start.at === "cursor" || start.at === "latest");
   let { visibility } = viewer;
-  const isTenant = visibility.tenant !== undefined;
+  const isTenant = viewer.tenant !== undefined;
   // A tenant's lag is counted in its own events, so that a gap says nothing about the others.
   let sentFromStore = 0n;
   // A tenant has no positions to append to a cursor, so each of its events is sent with a cursor of its own.
@@ -124,15 +125,16 @@ function createTail(
     let after = before;
     unsent = events.map((event) => {
       after = new Map(after).set(event.position!.partition, event.position!.offset + 1n);
-      return { event: shownTo(visibility, event), cursor: cursorOf({ offsets: after, since }) };
+      return { event: shownTo(viewer, event), cursor: cursorOf({ offsets: after, since }) };
     });
     return fromUnsent();
   }
 
   function fromUnsent(): TailMessage | undefined {
+    const full = isLimited(visibility) ? visibility.within : visibility;
     for (let next = unsent.shift(); next !== undefined; next = unsent.shift()) {
       // The type may have become private while the client was stalled.
-      if (visibility.tenant === undefined || visibility.publicTypes.has(next.event.cloudEvent!.type))
+      if (full.tenant === undefined || full.publicTypes.has(next.event.cloudEvent!.type))
         return { message: { case: "batch", value: { events: [next.event], cursor: next.cursor } } };
     }
     return undefined;

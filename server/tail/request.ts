@@ -60,9 +60,9 @@ export function readTailRequest(request: TailEventsRequest, context: RequestCont
     violations.push({ field, reason: "INVALID_REQUEST", description });
   };
   const { viewer } = context;
-  const parsed = readFilter(request.filter, allowedFieldsOf(viewer.visibility.tenant));
+  const parsed = readFilter(request.filter, allowedFieldsOf(viewer.tenant));
   if (!parsed.ok) violations.push(...parsed.violations);
-  else if (viewer.visibility.tenant !== undefined && parsed.value.filter !== undefined) {
+  else if (viewer.tenant !== undefined && parsed.value.filter !== undefined) {
     const problem = checkScans(parsed.value.filter, MAX_TENANT_SCANS);
     if (problem !== undefined) invalid("filter", problem);
   }

@@ -64,8 +64,7 @@ export async function findStart(
       throw cursorExpired(cursorOf({ offsets: valid, since }), "ANOTHER_LOG");
     }
     const ahead = await untilReached(ring, valid, deadline, signal);
-    if (ahead !== undefined)
-      throw cursorAhead(query.viewer.visibility.tenant === undefined ? ahead : undefined);
+    if (ahead !== undefined) throw cursorAhead(query.viewer.tenant === undefined ? ahead : undefined);
     if (ring.numberFor(valid) !== undefined) return { offsets: valid, since };
   }
   const { offsets, lacking = 0 } =
@@ -107,14 +106,14 @@ async function untilReached(
 
 async function search(
   options: TailStartOptions,
-  { filter, start, viewer: { visibility } }: TailQuery,
+  { filter, start, viewer: { tenant, visibility } }: TailQuery,
   end: LogOffsets,
   now: number,
   signal: AbortSignal,
 ): Promise<Omit<Start, "since">> {
   if (start.at !== "time" && start.at !== "last") return { offsets: new Map() };
   const { topic, semaphore, reads, work } = options;
-  using permit = await semaphore.shareOf(visibility.tenant).acquire(signal);
+  using permit = await semaphore.shareOf(tenant).acquire(signal);
   if (permit === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
   using _ = timeRead(work);
   return await readStored(

@@ -1,14 +1,17 @@
-import { type HandlerContext } from "@connectrpc/connect";
-import { ALL_EVENTS, type Visibility } from "#core/tenants/visibility.ts";
+import { Code, type HandlerContext } from "@connectrpc/connect";
+import { ALL_EVENTS, type FullVisibility, isLimited, type Visibility } from "#core/tenants/visibility.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { readCursorKey } from "#postgres/tenants/cursor-key.ts";
-import { tenantIdOf } from "../auth/auth.ts";
+import { callerOf } from "../auth/auth.ts";
+import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { createCursorCipher, type CursorCipher } from "./cursor-cipher.ts";
 
 /** What the caller of an RPC may see, and the cipher of its cursors and page tokens. */
 export interface Viewer extends CursorCipher {
+  /** Whose token it has. Undefined for the operator's, which does not mean that it sees every event. */
+  readonly tenant: string | undefined;
   /** As it was when the call began. */
   readonly visibility: Visibility;
   /**
@@ -24,6 +27,7 @@ export type ViewerOf = (context: Pick<HandlerContext, "values">) => Promise<View
 
 /** The operator sees every event, and its cursors are not encrypted. */
 export const OPERATOR: Viewer = {
+  tenant: undefined,
   visibility: ALL_EVENTS,
   currentVisibility: () => Promise.resolve(ALL_EVENTS),
   encrypt: (cursor) => cursor,
@@ -34,20 +38,40 @@ export const OPERATOR: Viewer = {
 export function createViewerOf(database: Database, types: PublicTypes): ViewerOf {
   let key: Uint8Array | undefined;
   return async (context) => {
-    const tenant = tenantIdOf(context);
-    if (tenant === undefined) return OPERATOR;
+    const caller = callerOf(context);
+    if (caller.tenant === undefined) return OPERATOR;
+    const { id: tenant, filter: only } = caller.tenant;
+    const visibilityWith = (publicTypes: ReadonlySet<string>): Visibility =>
+      only === undefined ? { tenant, publicTypes } : { within: { tenant, publicTypes }, only };
     key ??= await readCursorKey(database).catch(throwReadError);
-    let visibility = { tenant, publicTypes: await types.current().catch(throwReadError) };
+    let known = await types.current().catch(throwReadError);
+    let visibility = visibilityWith(known);
     return {
+      // A cursor is only a position, so a tenant's tokens share a cipher, and a new viewer token can resume a tail.
       ...createCursorCipher(key, tenant),
+      tenant,
       visibility,
       async currentVisibility() {
-        const publicTypes = await types.current().catch(throwReadError);
-        if (publicTypes !== visibility.publicTypes) visibility = { tenant, publicTypes };
+        const current = await types.current().catch(throwReadError);
+        if (current !== known) [known, visibility] = [current, visibilityWith(current)];
         return visibility;
       },
     };
   };
+}
+
+/**
+ * For methods that cannot serve a limited reader. Authorization denies them first, unless their options are wrong.
+ *
+ * @throws ConnectError if the visibility is limited.
+ */
+export function requireFull(visibility: Visibility): FullVisibility {
+  if (!isLimited(visibility)) return visibility;
+  throw toConnectError({
+    code: Code.PermissionDenied,
+    reason: visibility.within.tenant === undefined ? "SCOPE_MISSING" : "TENANT_TOKEN_DENIED",
+    message: "This call is not available with a token that reads only some events.",
+  });
 }
 
 function throwReadError(error: unknown): never {

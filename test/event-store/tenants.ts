@@ -1,12 +1,12 @@
 import fc from "fast-check";
 import { randomUUID } from "node:crypto";
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, describe, expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { withoutField } from "#core/filter/without-field.ts";
 import { type Continuation, type EventOrder } from "#core/store/search.ts";
-import { type TenantVisibility } from "#core/tenants/visibility.ts";
+import { ALL_EVENTS, type TenantVisibility, type Visibility } from "#core/tenants/visibility.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 
 import { type EventSketch } from "../postgres/fixture.ts";
@@ -42,7 +42,15 @@ const FILTERS = [
   "time >= now-10m subject = s1",
 ];
 
-/** Tests that a tenant's reads consider only the events that it sees. */
+const LIMITS = [
+  { within: ALL_EVENTS, text: "type = sent" },
+  { within: ALL_EVENTS, text: 'type = "se*" OR type = Paid' },
+  { within: ACME, text: "subject = s3 type != paid" },
+  // OpenSearch's index cannot decide a pattern with so many parts.
+  { within: ACME, text: `ext.user = "${"u*".repeat(12)}3"` },
+];
+
+/** Tests that the reads of a tenant, or of a limited reader, consider only the events that it sees. */
 export function testTenants(subject: StoreUnderTest): void {
   const topic = `events-${randomUUID()}`;
   const sketch = (offset: number, tenant: string | undefined, type: string): EventSketch => ({
@@ -53,10 +61,14 @@ export function testTenants(subject: StoreUnderTest): void {
     subject: `s${offset % 4}`,
     time: new Date(NOW - offset * 1_000).toISOString(),
     acceptTime: NOW + offset,
-    extensions: new Map(tenant === undefined ? [] : [["tenant", tenant]]),
+    extensions: new Map(tenant === undefined ? [] : [["tenant", tenant]]).set(
+      "user",
+      `${"u".repeat(12)}${offset % 4}`,
+    ),
   });
   const query = { visibility: ACME, now: NOW, order: "time", after: undefined } as const;
   const name = { source: "/shared", id: "x" };
+  let all: readonly StoredEvent[];
   let seen: readonly StoredEvent[];
   /** Events with one name, in the order of acceptance. Only the last two are visible. */
   let namesakes: readonly StoredEvent[];
@@ -70,7 +82,7 @@ export function testTenants(subject: StoreUnderTest): void {
       ["acme", "paid"],
       ["acme", "sent"],
     ] as const;
-    const all = await commit(subject, [
+    all = await commit(subject, [
       ...Array.from({ length: EVENTS }, (_, at) => sketch(at, TENANTS[at % 9], TYPES[at % 5]!)),
       ...owners.map(([tenant, type], at) => ({ ...sketch(EVENTS + at, tenant, type), ...name })),
     ]);
@@ -80,24 +92,56 @@ export function testTenants(subject: StoreUnderTest): void {
     matching = createOracle(seen);
   });
 
-  test.each(FILTERS)("pages, exports and summaries have only visible matches: %s", async (text) => {
+  async function expectMatches(visibility: Visibility, oracle: Oracle, text: string): Promise<void> {
     const { store } = subject;
     const filter = filterOf(text);
-    const expected = matching(filter);
-    const { events } = await store.page({ ...query, filter, size: 500 });
+    const search = { ...query, visibility, filter };
+    const expected = oracle(filter);
+    const { events } = await store.page({ ...search, size: EVENTS });
     expect(offsetsOf(events)).toEqual(offsetsOf(expected));
-    const batches = await Array.fromAsync(store.export({ ...query, filter }));
+    const batches = await Array.fromAsync(store.export(search));
     expect(batches.flatMap((batch) => batch.events)).toEqual(expected);
-    expect((await store.count({ ...query, filter, limit: 9_999 })).value).toBe(expected.length);
-    const buckets = (await store.histogram({ ...query, filter })).value?.buckets ?? [];
+    expect((await store.count({ ...search, limit: 9_999 })).value).toBe(expected.length);
+    const buckets = (await store.histogram(search)).value?.buckets ?? [];
     expect(buckets.reduce((sum, { count }) => sum + count, 0)).toBe(expected.length);
-    expect((await store.facets({ ...query, filter, fields: FACET_FIELDS, values: 20 })).value).toEqual(
+    expect((await store.facets({ ...search, fields: FACET_FIELDS, values: 20 })).value).toEqual(
       FACET_FIELDS.map((field) => ({
         field,
-        values: facetOf(matching(withoutField(filter, fieldOf(field))), field),
+        values: facetOf(oracle(withoutField(filter, fieldOf(field))), field),
         capped: false,
       })),
     );
+  }
+
+  test.each(FILTERS)("pages, exports and summaries have only visible matches: %s", (text) =>
+    expectMatches(ACME, matching, text),
+  );
+
+  describe.each(LIMITS)("limited to $text", ({ within, text }) => {
+    const visibility = { within, only: filterOf(text)! };
+    const visible = (): readonly StoredEvent[] => createOracle(within === ACME ? seen : all)(visibility.only);
+
+    test.each(["", "type = paid", "subject = s1 OR type = private"])(
+      "pages, exports and summaries keep the limit: %s",
+      (filter) => expectMatches(visibility, createOracle(visible()), filter),
+    );
+
+    test("a look-up by name and the newest matches in the log keep the limit", async () => {
+      const { store } = subject;
+      expect(await store.get(name, visibility)).toEqual({ event: namesakes[3], otherTimes: [] });
+      expect(await store.get({ ...name, time: occurredAt(namesakes[2]!) }, visibility)).toBeUndefined();
+      const to = new Map([[0, BigInt(all.length)]]);
+      const newest = { ...query, visibility, filter: undefined, count: 3, to, lookBack: 1_000n };
+      // Later offsets have earlier times.
+      expect((await store.offsetsOfNewest(topic, newest)).offsets.get(0)).toBe(visible()[2]!.position.offset);
+    });
+
+    test("a partial summary ends at the time of a visible event", async () => {
+      const partial = { ...query, visibility, filter: undefined, budgetMs: 0, limit: 9_999 };
+      const { value, bounds } = await subject.store.count(partial);
+      const times = visible().map(occurredAt);
+      expect(times[value - 1]).toBe(bounds === undefined ? times.at(-1) : bounds.before! - 1n);
+    });
   });
 
   test("a tenant id is text, and nothing is visible without public types", async () => {

@@ -1,5 +1,6 @@
 import { decimalOf } from "#core/filter/decimal.ts";
 import { fullTextOf } from "#core/filter/full-text.ts";
+import { filterOfVisible } from "#core/filter/restrict.ts";
 import { microsOf } from "#core/filter/time-bounds.ts";
 import {
   type Comparison,
@@ -48,7 +49,7 @@ export function compileFilter(filter: Filter | undefined, now: number): Matches 
       return { certain: not(possible), possible: not(certain), doubtful };
     }
     case "visible":
-      return exactly(visibleTo(filter.to));
+      return exactly(and({ term: { tenant: filter.to.tenant } }, anyOf("type", [...filter.to.publicTypes])));
     case "text":
       return compileText(filter.text);
     default:
@@ -56,10 +57,9 @@ export function compileFilter(filter: Filter | undefined, now: number): Matches 
   }
 }
 
-/** Selects the events that a reader may see. */
+/** Selects the events that a reader may see. For a limited one, it leaves out any that the index cannot decide. */
 export function visibleTo(visibility: Visibility): Query {
-  if (visibility.tenant === undefined) return ALL;
-  return and({ term: { tenant: visibility.tenant } }, anyOf("type", [...visibility.publicTypes]));
+  return compileFilter(filterOfVisible(visibility), 0).certain;
 }
 
 const exactly = (query: Query): Matches => ({ certain: query, possible: query, doubtful: NONE });

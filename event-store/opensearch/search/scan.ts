@@ -85,18 +85,22 @@ const tooManyToCheck = (): Error =>
 const MAX_NAMED = 20_000;
 
 /**
- * Returns a query that selects exactly a filter's matches, for aggregations. It names those that the index cannot decide.
+ * Returns a query that selects exactly a filter's matches among `within`. It names those that the index cannot decide.
  *
  * @throws StoreTimeoutError if there are too many of them.
  */
-export async function exactQuery(view: View, { filter, now }: SearchQuery): Promise<Query> {
+export async function exactQuery(
+  view: View,
+  { filter, now }: SearchQuery,
+  within: Query = ALL,
+): Promise<Query> {
   const { certain, doubtful } = compileFilter(filter, now);
   const checkTime = startTimeout(view);
   const named: Hit[] = [];
   const request = {
     filter,
     now,
-    within: doubtful,
+    within: and(doubtful, within),
     order: ORDERS["time desc"],
     sizes: [SCAN_SIZE, SCAN_SIZE],
   } as const;
@@ -104,5 +108,5 @@ export async function exactQuery(view: View, { filter, now }: SearchQuery): Prom
     if (named.push(...matches) > MAX_NAMED) throw tooManyToCheck();
     if (through !== undefined) checkTime();
   }
-  return or(certain, withKeys(named));
+  return and(within, or(certain, withKeys(named)));
 }

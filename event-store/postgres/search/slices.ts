@@ -105,7 +105,7 @@ export async function* readSlices<T extends { readonly isFull: boolean }>(
 
 /**
  * The position about `rows` events after the query's cursor, whether they match or not; undefined if its time range has
- * fewer. It is always past the cursor. For a tenant only visible events count, because it is told where a slice ends.
+ * fewer. It is always past the cursor. Only visible events count, because the reader is told where a slice ends.
  */
 export async function findSliceEnd(
   db: Database,
@@ -115,13 +115,13 @@ export async function findSliceEnd(
   signal: AbortSignal | undefined,
 ): Promise<Cursor | undefined> {
   const statistics = await storeStatistics(db);
-  const isOfTenant = isRestricted(query.filter);
+  const hidesEvents = isRestricted(query.filter);
   const estimated =
-    !isOfTenant && rows > MAX_COUNTED_RATIO * minRows && estimateSliceEnd(query, rows, statistics);
+    !hidesEvents && rows > MAX_COUNTED_RATIO * minRows && estimateSliceEnd(query, rows, statistics);
   if (estimated !== false) return estimated;
   const parameters = createParameters();
   const columns = `${microsSql("occurred_at")} as micros, partition, "offset"`;
-  const text = isOfTenant
+  const text = hidesEvents
     ? selectNthVisible(columns, query, rows, statistics, parameters)
     : selectNth(columns, query, rows, parameters);
   const [row] = await read<{ micros: string; partition: number; offset: string }>(

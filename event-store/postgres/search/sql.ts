@@ -1,6 +1,7 @@
 import type pg from "pg";
 
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
+import { isRestriction } from "#core/filter/restrict.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type EventOrder, type SearchQuery } from "#core/store/search.ts";
 import { encodeTimestamptz } from "#postgres/db/binary-format.ts";
@@ -149,7 +150,7 @@ export function selectNth(
   return `select ${columns} from (${keys} offset ${parameters.bind(n - 1, "int8")} limit 1) as event`;
 }
 
-/** SQL: like {@link selectNth} for a restricted filter, but counts only the events that the tenant sees. */
+/** SQL: like {@link selectNth} for a restricted filter, but counts only the events that are visible. */
 export function selectNthVisible(
   columns: string,
   query: Omit<PageQuery, "limit">,
@@ -158,7 +159,7 @@ export function selectNthVisible(
   parameters: Parameters,
 ): string {
   const of = conjunctsOf(query.filter!).filter(
-    (each) => each.kind === "visible" || (each.kind === "compare" && each.field.kind === "time"),
+    (each) => isRestriction(each) || (each.kind === "compare" && each.field.kind === "time"),
   );
   const first: PageQuery = { ...query, filter: { kind: "and", of }, limit: n };
   const keys = selectEvents(

@@ -1,7 +1,9 @@
 import { beforeAll, describe, expect, test } from "vitest";
 
+import { restrictFilter } from "#core/filter/restrict.ts";
 import { withoutField } from "#core/filter/without-field.ts";
 import { type Field } from "#core/filter/tree.ts";
+import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { type FacetField } from "#core/store/search.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
@@ -101,6 +103,21 @@ describe.each(["nothing", "everything"])("with %s rolled up", (rolledUp) => {
       await total(text),
     );
     expect(await countEvents(suite.db, { filter: filterOf(text), now: NOW, limit: 11 })).toBe(11);
+  });
+
+  test("a reader of one type gets the whole count of that type, and no other in its facet", async () => {
+    const query = {
+      filter: restrictFilter(filterOf("time >= now-3d"), {
+        within: ALL_EVENTS,
+        only: filterOf("type = t.1")!,
+      }),
+      now: NOW,
+    };
+    const expected = await total("type = t.1");
+    expect(await countEvents(suite.db, { ...query, limit: 100_000 })).toBe(expected);
+    expect(
+      await facetEvents(suite.db, { ...query, fields: ["type"], candidates: 100, sample: 10, values: 20 }),
+    ).toEqual([{ field: "type", values: [{ value: "t.1", count: expected }], capped: false }]);
   });
 
   test.each(["type = t.1", "source = /s/1 severity >= WARN", "severity >= ERROR"])(
