@@ -33,6 +33,18 @@ export interface LimitedVisibility {
   readonly only: Filter;
 }
 
+/** The events whose type matches a pattern: a type, or a prefix and `*`. Without patterns, nothing is visible. */
+export function limitedToTypes(patterns: readonly string[]): LimitedVisibility {
+  const field = { kind: "string", name: "type" } as const;
+  const of = patterns.map((text): Filter =>
+    text.endsWith("*")
+      ? { kind: "glob", field, runs: [text.slice(0, -1), ""] }
+      : { kind: "compare", field, op: "=", value: { kind: "string", text } },
+  );
+  const nothing: Filter = { kind: "not", of: { kind: "present", field } };
+  return { within: ALL_EVENTS, only: of.length > 1 ? { kind: "or", of } : (of[0] ?? nothing) };
+}
+
 /** Tells the two kinds of visibility apart. */
 export function isLimited(visibility: Visibility): visibility is LimitedVisibility {
   return "only" in visibility;

@@ -1,5 +1,12 @@
 import { Code, type HandlerContext } from "@connectrpc/connect";
-import { ALL_EVENTS, type FullVisibility, isLimited, type Visibility } from "#core/tenants/visibility.ts";
+import { patternsOf } from "#core/scope-claims.ts";
+import {
+  ALL_EVENTS,
+  type FullVisibility,
+  isLimited,
+  limitedToTypes,
+  type Visibility,
+} from "#core/tenants/visibility.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { readCursorKey } from "#postgres/tenants/cursor-key.ts";
@@ -25,7 +32,7 @@ export interface Viewer extends CursorCipher {
 /** Returns the viewer of an RPC. For a tenant, it rejects with a ConnectError while PostgreSQL is unavailable. */
 export type ViewerOf = (context: Pick<HandlerContext, "values">) => Promise<Viewer>;
 
-/** The operator sees every event, and its cursors are not encrypted. */
+/** With `events.read`, the operator sees every event. Its cursors are not encrypted. */
 export const OPERATOR: Viewer = {
   tenant: undefined,
   visibility: ALL_EVENTS,
@@ -39,7 +46,7 @@ export function createViewerOf(database: Database, types: PublicTypes): ViewerOf
   let key: Uint8Array | undefined;
   return async (context) => {
     const caller = callerOf(context);
-    if (caller.tenant === undefined) return OPERATOR;
+    if (caller.tenant === undefined) return operatorWith(caller.scopes);
     const { id: tenant, filter: only } = caller.tenant;
     const visibilityWith = (publicTypes: ReadonlySet<string>): Visibility =>
       only === undefined ? { tenant, publicTypes } : { within: { tenant, publicTypes }, only };
@@ -58,6 +65,13 @@ export function createViewerOf(database: Database, types: PublicTypes): ViewerOf
       },
     };
   };
+}
+
+function operatorWith(scopes: ReadonlySet<string>): Viewer {
+  const patterns = patternsOf(scopes, "events.read");
+  if (patterns === undefined) return OPERATOR;
+  const visibility = limitedToTypes(patterns);
+  return { ...OPERATOR, visibility, currentVisibility: () => Promise.resolve(visibility) };
 }
 
 /**

@@ -6,7 +6,12 @@ import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { withoutField } from "#core/filter/without-field.ts";
 import { type Continuation, type EventOrder } from "#core/store/search.ts";
-import { ALL_EVENTS, type TenantVisibility, type Visibility } from "#core/tenants/visibility.ts";
+import {
+  ALL_EVENTS,
+  limitedToTypes,
+  type TenantVisibility,
+  type Visibility,
+} from "#core/tenants/visibility.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 
 import { type EventSketch } from "../postgres/fixture.ts";
@@ -142,6 +147,21 @@ export function testTenants(subject: StoreUnderTest): void {
       const times = visible().map(occurredAt);
       expect(times[value - 1]).toBe(bounds === undefined ? times.at(-1) : bounds.before! - 1n);
     });
+  });
+
+  test("only the final asterisk of a type's pattern is special, and no patterns show nothing", async () => {
+    const count = async (...patterns: readonly string[]): Promise<number> =>
+      (
+        await subject.store.count({
+          ...query,
+          visibility: limitedToTypes(patterns),
+          filter: undefined,
+          limit: 9_999,
+        })
+      ).value;
+    expect(await count('odd,"*', "Paid")).toBe((2 * EVENTS) / TYPES.length);
+    expect(await count("pai", "%*", "p_*", "p?*", "\\*", "PAID")).toBe(0);
+    expect(await count()).toBe(0);
   });
 
   test("a tenant id is text, and nothing is visible without public types", async () => {

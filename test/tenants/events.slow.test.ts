@@ -7,11 +7,12 @@ import { type Event, Stage } from "#gen/weir/v1/event_pb.ts";
 import { type TailBatch } from "#gen/weir/v1/tail_pb.ts";
 
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
+import { runWithEnv } from "../cli/command.ts";
 import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { type Sketch, sketch, toMessage, toStructured } from "../server/events.ts";
 import { createTenantClients } from "../support/tenants.ts";
-import { type Installation, openTail, startInstallation } from "./events.ts";
+import { type Installation, openTail, startInstallation, type Tail } from "./events.ts";
 
 const PUBLIC_TYPES = ["paid", "sent"];
 
@@ -283,4 +284,92 @@ describe("a tenant", () => {
     const { eventTypes } = await renewed.eventTypes.listEventTypes({ pageToken: typesToken });
     expect(eventTypes.map(({ type }) => type)).toEqual(["sent"]);
   });
+});
+
+describe("a reader of some types", () => {
+  const scope = "events.read:order.* events.read:refund";
+  const filter = 'source = "/narrow"';
+  const events = ["salary", "order.paid", "order", "refund", "refunded", "order.sent"].map((type, at) => {
+    const time = new Date(Date.now() - 60_000 + 1_000 * at).toISOString();
+    return sketch({ source: "/narrow", type, subject: type, partitionkey: "one", time });
+  });
+  const visible = events.filter((_, at) => at % 2 === 1).map(nameOf);
+  let token: string;
+  let narrow: Clients;
+  beforeAll(async () => {
+    token = await shared.weir.token({ scope });
+    narrow = createClients(shared.weir.baseUrl, token);
+  });
+
+  async function untilLast(tail: Tail): Promise<readonly string[]> {
+    const names: string[] = [];
+    while (!names.includes(visible.at(-1)!)) names.push(...namesOf(await tail.take(1)));
+    return names;
+  }
+
+  test("follows only those, beside a wide tail with the same filter and from its cursor", async () => {
+    let cursor: string;
+    {
+      using before = await openTail(narrow, { filter });
+      using wide = await openTail(shared.operator, { filter });
+      using after = await openTail(narrow, { filter });
+      ({ cursor } = wide);
+      await shared.publish(...events);
+      expect(await Promise.all([before, wide, after].map(untilLast))).toEqual([
+        visible,
+        events.map(nameOf),
+        visible,
+      ]);
+    }
+    using resumed = await openTail(narrow, { filter, start: { case: "cursor", value: cursor } });
+    expect(await untilLast(resumed)).toEqual(visible);
+    using last = await openTail(narrow, { start: { case: "last", value: 2 } });
+    expect(await untilLast(last)).toEqual(visible.slice(1));
+    // The server has restarted since the first events, so this tail reads from the store.
+    using all = await openTail(narrow, {
+      start: { case: "fromTime", value: timestampFromDate(new Date(0)) },
+    });
+    expect(await untilLast(all)).toEqual(visible);
+  });
+
+  test("finds no others in summaries, or with the page token of a wider token", async () => {
+    const { facets, total } = await narrow.search.searchEvents({ filter: "type = salary" });
+    expect(total?.count).toBe(0n);
+    expect(facets.flatMap(({ values }) => values.map(({ value }) => value))).toEqual([
+      "order.paid",
+      "order.sent",
+      "refund",
+    ]);
+    const request = { filter, orderBy: "time" };
+    const { nextPageToken: pageToken } = await shared.operator.search.searchEvents({
+      ...request,
+      pageSize: 1,
+    });
+    expect(namesOf([await narrow.search.searchEvents({ ...request, pageToken })])).toEqual(visible);
+    expect(namesOf(await Array.fromAsync(narrow.search.exportEvents({ ...request, pageToken })))).toEqual(
+      visible,
+    );
+  });
+
+  test("cannot tell an event of another type from a missing one", async () => {
+    const request = { name: nameOf(events[0]!) };
+    const [hidden, missing] = await Promise.allSettled(
+      [narrow, alone.operator].map(({ search }) => search.getEvent(request)),
+    );
+    expect(comparable(hidden)).toBe(comparable(missing));
+    expect((await narrow.search.getEvent({ name: visible[0]! })).event?.name).toBe(visible[0]);
+  });
+
+  test.each(["search", "export"])(
+    "can use weir %s, which does not say which other types exist",
+    async (command) => {
+      const env = { WEIR_URL: shared.weir.baseUrl, WEIR_TOKEN: token };
+      const { stdout, stderr } = await runWithEnv(env, [
+        command,
+        "type = refund OR type = salary OR type = unknown",
+      ]);
+      expect(stdout.trim().split("\n")).toEqual([expect.stringContaining('"refund"')]);
+      expect(stderr).not.toMatch(/Warning|scope/);
+    },
+  );
 });

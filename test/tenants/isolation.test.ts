@@ -211,6 +211,14 @@ async function answersOfA(name: string, references: References): Promise<readonl
   return answers;
 }
 
+test("events.read:TYPE opens only the methods that search, get, export and follow", async () => {
+  const narrow = { ...a, token: await weir.token({ scope: `events.read:${PUBLIC_TYPE}` }) };
+  const open: string[] = [];
+  for (const method of METHODS)
+    if (!(await answer(narrow, method, {})).includes("SCOPE_MISSING")) open.push(method.name);
+  expect(open.toSorted()).toEqual(["ExportEvents", "GetEvent", "SearchEvents", "TailEvents"]);
+});
+
 describe("a tenant token", () => {
   test.each(methodsWith(TenantAccess.UNSPECIFIED))("cannot call %s", async (_, method) => {
     expect(await answer(a, method, {})).toContain("TENANT_TOKEN_DENIED");
