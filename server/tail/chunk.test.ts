@@ -65,6 +65,29 @@ test("a limited tail shares no matches with others that have its filter, whichev
   expect(found).toEqual([[1], [0, 1, 2], [2]]);
 });
 
+test("the viewers of a tenant check only their own events, and find them by any attribute", () => {
+  const names = ["user", "a", "b", "c", "d"];
+  const events = Array.from({ length: 100 }, (_, at) => {
+    const { event, ...rest } = stored(BigInt(at));
+    const subject = `u${at % 50}`;
+    const extensions = new Map(names.map((name) => [name, subject])).set(
+      "tenant",
+      at < 50 ? "acme" : "other",
+    );
+    return examine({ ...rest, event: { ...event, subject, extensions } });
+  });
+  const chunk = createChunk(new Map(), { events, next: new Map([[0, 100n]]) });
+  const within = { tenant: "acme", publicTypes: new Set(["t"]) };
+  const seenWith = (text: string): readonly number[] =>
+    Array.from(chunk.matching({ canonical: "", matches: () => true }, 0, { within, only: filterOf(text)! }));
+  const reads = vi.spyOn(events[0]!.stored.event.extensions, "get");
+  for (let user = 1; user < 50; user += 1) expect(seenWith(`ext.user = u${user}`)).toEqual([user]);
+  expect(reads).toHaveBeenCalledTimes(1);
+  expect(seenWith("ext.user = u1 OR subject = u2")).toEqual([1, 2]);
+  for (const field of ["subject", ...names.map((name) => `ext.${name}`)])
+    expect(seenWith(`${field} = u7`)).toEqual([7]);
+});
+
 test("the match cache is limited, however many filters there are", () => {
   const events = [examine(stored(0n))];
   const chunk = createChunk(new Map(), { events, next: new Map([[0, 1n]]) });

@@ -1,12 +1,12 @@
 import { toBinary } from "@bufbuild/protobuf";
-import { createEvaluator, type Evaluator } from "#core/filter/evaluate.ts";
+import { type Evaluator } from "#core/filter/evaluate.ts";
 import { type ExaminedEvent } from "#core/filter/examine.ts";
-import { filterOfVisible } from "#core/filter/restrict.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type LogChunk } from "#core/store/log.ts";
 import { isLimited, type Visibility } from "#core/tenants/visibility.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { toEventMessage, viewOf, withPreview } from "../rpc/mappers.ts";
+import { createFindVisible } from "./visible.ts";
 
 /** How an event is sent: without its payload, with a preview of it, with it, or with it in a JSON response. */
 export type Form = "summary" | "preview" | "data" | "json";
@@ -62,6 +62,7 @@ const DATA_FACTOR = 7;
 /** Creates a chunk from the events that were read starting at `start`. */
 export function createChunk(start: LogOffsets, { events: read, next }: LogChunk): Chunk {
   const events = read.map(createTailEvent);
+  const findVisible = createFindVisible(read);
   const cache = new Map<string, readonly number[]>();
   let room = events.length * CACHE_BYTES_PER_EVENT;
   return {
@@ -74,11 +75,7 @@ export function createChunk(start: LogOffsets, { events: read, next }: LogChunk)
     }, CHUNK_BYTES),
     matching({ canonical, matches }, first, visibility) {
       const now = Date.now();
-      const isVisible = evaluatorOf(visibility);
-      const isMatch = (index: number): boolean => {
-        const { examined } = events[index]!;
-        return isVisible(examined, now) && matches(examined, now);
-      };
+      const isMatch = (index: number): boolean => matches(read[index]!, now);
       const isShared = !isLimited(visibility) && visibility.tenant === undefined;
       let indices = isShared ? cache.get(canonical) : undefined;
       const entryBytes = CACHE_ENTRY_BYTES + 2 * canonical.length;
@@ -89,22 +86,10 @@ export function createChunk(start: LogOffsets, { events: read, next }: LogChunk)
       }
       if (indices !== undefined) return indices.filter((index) => index >= first);
       return (function* () {
-        for (let index = first; index < events.length; index += 1) if (isMatch(index)) yield index;
+        for (const index of findVisible(visibility, first)) if (isMatch(index)) yield index;
       })();
     },
   };
-}
-
-const evaluators = new WeakMap<Visibility, Evaluator>();
-
-/** Prepares a visibility once, rather than for every chunk. */
-function evaluatorOf(visibility: Visibility): Evaluator {
-  let evaluator = evaluators.get(visibility);
-  if (evaluator === undefined) {
-    evaluator = createEvaluator(filterOfVisible(visibility));
-    evaluators.set(visibility, evaluator);
-  }
-  return evaluator;
 }
 
 function createTailEvent(examined: ExaminedEvent): TailEvent {
