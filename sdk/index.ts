@@ -1,4 +1,5 @@
 export { formatEventName } from "../core/event-name.ts";
+export { quoteFilterValue } from "../core/filter/quote.ts";
 export { type Reason } from "../core/reason.ts";
 export { formatTenantName, tenantIdIn } from "../core/tenants/name.ts";
 export {

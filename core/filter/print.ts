@@ -1,6 +1,7 @@
 import { SEVERITY_NAMES } from "../search/severity.ts";
 import { ANY_ELEMENT } from "../search/terms.ts";
 import { floorMicros, timestampFrom } from "../encoding/timestamp.ts";
+import { quoted } from "./quote.ts";
 import { TIME_UNITS } from "./time-units.ts";
 import { type Comparison, type Condition, type Field, type Filter, type Segment } from "./tree.ts";
 
@@ -103,19 +104,4 @@ function printedRelativeTime(plusMs: number): string {
   if (plusMs === 0) return "now";
   const [unit, ms] = TIME_UNITS.find(([, each]) => plusMs % each === 0) ?? ["s", 1_000];
   return `now${plusMs < 0 ? "-" : "+"}${Math.abs(plusMs / ms)}${unit}`;
-}
-
-// `runs` are the literal parts between wildcards.
-function quoted(runs: readonly string[]): string {
-  return `"${runs.map(escaped).join("*")}"`;
-}
-
-function escaped(run: string): string {
-  return run.replaceAll(/[\\"*\p{Cc}]/gu, (character) => {
-    if (character === "\n") return "\\n";
-    if (character === "\r") return "\\r";
-    if (character === "\t") return "\\t";
-    if (!/\p{Cc}/u.test(character)) return `\\${character}`;
-    return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  });
 }

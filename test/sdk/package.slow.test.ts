@@ -85,6 +85,7 @@ console.log(JSON.stringify([
       "formatEventName",
       "formatTenantName",
       "parseCloudEvent",
+      "quoteFilterValue",
       "tenantIdIn",
       "toPlainEvent",
       "weirErrorOf",
