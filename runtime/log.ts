@@ -43,7 +43,7 @@ const CREDENTIALS =
   /\bBearer\s+[\w.~+/=-]+|\beyJ[\w-]{8,}\.[\w-]+\.[\w-]*|(?<=:\/\/[^\s:@/"\\]*:)[^\s@/"\\]+(?=@)/gi;
 
 /** Matches the secrets of API keys and tenant tokens. */
-const ISSUED_TOKENS = /weir_(?:ak_|tt_x?)[0-9a-f]{16,}/g;
+const ISSUED_TOKENS = /weir_(?:ak_|tt_x?|vt_)[0-9a-f]{16,}/g;
 
 const chosenKeys: string[] = [];
 

@@ -5,6 +5,7 @@ import { messageToJson } from "./rpc/json.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
 
 export { TenantService };
+export { quoteFilterValue } from "../core/filter/quote.ts";
 export { formatTenantName, tenantIdIn } from "../core/tenants/name.ts";
 export {
   type Tenant,
@@ -17,7 +18,7 @@ export { type WeirClientOptions } from "./rpc/transport.ts";
 /** Your customers and their tokens. `createWeirClient` has the same member, and loads it on first use. */
 export interface WeirTenantClient {
   /**
-   * Manages tenants: createTenantToken, listTenants, updateTenant and others. With a tenant's own token, only
+   * Manages tenants: createTenantToken, createViewerToken, listTenants and others. With a tenant's own token, only
    * getCurrentTenant works.
    *
    * @example

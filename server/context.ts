@@ -17,6 +17,7 @@ import { type Tx } from "#postgres/db/tx.ts";
 import { loadSources } from "#postgres/sources/sources.ts";
 import { findOwnLimits } from "#postgres/tenants/tenants.ts";
 import { findTokens } from "#postgres/tenants/tokens.ts";
+import { findViewerKeys } from "#postgres/tenants/viewer-keys.ts";
 import { type Config } from "#runtime/config.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
@@ -32,7 +33,7 @@ import { createLinkBase, type LinkBaseOf } from "./rpc/link-base.ts";
 import { createLoadedSources, type LoadedSources } from "./sources/loaded.ts";
 import { loadWebhookDefaults } from "./subscriptions/webhook-defaults.ts";
 import { createSharedSemaphore } from "./tenants/shares.ts";
-import { createTokenLookup } from "./tenants/token-lookup.ts";
+import { createTokenLookup, createViewerKeys } from "./tenants/token-lookup.ts";
 import { createTenantTokens, type TenantTokens } from "./tenants/tokens.ts";
 import { createViewerOf, type ViewerOf } from "./tenants/viewer.ts";
 
@@ -192,6 +193,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     ),
     tenantTokens: createTenantTokens(
       createTokenLookup((hashes) => findTokens(adminDatabase, hashes), log.scope("tokens")),
+      createViewerKeys((ids) => findViewerKeys(adminDatabase, ids), log.scope("tokens")),
       config.tenants.limits,
     ),
     tenantLimits: async (tenant, signal) => ({

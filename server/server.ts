@@ -19,6 +19,7 @@ import { addReflection } from "./rpc/reflection.ts";
 import { createRpc } from "./rpc/rpc.ts";
 import { createTenantLimiter } from "./tenants/limiter.ts";
 import { rejectOthers } from "./tenants/tokens.ts";
+import { chargeViewer } from "./tenants/viewer-limits.ts";
 import { createTopicSetup } from "./topic-setup.ts";
 
 /** Options of {@link createServer}. */
@@ -89,9 +90,11 @@ export async function createServer(
       health.register(router);
       if (!tenantsOnly) addReflection(router);
     },
-    limitTenant(tenant, method, call) {
+    limitTenant(tenant, method, call, principal) {
       context.tenantTokens.watch(tenant, call);
-      return tenantLimiter.charge(tenant, method, call.signal);
+      return tenant.filter === undefined
+        ? tenantLimiter.charge(tenant, method, call.signal)
+        : chargeViewer(tenantLimiter, { ...tenant, principal }, method, call.signal);
     },
     watchKey: context.apiKeys.watch,
     fastPaths: parts.flatMap((part) => part.fastPath ?? []),

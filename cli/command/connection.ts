@@ -34,7 +34,7 @@ export function urlOf(options: ConnectionOptions): string {
 
 /** Whether the command calls with a tenant's token. Throws a UsageError if the token is missing or malformed. */
 export function isTenant(options: ConnectionOptions): boolean {
-  return tokenOf(options).startsWith("weir_tt_");
+  return /^weir_[tv]t_/.test(tokenOf(options));
 }
 
 /** Returns the database URL from the argument or WEIR_OUTBOX_URL. Throws a UsageError, which never shows the URL. */

@@ -18,6 +18,7 @@ const FEATURES = [
   "new sources that sign their URL", // level 15
   "an undo that keeps places and ages", // level 16
   "prefetching", // level 17
+  "viewer tokens", // level 18
 ] as const;
 
 /** A feature that needs every process to know it. */

@@ -4,6 +4,7 @@ import { eq, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
+import { type Tx } from "../db/tx.ts";
 import { tenants } from "../schema/tables/tenants.ts";
 import { resetBudget } from "./budget.ts";
 
@@ -64,6 +65,14 @@ export async function findOwnLimits(
   return row?.limits ?? {};
 }
 
+/** Gives each of these distinct tenants a row if it has none, and keeps it from being deleted until `tx` ends. */
+export async function lockTenants(tx: Tx, ids: readonly string[]): Promise<void> {
+  await orm(tx)
+    .insert(tenants)
+    .values(ids.toSorted().map((id) => ({ id })))
+    .onConflictDoUpdate({ target: tenants.id, set: { id: sql`excluded.id` } });
+}
+
 /** Changes a tenant, and gives it a row if it has none. */
 export async function updateTenant(db: Database, id: string, changes: TenantChanges): Promise<void> {
   const limits = sql`${JSON.stringify(changes.limits)}::jsonb`;
@@ -78,7 +87,7 @@ export async function updateTenant(db: Database, id: string, changes: TenantChan
   if (changes.limits.requestsPerSecond !== undefined) await resetBudget(db.pool, id);
 }
 
-/** Deletes a tenant's row, its tokens and its budget. */
+/** Deletes a tenant's row, its tokens, its viewer keys and its budget. */
 export async function deleteTenant(db: Database, id: string): Promise<void> {
   await orm(db.pool).delete(tenants).where(eq(tenants.id, id));
   await resetBudget(db.pool, id);

@@ -4,6 +4,7 @@ import { type Database } from "../db/pool.ts";
 import { transaction } from "../db/tx.ts";
 import { IS_HELD } from "../restores/hold.ts";
 import { tenants, tenantTokens } from "../schema/tables/tenants.ts";
+import { lockTenants } from "./tenants.ts";
 
 /** A stored tenant token. Times are in microseconds since 1970. */
 export type TokenRow = typeof tenantTokens.$inferSelect;
@@ -27,9 +28,7 @@ const REMOVE_EXPIRED = `delete from admin.tenant_token where (tenant, id) in (
 /** Stores a token, and a row for its tenant if there is none. */
 export function createToken(db: Database, values: Omit<TokenRow, "id">): Promise<TokenRow> {
   return transaction(db, async (tx) => {
-    const id = values.tenant;
-    // The update locks an existing row, so that the tenant cannot be deleted before the token refers to it.
-    await orm(tx).insert(tenants).values({ id }).onConflictDoUpdate({ target: tenants.id, set: { id } });
+    await lockTenants(tx, [values.tenant]);
     const [row] = await orm(tx).insert(tenantTokens).values(values).returning();
     await tx.query({ text: REMOVE_EXPIRED });
     return row!;
@@ -78,10 +77,11 @@ export async function deleteToken(
   return row;
 }
 
-const DELETE_ALL = `with deleted as (delete from admin.tenant_token where tenant = $1 returning expires_at)
+const DELETE_ALL = `with deleted as (delete from admin.tenant_token where tenant = $1 returning expires_at),
+  keys as (delete from admin.viewer_key where tenant = $1)
 select count(*)::int from deleted where expires_at > now()`;
 
-/** Deletes all of a tenant's tokens. Returns how many of them had not expired. */
+/** Deletes all of a tenant's tokens and viewer keys. Returns how many of the tokens had not expired. */
 export async function deleteTokens(db: Database, tenant: string): Promise<number> {
   const { rows } = await db.pool.query<{ count: number }>(DELETE_ALL, [tenant]);
   return rows[0]!.count;

@@ -23,7 +23,8 @@ export const ADMIN: Group<AdminConfig, WithPool<AdminConfig>> = {
           (key) => /^[!-~]{32,}$/.test(key),
           "must be at least 32 printable ASCII characters without spaces, such as the output of: openssl rand -hex 32",
         )
-        .refine((key) => !/^weir_tt_/i.test(key), "must not begin with weir_tt_, as tenant tokens do"),
+        .refine((key) => !/^weir_tt_/i.test(key), "must not begin with weir_tt_, as tenant tokens do")
+        .refine((key) => !/^weir_vt_/i.test(key), "must not begin with weir_vt_, as viewer tokens do"),
       secret: true,
       unit: "text",
       description:

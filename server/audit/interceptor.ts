@@ -23,6 +23,7 @@ import { sourceName } from "#core/sources/name.ts";
 import { formatTenantName } from "#core/tenants/name.ts";
 import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
+import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { endEntry, startEntry } from "#postgres/audit/entries.ts";
 import { isReadOnly } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -129,6 +130,8 @@ export function entryName(id: bigint): string {
 function isAudited(method: DescMethod): boolean {
   // Reading erasures needs the same scope as starting one.
   if (method.idempotency === MethodOptions_IdempotencyLevel.NO_SIDE_EFFECTS) return false;
+  // It is called for every page view, and allows only reads that its caller could make without an entry.
+  if (method === TenantService.method.createViewerToken) return false;
   return hasOption(method, scopeOption) && AUDITED.includes(getOption(method, scopeOption));
 }
 

@@ -36,8 +36,8 @@ export interface CallerTenant {
   readonly readOnly: boolean;
   /** Set for a viewer token, which sees only the events that match. */
   readonly filter?: Filter;
-  /** The hash by which the token is checked again while a call lasts. */
-  readonly tokenDigest: string;
+  /** Checks the token again, while a call lasts. */
+  readonly verify: () => Promise<Caller | Failure>;
 }
 
 /** The caller of a method or route that needs no token. */
@@ -57,13 +57,20 @@ export type Authorize = (
   exceptions?: Exceptions,
 ) => Promise<Caller>;
 
+const VIEWER_DENIED: Failure = {
+  code: Code.PermissionDenied,
+  reason: "TENANT_TOKEN_DENIED",
+  message: "This call is not available with a viewer token, which can only search, get and follow events.",
+};
+
 /** Creates the check that every RPC and HTTP request passes before its body is read (invariant 1). */
 export function createAuthorize(authenticate: Authenticate): Authorize {
-  return async (header, access, { tenants, anyKey = false, narrowScope = false } = {}) => {
+  return async (header, access, { tenants, viewers = false, anyKey = false, narrowScope = false } = {}) => {
     if (access === "open") return ANONYMOUS;
     const caller = await authenticate(header, access);
     if ("reason" in caller) throw toConnectError(caller);
     if (anyKey && caller.key !== undefined) return caller;
+    if (caller.tenant?.filter !== undefined && !viewers) throw toConnectError(VIEWER_DENIED);
     if (caller.tenant !== undefined) checkTenantAccess(caller.tenant, tenants);
     else if (!includesScope(caller.scopes, access) && !(narrowScope && hasOnlyNarrow(caller.scopes, access)))
       throw scopeMissing(caller, access);

@@ -6,6 +6,7 @@ import {
   scope as scopeOption,
   tenant_access,
   TenantAccess,
+  viewer_access,
 } from "#gen/weir/v1/options_pb.ts";
 
 export { includesScope, type Scope, SCOPES };
@@ -95,6 +96,8 @@ export function tenantMethods(methods: Iterable<DescMethod>): ReadonlyMap<DescMe
 export interface Exceptions {
   /** Which tenant tokens. */
   readonly tenants?: TenantAccess | undefined;
+  /** Whether those include viewer tokens. */
+  readonly viewers?: boolean;
   /** Every API key. */
   readonly anyKey?: boolean;
   /** Tokens with a narrow form of the scope. The handler must keep them to its patterns. */
@@ -110,6 +113,7 @@ export function methodExceptions(methods: readonly DescMethod[]): ReadonlyMap<De
   const forTenants = tenantMethods(methods);
   const read = (method: DescMethod): Exceptions => ({
     tenants: forTenants.get(method),
+    viewers: getOption(method, viewer_access),
     anyKey: getOption(method, any_api_key),
     narrowScope: getOption(method, narrow_scope),
   });

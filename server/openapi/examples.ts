@@ -53,6 +53,7 @@ export const EXAMPLES: Readonly<Record<string, JsonObject>> = {
   ReleaseDeliveries: LEASES,
   ExtendLeases: LEASES,
   CreateTenantToken: { parent: "tenants/TENANT", ttl: "3600s" },
+  CreateViewerToken: { parent: "tenants/TENANT", filter: 'ext.user = "u-7"' },
   UpdateTenant: { tenant: { name: "tenants/TENANT", displayName: "Globex Ltd" }, updateMask: "displayName" },
   CreateSource: { sourceId: "ID", source: { scheme: { provider: "PROVIDER_STRIPE" } }, secret: "SECRET" },
   UpdateSource: { source: { name: "sources/ID", description: "Payments" }, updateMask: "description" },

@@ -1,6 +1,6 @@
 import { type DescMessage, type DescMethod, getOption, type JsonObject } from "@bufbuild/protobuf";
 import { type CodeSample, type Content, type Operation } from "#core/openapi.ts";
-import { narrow_scope, scope, tenant_access, TenantAccess } from "#gen/weir/v1/options_pb.ts";
+import { narrow_scope, scope, tenant_access, TenantAccess, viewer_access } from "#gen/weir/v1/options_pb.ts";
 import { commentOn, paragraphs } from "./comments.ts";
 import { command, jsonBody, jsonWord, TOKEN_HEADER, urlWord } from "./curl.ts";
 import { ERRORS } from "./errors.ts";
@@ -32,6 +32,7 @@ export function describeMethod(method: DescMethod, schemas: Schemas, tenantsOnly
   const access = [
     ...scopes.map((each) => `Needs the scope \`${each}\`.${narrow}`),
     TENANTS[getOption(method, tenant_access)],
+    getOption(method, viewer_access) ? "So can a viewer token." : undefined,
   ];
   const contentOf = (message: DescMessage): Content =>
     isUnary

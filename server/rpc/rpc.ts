@@ -33,7 +33,12 @@ export interface RpcOptions {
   readonly routes: (router: ConnectRouter) => void;
   readonly authorize: Authorize;
   /** Runs for each authorised call of a tenant, before its body is read. It rejects to turn the call away. */
-  readonly limitTenant?: (tenant: CallerTenant, method: DescMethod, call: Call) => Promise<WorkMeter>;
+  readonly limitTenant?: (
+    tenant: CallerTenant,
+    method: DescMethod,
+    call: Call,
+    principal: string,
+  ) => Promise<WorkMeter>;
   /** Runs for each authorised call with an API key, except the short ones of a fast path. It may abort the call later. */
   readonly watchKey?: (key: KeyRow, access: Access, call: Call) => void;
   readonly mapError: ErrorMapper;
@@ -114,7 +119,7 @@ export function createRpc(options: RpcOptions): Rpc {
       values.set(callerKey, caller);
       if (caller.key !== undefined) options.watchKey?.(caller.key, needed, call);
       if (caller.tenant !== undefined && options.limitTenant !== undefined)
-        values.set(workKey, await options.limitTenant(caller.tenant, method, call));
+        values.set(workKey, await options.limitTenant(caller.tenant, method, call, caller.principal));
       if (context.requestMethod === "GET") {
         const { readLimitBytes, maxParts } = optionsFor(needed, header);
         await checkQuery(context.url, method.input, readLimitBytes, call.reservation.hold, maxParts);

@@ -2,6 +2,7 @@ import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createTenantService } from "./service.ts";
+import { createSigningKeyOf } from "./signing-keys.ts";
 
 /** Tenants and their tokens. */
 export function tenantsFeature(context: ServerContext): FeatureParts {
@@ -11,6 +12,7 @@ export function tenantsFeature(context: ServerContext): FeatureParts {
     tokens: context.tenantTokens,
     config: context.config.tenants,
     linkBaseOf: context.linkBaseOf,
+    signingKeyOf: createSigningKeyOf(context),
     webhookDefaults: context.webhookDefaults,
   });
   return { rpcServices: [rpcService(TenantService, ["postgresql"], service)] };

@@ -7,6 +7,7 @@ import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
 import { createTenantLimiter } from "./limiter.ts";
+import { chargeViewer } from "./viewer-limits.ts";
 
 const { listSubscriptions, pauseSubscription, testSubscription } = SubscriptionService.method;
 const { searchEvents, exportEvents } = SearchService.method;
@@ -153,4 +154,28 @@ test("idle tenants are forgotten, and those with open calls are not", async () =
   clock.ms += 60_000;
   expect(await start(exportEvents, "busy").result).toContain("Too many");
   expect(limiter.size).toBe(1);
+});
+
+test("a viewer's token, its filter and all viewers have limits, which leave the tenant's own alone", async () => {
+  const { limiter, limits, allowed } = setUp({});
+  const { tailEvents } = TailService.method;
+  /** How many tails open. Without `token`, each has its own. */
+  const opened = async (count: number, user: string, token?: string): Promise<number> => {
+    const results = await Promise.allSettled(
+      Array.from({ length: count }, (_, i) =>
+        chargeViewer(
+          limiter,
+          { id: "a", limits, filter: { kind: "text", text: user }, principal: token ?? `${user}${i}` },
+          tailEvents,
+          new AbortController().signal,
+        ),
+      ),
+    );
+    return results.filter(({ status }) => status === "fulfilled").length;
+  };
+  expect(await opened(2_000, "ann", "one")).toBe(4);
+  expect(await opened(1_000, "ann")).toBe(996);
+  expect(await opened(1_000, "bob")).toBe(1_000);
+  expect(await opened(1_000, "cat")).toBe(500);
+  expect(await allowed(1, tailEvents)).toBe(1);
 });

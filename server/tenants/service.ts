@@ -28,7 +28,10 @@ import { nextPageToken, readPage } from "../rpc/id-pages.ts";
 import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { checkLabel, readChanges, toTenantMessage, toTokenMessage } from "./mappers.ts";
+import { type SigningKeyOf } from "./signing-keys.ts";
 import { generateSecret, type TenantTokens } from "./tokens.ts";
+import { readViewerFilter } from "./viewer-filter.ts";
+import { signViewerSecret } from "./viewer-secret.ts";
 
 /** Dependencies of TenantService. */
 export interface TenantServiceOptions {
@@ -37,11 +40,14 @@ export interface TenantServiceOptions {
   readonly tokens: Pick<TenantTokens, "refresh">;
   readonly config: TenantsConfig;
   readonly linkBaseOf: LinkBaseOf;
+  readonly signingKeyOf: SigningKeyOf;
   readonly webhookDefaults: Webhook;
 }
 
 const HOUR_MS = 3_600_000;
 const TTL_RANGE = { min: 1_000, max: 366 * 24 * HOUR_MS };
+const VIEWER_TTL_RANGE = { min: 1_000, max: HOUR_MS };
+const VIEWER_TTL_MS = 15 * 60_000;
 
 /** Implements weir.v1.TenantService. */
 export function createTenantService(options: TenantServiceOptions): ServiceImpl<typeof TenantService> {
@@ -79,6 +85,18 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       context.values.get(auditKey)!.outcome = { token: token.name };
       const { url, warning = "" } = options.linkBaseOf(context);
       return { token, secret, portalUrl: `${url}/portal/#token=${secret}`, urlWarning: warning };
+    },
+
+    async createViewerToken(request, context) {
+      requireScope(context, "events.read");
+      const violations = createViolationCollector();
+      const parent = violations.take(parseTenantName(request.parent, "parent"));
+      const canonical = violations.take(readViewerFilter(request.filter));
+      const ttlMs = readDuration(request.ttl, "ttl", VIEWER_TTL_RANGE, violations) ?? VIEWER_TTL_MS;
+      const { tenant, filter } = valueOf(violations.result(() => ({ tenant: parent!, filter: canonical! })));
+      const key = await options.signingKeyOf(tenant, context);
+      const expiresAt = Date.now() + ttlMs;
+      return { secret: signViewerSecret(key, filter, expiresAt), expireTime: fromMillis(expiresAt) };
     },
 
     async listTenantTokens(request, context) {

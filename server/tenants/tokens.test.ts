@@ -4,8 +4,9 @@ import { type FoundToken } from "#postgres/tenants/tokens.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Caller } from "../auth/auth.ts";
 import { MAX_WAITING } from "../auth/shared-query.ts";
-import { createTokenLookup, type LookUpToken } from "./token-lookup.ts";
+import { createTokenLookup, createViewerKeys, type LookUpToken } from "./token-lookup.ts";
 import { createTenantTokens, generateSecret, rejectOthers } from "./tokens.ts";
+import { signViewerSecret } from "./viewer-secret.ts";
 
 const { secret, hash } = generateSecret("acme");
 const HEADER = `Bearer ${secret}`;
@@ -22,6 +23,7 @@ const FOUND: FoundToken = {
     expiresAt: 2n ** 60n,
   },
 };
+const NO_KEYS = createViewerKeys(async () => [], {} as Logger);
 
 afterEach(() => void vi.useRealTimers());
 
@@ -31,7 +33,7 @@ test.each([
 ])("a token stops working within a minute if %s, also in open calls", async (_, then, message) => {
   vi.useFakeTimers();
   const lookUp = vi.fn<LookUpToken>().mockResolvedValue(FOUND);
-  const tokens = createTenantTokens(lookUp, DEFAULT_TENANT_LIMITS);
+  const tokens = createTenantTokens(lookUp, NO_KEYS, DEFAULT_TENANT_LIMITS);
   const authenticate = tokens.authenticateOr(rejectOthers);
   const { tenant } = (await authenticate(HEADER)) as Caller;
   await authenticate(HEADER);
@@ -52,7 +54,7 @@ test.each([
 test("a token that was read before its deletion is not cached after it", async () => {
   const read = Promise.withResolvers<FoundToken | undefined>();
   const lookUp = vi.fn<LookUpToken>().mockResolvedValue(undefined).mockReturnValueOnce(read.promise);
-  const tokens = createTenantTokens(lookUp, DEFAULT_TENANT_LIMITS);
+  const tokens = createTenantTokens(lookUp, NO_KEYS, DEFAULT_TENANT_LIMITS);
   const authenticate = tokens.authenticateOr(rejectOthers);
   const first = authenticate(HEADER);
   tokens.refresh("acme");
@@ -65,7 +67,7 @@ test("made-up tokens share statements, and those beyond the limit are rejected",
   const find = vi.fn<Parameters<typeof createTokenLookup>[0]>(async (hashes) =>
     hashes.some((each) => Buffer.compare(each, hash) === 0) ? [FOUND] : [],
   );
-  const tokens = createTenantTokens(createTokenLookup(find, {} as Logger), DEFAULT_TENANT_LIMITS);
+  const tokens = createTenantTokens(createTokenLookup(find, {} as Logger), NO_KEYS, DEFAULT_TENANT_LIMITS);
   const authenticate = tokens.authenticateOr(rejectOthers);
 
   const madeUp = Array.from({ length: MAX_WAITING }, (_, i) => authenticate(`Bearer weir_tt_${i}`));
@@ -75,4 +77,30 @@ test("made-up tokens share statements, and those beyond the limit are rejected",
   expect(await real).toMatchObject({ principal: "tenants/acme/tokens/1" });
   for (const result of await Promise.all(madeUp)) expect(result).toHaveProperty("reason", "TOKEN_INVALID");
   expect(find).toHaveBeenCalledTimes(2);
+});
+
+test("any number of viewers share a look-up, and their calls end within a minute if another server revokes them", async () => {
+  vi.useFakeTimers();
+  const key = { id: crypto.randomUUID(), tenant: "acme", secret: hash, createdAt: 0n };
+  const find = vi.fn<Parameters<typeof createViewerKeys>[0]>().mockResolvedValue([{ ...FOUND, key }]);
+  const tokens = createTenantTokens(
+    async () => undefined,
+    createViewerKeys(find, {} as Logger),
+    DEFAULT_TENANT_LIMITS,
+  );
+  const signals = await Promise.all(
+    Array.from({ length: MAX_WAITING + 2 }, async (_, user) => {
+      const header = `Bearer ${signViewerSecret(key, `ext.user = ${user}`, Date.now() + 600_000)}`;
+      const { tenant } = (await tokens.authenticateOr(rejectOthers)(header)) as Caller;
+      const call = new AbortController();
+      tokens.watch(tenant!, { signal: call.signal, abort: (reason) => call.abort(reason) });
+      return call.signal;
+    }),
+  );
+  expect(find).toHaveBeenCalledTimes(1);
+
+  find.mockResolvedValue([]);
+  await vi.advanceTimersByTimeAsync(31_000);
+
+  for (const { reason } of signals) expect(String(reason)).toContain("The token is unknown");
 });

@@ -1,4 +1,5 @@
 import { Code } from "@connectrpc/connect";
+import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type TenantLimits } from "#core/tenants/limits.ts";
 import { hasSpecialCharacters } from "#core/tenants/tenant.ts";
 import { type FoundToken } from "#postgres/tenants/tokens.ts";
@@ -9,12 +10,13 @@ import { type Scope } from "../auth/scopes.ts";
 import { createSecret, digestOf, type NewSecret, secretReader } from "../auth/secrets.ts";
 import { TENANT_HELD } from "../restores/check.ts";
 import { type Failure } from "../rpc/errors.ts";
-import { formatTokenName } from "#core/tenants/name.ts";
-import { type LookUpToken } from "./token-lookup.ts";
+import { formatTenantName, formatTokenName } from "#core/tenants/name.ts";
+import { type LookUpToken, type ViewerKeys } from "./token-lookup.ts";
+import { parseViewerSecret, VIEWER_PREFIX } from "./viewer-secret.ts";
 
-/** Verifies tenant tokens. Whatever needs the database rejects with the look-up's error while it is unavailable. */
+/** Verifies tenant and viewer tokens. Whatever needs the database rejects with the look-up's error while it is unavailable. */
 export interface TenantTokens {
-  /** Identifies the holders of tenant tokens, and passes every other header to `others`. */
+  /** Identifies the holders of these tokens, and passes every other header to `others`. */
   readonly authenticateOr: (others: Authenticate) => Authenticate;
   /** Keeps checking the token of a call until the call ends, and aborts the call if the token fails. */
   readonly watch: (tenant: CallerTenant, call: WatchedCall) => void;
@@ -30,7 +32,9 @@ const PREFIX = "weir_tt_";
  */
 const SPECIAL_PREFIX = `${PREFIX}x`;
 const secretIn = secretReader(PREFIX);
+const viewerSecretIn = secretReader(VIEWER_PREFIX);
 
+const VIEW_SCOPES = new Set<Scope>(["events.read"]);
 const READ_SCOPES = new Set<Scope>(["events.read", "subscriptions.read"]);
 const WRITE_SCOPES = new Set<Scope>([...READ_SCOPES, "subscriptions.write", "deliveries.pull"]);
 
@@ -45,9 +49,9 @@ const EXPIRED: Failure = {
   message: "The token has expired. Get a new one.",
 };
 
-/** Whether an Authorization header has the form of a tenant's. It says nothing about the token's validity. */
+/** Whether an Authorization header has the form of a tenant's or a viewer's. It says nothing about the token's validity. */
 export function hasTenantToken(header: string | null | undefined): boolean {
-  return secretIn(header) !== undefined;
+  return (secretIn(header) ?? viewerSecretIn(header)) !== undefined;
 }
 
 /** Stands in for the operator's tokens on a server that accepts only tenants'. */
@@ -68,7 +72,11 @@ function tokenDigestOf(secret: string): string {
 }
 
 /** Creates the verifier of a server. `defaults` are the limits of a tenant that has none of its own. */
-export function createTenantTokens(lookUp: LookUpToken, defaults: TenantLimits): TenantTokens {
+export function createTenantTokens(
+  lookUp: LookUpToken,
+  viewerKeys: ViewerKeys,
+  defaults: TenantLimits,
+): TenantTokens {
   // An open call may meet an entry that is about to expire, so a deleted token works for at most twice this long.
   const cache = createCallerCache(RECHECK_MS);
   const calls = createCallWatch();
@@ -79,7 +87,7 @@ export function createTenantTokens(lookUp: LookUpToken, defaults: TenantLimits):
     const found = await lookUp(digest);
     if (found === undefined) return UNKNOWN;
     if (found.isHeld) return TENANT_HELD;
-    const caller = toCaller(found, digest, defaults);
+    const caller = toCaller(found, defaults, () => verify(digest));
     // Otherwise it may have been read before the change.
     if (refreshes === before) cache.set(digest, caller);
     return caller;
@@ -91,25 +99,57 @@ export function createTenantTokens(lookUp: LookUpToken, defaults: TenantLimits):
     return caller.expiresAt > Date.now() ? caller : EXPIRED;
   }
 
+  async function verifyViewer(secret: string): Promise<Caller | Failure> {
+    const claims = parseViewerSecret(secret);
+    if (claims === undefined) return UNKNOWN;
+    // Before the look-up, so that a page that has slept for longer than the key lasts still renews its token.
+    if (claims.expiresAt <= Date.now()) return EXPIRED;
+    const found = await viewerKeys.find(claims.keyId);
+    if (found === undefined || !claims.isSignedBy(found.key)) return UNKNOWN;
+    if (found.isHeld) return TENANT_HELD;
+    const filter = parseStoredFilter(claims.filter);
+    if (!filter.ok || filter.value === undefined) return UNKNOWN;
+    const { tenant } = found;
+    return {
+      principal: `${formatTenantName(tenant.id)}/viewers/${claims.nonce}`,
+      scopes: VIEW_SCOPES,
+      expiresAt: claims.expiresAt,
+      tenant: {
+        ...tenant,
+        limits: { ...defaults, ...tenant.limits },
+        readOnly: true,
+        filter: filter.value,
+        verify: () => verifyViewer(secret),
+      },
+    };
+  }
+
   return {
     authenticateOr: (others) => (header, access) => {
+      const viewerSecret = viewerSecretIn(header);
+      if (viewerSecret !== undefined) return verifyViewer(viewerSecret);
       const secret = secretIn(header);
       return secret === undefined ? others(header, access) : verify(tokenDigestOf(secret));
     },
-    watch: ({ id, tokenDigest }, call) => calls.watch(id, call, () => verify(tokenDigest)),
+    watch: (tenant, call) => calls.watch(tenant.id, call, tenant.verify),
     refresh(id) {
       refreshes += 1;
       cache.deleteWhere(({ tenant }) => tenant?.id === id);
+      viewerKeys.forget();
       calls.recheck(id);
     },
   };
 }
 
-function toCaller({ token, tenant }: FoundToken, tokenDigest: string, defaults: TenantLimits): Caller {
+function toCaller(
+  { token, tenant }: FoundToken,
+  defaults: TenantLimits,
+  verify: CallerTenant["verify"],
+): Caller {
   return {
     principal: formatTokenName(token),
     scopes: token.readOnly ? READ_SCOPES : WRITE_SCOPES,
     expiresAt: Number(token.expiresAt / 1_000n),
-    tenant: { ...tenant, limits: { ...defaults, ...tenant.limits }, readOnly: token.readOnly, tokenDigest },
+    tenant: { ...tenant, limits: { ...defaults, ...tenant.limits }, readOnly: token.readOnly, verify },
   };
 }

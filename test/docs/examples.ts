@@ -377,6 +377,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ),
     { runBy: "test/sdk/python.slow.test.ts" },
   ],
+  "docs/viewer-tokens.md": notRun("The shop's test runs the same calls.", "createViewerToken", "weir.tail"),
   "examples/shop/README.md": notRun(
     "test/examples/shop.release.test.ts runs the same script and request on other ports.",
     "npm run shop",

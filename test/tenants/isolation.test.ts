@@ -219,6 +219,17 @@ test("events.read:TYPE opens only the methods that search, get, export and follo
   expect(open.toSorted()).toEqual(["ExportEvents", "GetEvent", "SearchEvents", "TailEvents"]);
 });
 
+test("a viewer token can call only SearchEvents, GetEvent and TailEvents", async () => {
+  const { secret } = await operator.tenants.createViewerToken({ parent: "tenants/tenant-a", filter: "id:*" });
+  const allowed: string[] = [];
+  for (const method of METHODS)
+    if (!(await answer({ ...a, token: secret }, method, {})).includes("TENANT_TOKEN_DENIED"))
+      allowed.push(method.name);
+  expect(allowed.toSorted()).toEqual(["GetEvent", "SearchEvents", "TailEvents"]);
+  const post = { method: "POST", headers: { authorization: `Bearer ${secret}` } };
+  expect((await fetch(`${weir.baseUrl}/v1/events`, post)).status).toBe(403);
+});
+
 describe("a tenant token", () => {
   test.each(methodsWith(TenantAccess.UNSPECIFIED))("cannot call %s", async (_, method) => {
     expect(await answer(a, method, {})).toContain("TENANT_TOKEN_DENIED");

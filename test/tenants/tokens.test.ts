@@ -239,6 +239,8 @@ test("a server for the public internet serves tenants, and nothing of the operat
     (await fetch(server.baseUrl + path, { method, redirect: "manual" })).status;
 
   await createClients(server.baseUrl, token).tenants.getCurrentTenant({});
+  const viewer = await operator.tenants.createViewerToken({ parent: "tenants/public", filter: "id = a" });
+  await createClients(server.baseUrl, viewer.secret).search.searchEvents({});
   for (const operators of [await weir.token(), await createApiKey(weir)]) {
     const { search } = createClients(server.baseUrl, operators);
     expect((await rejectionOf(search.searchEvents({}))).message).toContain("accepts only tenant tokens");

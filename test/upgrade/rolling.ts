@@ -164,6 +164,22 @@ function declareTests(): void {
     },
   );
 
+  test("beside the release, viewer tokens are refused, and the release rejects a valid one", async () => {
+    const create = () =>
+      current!.clients.tenants.createViewerToken({ parent: "tenants/viewed", filter: "id = a" });
+    expect((await rejectionOf(create())).reason).toBe("OLDER_VERSION_RUNNING");
+    // As if the tenant had got its key before the release started.
+    await queryOnce(
+      installation.databaseUrl,
+      `with tenant as (insert into admin.tenant values ('viewed') returning id)
+      insert into admin.viewer_key (tenant, secret) select id, 'secret' from tenant`,
+    );
+    const { secret } = await create();
+    const search = ({ weir }: DeliveryFixture) => createClients(weir.baseUrl, secret).search.searchEvents({});
+    await search(current!);
+    expect((await rejectionOf(search(previous!))).reason).toBe("TOKEN_INVALID");
+  });
+
   test(
     "beside the release, a cancellation warns, and its undo on an ordered subscription is refused",
     { timeout: SLOW },

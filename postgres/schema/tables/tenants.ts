@@ -1,7 +1,7 @@
 import { type TenantLimits } from "#core/tenants/limits.ts";
 
 import { bytea, int8, timestampMicros } from "../../db/columns.ts";
-import { boolean, jsonb, pgSchema, primaryKey, text } from "../../db/drizzle.ts";
+import { boolean, jsonb, pgSchema, primaryKey, sql, text, uuid } from "../../db/drizzle.ts";
 
 const admin = pgSchema("admin");
 
@@ -32,6 +32,16 @@ export const tenantTokens = admin.table(
   },
   (table) => [primaryKey({ columns: [table.tenant, table.id] })],
 );
+
+/** One row per key that signs viewer tokens. */
+export const viewerKeys = admin.table("viewer_key", {
+  id: uuid().primaryKey().defaultRandom(),
+  tenant: text().notNull(),
+  secret: bytea().notNull(),
+  createdAt: timestampMicros("created_at")
+    .notNull()
+    .default(sql`now()`),
+});
 
 /** One row, with the key for tenants' cursors and page tokens. */
 export const cursorKey = admin.table("cursor_key", {

@@ -1,3 +1,5 @@
+import { expect } from "vitest";
+
 import { type MethodCase } from "./delivery-methods.ts";
 
 const SERVICE = "weir.v1.TenantService";
@@ -9,6 +11,10 @@ let deleted = 0;
 /** The methods of TenantService that the operator calls, for a server without tenants. */
 export const TENANT_METHODS: Readonly<Record<string, MethodCase>> = {
   [`${SERVICE}/CreateTenantToken`]: [{ parent: name, ttl: "600s", ...token }, { token }],
+  [`${SERVICE}/CreateViewerToken`]: [
+    { parent: name, filter: "ext.user = u7" },
+    { secret: expect.stringMatching(/^weir_vt_/) },
+  ],
   [`${SERVICE}/ListTenantTokens`]: [{ parent: name }, { tokens: [token] }],
   [`${SERVICE}/DeleteTenantToken`]: [() => ({ name: `${name}/tokens/${(deleted += 1)}` }), { token }],
   [`${SERVICE}/DeleteTenantTokens`]: [{ parent: name }, {}],

@@ -1,0 +1,42 @@
+import { type HandlerContext } from "@connectrpc/connect";
+import { createSigningKeys, findSigningKeys, type ViewerKey } from "#postgres/tenants/viewer-keys.ts";
+import { createSharedQuery } from "../auth/shared-query.ts";
+import { type ServerContext } from "../context.ts";
+import { requireFeature } from "../rpc/version-gate.ts";
+
+/**
+ * Returns the key that signs a tenant's next viewer token, and creates one if necessary.
+ *
+ * @throws ConnectError UNAVAILABLE, or OLDER_VERSION_RUNNING.
+ */
+export type SigningKeyOf = (tenant: string, call: HandlerContext) => Promise<ViewerKey>;
+
+const PAUSE_MS = 5;
+
+/**
+ * Concurrent calls share their statements, so a burst of page views takes no admin permits. Keys are not cached, because
+ * another server may have just revoked one.
+ */
+export function createSigningKeyOf(context: ServerContext): SigningKeyOf {
+  const share = (run: typeof findSigningKeys) =>
+    createSharedQuery({
+      async run(tenants: readonly string[]) {
+        const keys = await run(context.adminDatabase, [...new Set(tenants)]);
+        return new Map(keys.map((key) => [key.tenant, key]));
+      },
+      pauseMs: PAUSE_MS,
+      onFailure: (error) => context.log.scope("tokens").warn("Cannot create viewer tokens", { error }),
+    });
+  const find = share(findSigningKeys);
+  const create = share(createSigningKeys);
+  let gate: Promise<void> | undefined;
+
+  return async (tenant, call) => {
+    const current = (await find(tenant)).get(tenant);
+    if (current !== undefined) return current;
+    // DeleteTenantTokens on an older server would leave the key.
+    gate ??= requireFeature(context, "viewer tokens", call).finally(() => (gate = undefined));
+    await gate;
+    return (await create(tenant)).get(tenant)!;
+  };
+}

@@ -1,0 +1,45 @@
+import { countConditions } from "#core/filter/cost.ts";
+import { type Condition } from "#core/filter/tree.ts";
+import { type Result } from "#core/reason.ts";
+import { reject } from "#core/violations.ts";
+import { readFilter } from "../rpc/filter.ts";
+
+/** The attributes that both stores match exactly, and whose match does not change with time. */
+const FIELDS = [
+  "id",
+  "source",
+  "type",
+  "subject",
+  "dataschema",
+  "datacontenttype",
+  "severity",
+  "tags",
+  "ext",
+];
+const MAX_CONDITIONS = 16;
+/** The filter travels in a header of every request. */
+const MAX_BYTES = 1_024;
+
+/** Checks the filter of a new viewer token, and returns its canonical text. */
+export function readViewerFilter(text: string): Result<string> {
+  const parsed = readFilter(text, FIELDS);
+  if (!parsed.ok) return parsed;
+  const { filter, canonical } = parsed.value;
+  if (filter === undefined)
+    return invalid(
+      `A viewer token needs a filter, such as ext.user = "u-7". For all of a tenant's events, create a tenant token.`,
+    );
+  if (countConditions(filter, () => true) > MAX_CONDITIONS || Buffer.byteLength(canonical) > MAX_BYTES)
+    return invalid(`Use at most ${MAX_CONDITIONS} conditions and ${MAX_BYTES} bytes.`);
+  if (countConditions(filter, hasInnerWildcard) > 0)
+    return invalid("Use * only at the end of a value. For the character itself, write \\*.");
+  return { ok: true, value: canonical };
+}
+
+function hasInnerWildcard(condition: Condition): boolean {
+  return condition.kind === "glob" && (condition.runs.length > 2 || condition.runs[1] !== "");
+}
+
+function invalid(description: string): Result<never> {
+  return reject("filter", "INVALID_FILTER", description);
+}

@@ -1,0 +1,48 @@
+import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
+import { type ViewerKey } from "#postgres/tenants/viewer-keys.ts";
+
+// A viewer token is not stored. Its secret says what it allows: PREFIX SIGNATURE.KEY.EXPIRY.NONCE.FILTER.
+
+/** Differs from that of tenant tokens, so that an older server cannot take a viewer for its tenant. */
+export const VIEWER_PREFIX = "weir_vt_";
+
+const UUID = "[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}";
+const FORM = new RegExp(
+  String.raw`^${VIEWER_PREFIX}([0-9a-f]{64})\.((${UUID})\.(\d{1,15})\.(\w+)\.([\w-]+))$`,
+);
+
+/** What a secret says about itself. Trust none of it until `isSignedBy` has confirmed it. */
+export interface ViewerClaims {
+  readonly keyId: string;
+  /** In epoch milliseconds. */
+  readonly expiresAt: number;
+  /** Tells the token from others with the same filter. */
+  readonly nonce: string;
+  readonly filter: string;
+  isSignedBy(key: ViewerKey): boolean;
+}
+
+/** Makes the secret of a viewer token for the key's tenant. */
+export function signViewerSecret(key: ViewerKey, filter: string, expiresAt: number): string {
+  const nonce = randomBytes(8).toString("hex");
+  const signed = [key.id, expiresAt, nonce, Buffer.from(filter).toString("base64url")].join(".");
+  return `${VIEWER_PREFIX}${signatureOf(key, signed).toString("hex")}.${signed}`;
+}
+
+/** Takes a secret apart. Returns undefined if it is malformed. */
+export function parseViewerSecret(secret: string): ViewerClaims | undefined {
+  const match = FORM.exec(secret);
+  if (match === null) return undefined;
+  const [, signature, signed, keyId, expiresAt, nonce, filter] = match;
+  return {
+    keyId: keyId!,
+    expiresAt: Number(expiresAt),
+    nonce: nonce!,
+    filter: Buffer.from(filter!, "base64url").toString(),
+    isSignedBy: (key) => timingSafeEqual(signatureOf(key, signed!), Buffer.from(signature!, "hex")),
+  };
+}
+
+function signatureOf({ secret }: ViewerKey, text: string): Buffer {
+  return createHmac("sha256", secret).update(text).digest();
+}

@@ -1,0 +1,232 @@
+import { timestampMs } from "@bufbuild/protobuf/wkt";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+
+import { type Event } from "#gen/weir/v1/event_pb.ts";
+import { hideIssuedTokens } from "#runtime/log.ts";
+import { createWeirClient, quoteFilterValue, Summary } from "../../sdk/index.ts";
+import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
+import { sql } from "../server/dead-letters/poison.ts";
+import { sketch } from "../server/events.ts";
+import { type Installation, openTail, startInstallation } from "./events.ts";
+
+const parent = "tenants/acme";
+const ODD_USERS = ['x" OR ext.user = "bob', "b*", "\\", "é 1"];
+
+let site: Installation;
+beforeAll(async () => {
+  site = await startInstallation(["order", "confidential.order"]);
+  await site.publish(
+    eventOf("ann", "a1"),
+    eventOf("bob", "confidential-1", { type: "confidential.order", source: "confidential" }),
+    eventOf("ann", "a2"),
+    eventOf("bob", "confidential-2"),
+    eventOf("ann", "confidential-3", { tenant: "confidential" }),
+    eventOf("ann", "confidential-4", { type: "confidential.private" }),
+    ...ODD_USERS.map((user, at) => eventOf(user, `odd-${at}`)),
+  );
+});
+afterAll(() => site[Symbol.asyncDispose]());
+
+function eventOf(user: string, id: string, others: Record<string, string> = {}) {
+  return sketch({ id, source: "s", type: "order", tenant: "acme", user, ...others });
+}
+
+const create = (request: Parameters<Clients["tenants"]["createViewerToken"]>[0] = {}) =>
+  site.operator.tenants.createViewerToken(Object.assign({ parent, filter: "ext.user = ann" }, request));
+const clientsOf = ({ secret }: { readonly secret: string }) => createClients(site.weir.baseUrl, secret);
+const viewerOf = async (user: string) =>
+  clientsOf(await create({ filter: `ext.user = ${quoteFilterValue(user)}` }));
+const idsOf = ({ events }: { readonly events: readonly Event[] }) =>
+  events.map(({ name }) => name.split(":")[1]!).toSorted();
+const reasonOf = async (token: { readonly secret: string }) =>
+  (await rejectionOf(clientsOf(token).search.searchEvents({}))).reason;
+const textOf = (value: unknown) =>
+  JSON.stringify(value, (_, each: unknown) => (typeof each === "bigint" ? String(each) : each));
+
+describe("creating a viewer token", () => {
+  test.each(["tenants.write", "tenants.write events.read:order", "tenants.read events.read"])(
+    "needs more than %s",
+    async (scope) => {
+      const { tenants } = clientsOf({ secret: await site.weir.token({ scope }) });
+      expect((await rejectionOf(tenants.createViewerToken({ parent, filter: "id = a" }))).reason).toBe(
+        "SCOPE_MISSING",
+      );
+    },
+  );
+
+  test.each([
+    "",
+    " ",
+    "ann",
+    "id = a OR NOT data.user = ann",
+    "time > now-1h",
+    "offset > 1",
+    "principal = a",
+    'subject = "*ann"',
+    `id = ${"a".repeat(1_024)}`,
+    Array.from({ length: 17 }, (_, id) => `id = a${id}`).join(" OR "),
+  ])("rejects a filter that is empty, too large or not on attributes (%#)", async (filter) => {
+    expect((await rejectionOf(create({ filter }))).reason).toBe("INVALID_FILTER");
+  });
+
+  test("gives it 15 minutes, and at most an hour", async () => {
+    const before = Date.now();
+    const createdAt = timestampMs((await create()).expireTime!) - 900_000;
+    expect(createdAt).toSatisfy((time: number) => before <= time && time <= Date.now());
+    expect((await rejectionOf(create({ ttl: { seconds: 3_601n } }))).message).toContain("ttl: ");
+  });
+
+  test("writes nothing, and works in a burst", async () => {
+    const rows = () =>
+      sql(
+        site.weir,
+        `select (select count(*) from admin.audit_entry) as entries,
+      (select count(*) from admin.tenant_token) as tokens, (select count(*) from admin.viewer_key) as keys`,
+      );
+    await create();
+    const before = await rows();
+    await Promise.all(Array.from({ length: 100 }, () => create()));
+    expect(await rows()).toEqual(before);
+  });
+});
+
+describe("a viewer", () => {
+  test.each(["", "ext.user = bob OR id:*", "type = order", "source = s"])(
+    "has only its own events in results and summaries of the filter '%s'",
+    async (filter) => {
+      const request = { filter, summaries: [Summary.FACETS, Summary.HISTOGRAM, Summary.TOTAL] };
+      // Others ask first, in case an answer is cached.
+      for (const other of [site.acme, await viewerOf("bob")])
+        expect(textOf((await other.search.searchEvents(request)).facets)).toContain("confidential");
+
+      const response = await (await viewerOf("ann")).search.searchEvents(request);
+
+      expect(idsOf(response)).toEqual(["a1", "a2"]);
+      expect(textOf(response)).not.toContain("confidential");
+      expect(response.total).toMatchObject({ count: 2n });
+      expect(response.histogram!.buckets.reduce((sum, { count }) => sum + count, 0n)).toBe(2n);
+      expect(response.facets.find(({ field }) => field === "type")!.values).toMatchObject([{ count: 2n }]);
+      expect([response.events[0]!.position, response.events[0]!.principal]).toEqual([undefined, ""]);
+    },
+  );
+
+  test("is not widened by an id with the syntax of a filter", async () => {
+    for (const [at, user] of ODD_USERS.entries())
+      expect(idsOf(await (await viewerOf(user)).search.searchEvents({}))).toEqual([`odd-${at}`]);
+    expect(() => quoteFilterValue(undefined as never)).toThrow("must be a string");
+  });
+
+  test("cannot tell another's event from a missing one, and is not offered hidden fields", async () => {
+    const { search } = await viewerOf("ann");
+    await search.getEvent({ name: "events/s:a1" });
+    const errorOf = async (id: string) =>
+      textOf(await rejectionOf(search.getEvent({ name: `events/s:${id}` }))).replaceAll(id, "ID");
+    for (const at of [2, 3, 4])
+      expect(await errorOf(`confidential-${at}`)).toBe(await errorOf("confidential-9"));
+    const misspelt = { filter: "principl = a" };
+    expect(textOf(await rejectionOf(site.operator.search.searchEvents(misspelt)))).toContain("principal");
+    expect(textOf(await rejectionOf(search.searchEvents(misspelt)))).not.toContain("principal");
+  });
+
+  test("gains nothing from the page token of a wider token", async () => {
+    const { search } = await viewerOf("ann");
+    const after = async (wider: Clients) =>
+      search.searchEvents({ pageToken: (await wider.search.searchEvents({ pageSize: 1 })).nextPageToken });
+    await site.publish(eventOf("bob", "newest"));
+    expect(idsOf(await after(site.acme))).toEqual(["a1", "a2"]);
+    expect((await rejectionOf(after(site.operator))).reason).toBe("INVALID_PAGE_TOKEN");
+  });
+
+  test("follows only its own events: live, from the last ones, and from the cursor of a wider token", async () => {
+    const viewer = await viewerOf("cat");
+    using wide = await openTail(site.acme);
+    using live = await openTail(viewer);
+    // One subject keeps them in order.
+    await site.publish(...["dan", "cat", "eve"].map((user) => eventOf(user, user, { subject: "one" })));
+    expect((await wide.take(3)).flatMap(idsOf)).toEqual(["dan", "cat", "eve"]);
+    using resumed = await openTail(viewer, { start: { case: "cursor", value: wide.cursor } });
+    using last = await openTail(viewer, { start: { case: "last", value: 5 } });
+    await site.publish(eventOf("cat", "end", { subject: "one" }));
+    for (const tail of [live, resumed, last])
+      expect((await tail.take(2)).flatMap(idsOf)).toEqual(["cat", "end"]);
+  });
+
+  test("cannot change its token, or use what a log would show of it", async () => {
+    const { secret } = await create();
+    const other = await create({ parent: "tenants/confidential", filter: "id:*", ttl: { seconds: 3_600n } });
+    const changed = other.secret
+      .split(".")
+      .map((part, at) => secret.split(".").toSpliced(at, 1, part).join("."));
+    for (const each of [...changed, hideIssuedTokens(secret), "weir_vt_", secret.replace("_vt_", "_tt_")])
+      expect(await reasonOf({ secret: each })).toBe("TOKEN_INVALID");
+  });
+
+  test("continues its tail with a renewed token, and misses nothing", async () => {
+    const filter = "ext.user = fay";
+    await site.publish(eventOf("fay", "f1"));
+    const ids: string[] = [];
+    let secret = "";
+    const token = async (): Promise<string> => {
+      if (ids.length === 0) return ({ secret } = await create({ filter, ttl: { seconds: 1n } })).secret;
+      await site.publish(eventOf("fay", "f2", { subject: "one" }), eventOf("fay", "f3", { subject: "one" }));
+      return (await create({ filter })).secret;
+    };
+    const page = createWeirClient({ baseUrl: site.weir.baseUrl, token });
+    for await (const { id } of page.tail({ last: 1 })) if (ids.push(id) === 3) break;
+    expect(ids).toEqual(["f1", "f2", "f3"]);
+    expect(await reasonOf({ secret })).toBe("TOKEN_EXPIRED");
+  });
+
+  test("is locked out with its tenant", async () => {
+    const name = "tenants/locked";
+    await site.operator.tenants.updateTenant({ tenant: { name, limits: { requestsPerSecond: 0 } } });
+    expect(await reasonOf(await create({ parent: name }))).toBe("TENANT_LIMIT");
+  });
+});
+
+describe("a viewer token and its open tail end for good", () => {
+  const name = "tenants/leaving";
+  /** Changes the database, and makes the server look at once. */
+  const change = async (text: string) => {
+    await sql(site.weir, text);
+    await site.operator.tenants.updateTenant({ tenant: { name, displayName: "Leaving" } });
+  };
+  const age = (by: string) =>
+    change(`update admin.viewer_key set created_at = created_at - interval '${by}'`);
+
+  test("but not when the next key takes over, which removes expired keys", async () => {
+    const keys = () => sql(site.weir, "select from admin.viewer_key where tenant = 'leaving'");
+    const token = await create({ parent: name });
+    await age("2 hours");
+    await create({ parent: name });
+    expect(await keys()).toHaveLength(2);
+    await clientsOf(token).search.searchEvents({});
+    await age("3 hours");
+    await create();
+    expect(await keys()).toEqual([]);
+  });
+
+  test.each([
+    ["all tokens are revoked", () => site.operator.tenants.deleteTenantTokens({ parent: name })],
+    ["the tenant is deleted", () => site.operator.tenants.deleteTenant({ name, dryRun: false })],
+    ["its key is three hours old", () => age("3 hours")],
+    [
+      "the database is restored",
+      async () => {
+        await change("insert into admin.restore default values");
+        expect(await reasonOf(await create({ parent: name }))).toBe("RESTORE_HOLD");
+        await change("update admin.restore set released_at = now()");
+      },
+    ],
+  ])("when %s", async (_, end) => {
+    const token = await create({ parent: name });
+    using tail = await openTail(clientsOf(token));
+    const ended = rejectionOf(tail.take(1));
+
+    await end();
+
+    expect((await ended).reason).toBe("TOKEN_INVALID");
+    await clientsOf(await create({ parent: name })).search.searchEvents({});
+    expect(await reasonOf(token)).toBe("TOKEN_INVALID");
+  });
+});
