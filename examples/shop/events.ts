@@ -4,6 +4,7 @@
 export interface Events {
   "com.example.shop.order.confirmed": ComExampleShopOrderConfirmed;
   "com.example.shop.order.placed": ComExampleShopOrderPlaced;
+  "com.example.shop.order.shipped": ComExampleShopOrderShipped;
 }
 
 /**
@@ -23,4 +24,11 @@ export interface ComExampleShopOrderPlaced {
    */
   item: string;
   quantity: number;
+}
+
+/**
+ * The warehouse shipped an order.
+ */
+export interface ComExampleShopOrderShipped {
+  id: string;
 }

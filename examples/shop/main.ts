@@ -5,7 +5,16 @@ import { z } from "zod";
 
 import type { Events } from "./events.ts";
 import { type Route, serve } from "./http.ts";
-import { createTables, newOrderSchema, ORDER_PLACED, placeOrder, shipOrder } from "./orders.ts";
+import { clientWithKey } from "./keys.ts";
+import { orderPage, orderToken } from "./order-page.ts";
+import {
+  createTables,
+  newOrderSchema,
+  ORDER_PLACED,
+  ORDER_SHIPPED,
+  placeOrder,
+  shipOrder,
+} from "./orders.ts";
 import { partnerWebhook } from "./partner.ts";
 import { publishEventType, settingsPage } from "./portal.ts";
 import { applySubscriptions } from "./subscriptions.ts";
@@ -19,11 +28,18 @@ const env = z
   })
   .parse(process.env);
 
-const weir = createWeirClient<Events>({ baseUrl: env.WEIR_URL, token: env.WEIR_TOKEN });
+// This token only sets things up. Each part of the shop then has a key for what it does.
+const setup = { baseUrl: env.WEIR_URL, token: env.WEIR_TOKEN };
+const weir = createWeirClient<Events>(setup);
+const partner = await clientWithKey(setup, "shop-partner", ["events.write:/partner"]);
+const warehouse = await clientWithKey(setup, "shop-warehouse", ["deliveries.pull:shop-shipping"]);
+const website = await clientWithKey(setup, "shop-website", ["tenants.write", "events.read"]);
+
 const pool = new pg.Pool({ connectionString: env.DATABASE_URL });
 pool.on("error", (error) => console.error(`A database connection was lost: ${error.message}`));
 await createTables(pool);
-await publishEventType(weir);
+await publishEventType(weir, ORDER_PLACED);
+await publishEventType(weir, ORDER_SHIPPED);
 
 /** A real service takes this from the user's session, and never from a parameter. */
 const CUSTOMER = "tea-room";
@@ -42,17 +58,25 @@ let secret: string | undefined;
 const postWebhook: Route = (body, headers) =>
   secret === undefined
     ? [503, { error: "Starting. Retry later." }]
-    : partnerWebhook(weir, secret)(body, headers);
+    : partnerWebhook(partner, secret)(body, headers);
 
-// 3. The customer: they manage webhooks for their own orders in the portal.
-const getSettings: Route = async () => [200, await settingsPage(weir, CUSTOMER)];
+// 3. The customer: they manage webhooks for their own orders in the portal, and watch an order live.
+const getSettings: Route = async () => [200, await settingsPage(website, CUSTOMER)];
+const getOrder: Route = async () => [200, await orderPage()];
+const postOrderToken: Route = async (body) => {
+  const input = z.object({ id: z.uuid() }).safeParse(JSON.parse(body));
+  if (!input.success) return [400, { error: z.prettifyError(input.error) }];
+  return [200, { token: await orderToken(website, CUSTOMER, input.data.id) }];
+};
 
 const routes = new Map([
   ["GET /", getSettings],
+  ["GET /order", getOrder],
+  ["POST /order-token", postOrderToken],
   ["POST /orders", postOrder],
   ["POST /webhook", postWebhook],
 ]);
-const server = await serve(env.PORT, routes);
+const server = await serve(env.PORT, routes, env.WEIR_URL);
 const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 await applySubscriptions(`${url}/webhook`);
 // A real service keeps its secret, and names it in subscriptions.yaml. This one asks for a new one at every start.
@@ -74,14 +98,16 @@ await fetch(`${url}/orders`, {
 });
 
 // 4. The warehouse: it pulls each order as a job. Returning acknowledges the job, and throwing retries it.
-await weir.consume(
+await warehouse.consume(
   "shop-shipping",
-  async ({ type, data }) => {
-    if (type === ORDER_PLACED && (await shipOrder(pool, data.id)))
+  async ({ type, data, extensions }) => {
+    if (type === ORDER_PLACED && (await shipOrder(pool, String(extensions["tenant"]), data.id)))
       console.log(`job      order ${data.id} shipped`);
   },
   { concurrency: 5, signal: stopping.signal },
 );
 
+// An open order page would keep the server from closing.
+server.closeAllConnections();
 await server[Symbol.asyncDispose]();
 await pool.end();

@@ -6,6 +6,7 @@ import { z } from "zod";
 import type { Events } from "./events.ts";
 
 export const ORDER_PLACED = "com.example.shop.order.placed";
+export const ORDER_SHIPPED = "com.example.shop.order.shipped";
 
 type Order = Events[typeof ORDER_PLACED];
 type NewOrder = Omit<Order, "id">;
@@ -24,15 +25,13 @@ export async function createTables(pool: pg.Pool): Promise<void> {
 }
 
 /** Inserts the order and records its event. Both commit, or neither does. Weir need not be running. */
-export async function placeOrder(
+export function placeOrder(
   pool: pg.Pool,
   customer: string,
   input: NewOrder,
 ): Promise<{ order: Order; event: string }> {
   const order = { id: randomUUID(), ...input };
-  const tx = await pool.connect();
-  try {
-    await tx.query("begin");
+  return inTransaction(pool, async (tx) => {
     await tx.query("insert into shop.orders values ($1, $2, $3)", [order.id, order.item, order.quantity]);
     const event = await recordEvent<Events>(tx, {
       type: ORDER_PLACED,
@@ -41,21 +40,40 @@ export async function placeOrder(
       extensions: { tenant: customer },
       data: order,
     });
+    return { order, event };
+  });
+}
+
+/** Returns false if the order was shipped before. Delivery is at least once, so a job must be safe to repeat. */
+export function shipOrder(pool: pg.Pool, customer: string, id: string): Promise<boolean> {
+  return inTransaction(pool, async (tx) => {
+    const { rowCount } = await tx.query(
+      "update shop.orders set shipped_at = now() where id = $1 and shipped_at is null",
+      [id],
+    );
+    if (rowCount === 0) return false;
+    await recordEvent<Events>(tx, {
+      type: ORDER_SHIPPED,
+      source: "/shop",
+      subject: `orders/${id}`,
+      extensions: { tenant: customer },
+      data: { id },
+    });
+    return true;
+  });
+}
+
+async function inTransaction<T>(pool: pg.Pool, work: (tx: pg.PoolClient) => Promise<T>): Promise<T> {
+  const tx = await pool.connect();
+  try {
+    await tx.query("begin");
+    const result = await work(tx);
     await tx.query("commit");
     tx.release();
-    return { order, event };
+    return result;
   } catch (error) {
     // Closing the connection rolls the transaction back.
     tx.release(true);
     throw error;
   }
-}
-
-/** Returns false if the order was shipped before. Delivery is at least once, so a job must be safe to repeat. */
-export async function shipOrder(pool: pg.Pool, id: string): Promise<boolean> {
-  const { rowCount } = await pool.query(
-    "update shop.orders set shipped_at = now() where id = $1 and shipped_at is null",
-    [id],
-  );
-  return rowCount === 1;
 }

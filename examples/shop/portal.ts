@@ -2,15 +2,17 @@ import { readFileSync } from "node:fs";
 import { formatTenantName, type WeirClient } from "@weir/sdk";
 
 import type { Events } from "./events.ts";
-import { ORDER_PLACED } from "./orders.ts";
 
-/** Describes the shop's event type and makes it public. Customers see only events of public types. */
-export async function publishEventType({ eventTypes }: WeirClient<Events>): Promise<void> {
-  const file = readFileSync(new URL(`event-types/${ORDER_PLACED}.json`, import.meta.url), "utf8");
+/** Describes an event type and makes it public. Customers see only events of public types. */
+export async function publishEventType(
+  { eventTypes }: WeirClient<Events>,
+  name: keyof Events,
+): Promise<void> {
+  const file = readFileSync(new URL(`event-types/${name}.json`, import.meta.url), "utf8");
   const type = JSON.parse(file) as { description: string; schema: object; example: object };
   await eventTypes.updateEventType({
     eventType: {
-      name: `eventTypes/${ORDER_PLACED}`,
+      name: `eventTypes/${name}`,
       description: type.description,
       schema: JSON.stringify(type.schema),
       example: JSON.stringify(type.example),
@@ -33,15 +35,18 @@ export async function settingsPage({ tenants }: WeirClient<Events>, customer: st
   header { display: flex; justify-content: space-between; align-items: center; padding: 12px 24px; background: #22303c; color: white }
   iframe { width: 100%; height: 100%; border: 0 }
 </style>
-<header><strong>The shop</strong> <button>Order a kettle</button></header>
+<header><strong>The shop</strong> <a hidden style="color: inherit">Watch your order</a> <button>Order a kettle</button></header>
 <iframe title="Webhooks" src="${portalUrl}" allow="clipboard-write"></iframe>
 <script>
-  document.querySelector("button").onclick = () =>
-    fetch("/orders", {
+  document.querySelector("button").onclick = async () => {
+    const response = await fetch("/orders", {
       method: "POST",
       headers: { "content-type": "application/json" },
       body: JSON.stringify({ item: "kettle", quantity: 1 }),
     });
+    const { order } = await response.json();
+    Object.assign(document.querySelector("a"), { href: "/order?id=" + order.id, hidden: false });
+  };
   // Loading this page again gets a new link.
   addEventListener("message", ({ source, data }) => {
     if (source === frames[0] && data?.type === "weir.portal.expired") location.reload();

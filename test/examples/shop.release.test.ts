@@ -7,10 +7,12 @@ import { Webhook } from "standardwebhooks";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
+import { ALL_SCOPES, devSecret, signDevToken } from "../../dev/token.ts";
 import { button, expectText } from "../console/admin.ts";
 import { openPage, screenshot } from "../console/support.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { environment, type Launcher, startLauncher } from "../dev/launcher.ts";
+import { createClients } from "../server/clients.ts";
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { createServiceFolder } from "../support/local-services.ts";
 import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
@@ -98,7 +100,7 @@ test.skipIf(!HAS_CHROMIUM)(
     await shop.printed(/^job /m);
     // Under this name the shop is another site than Weir, so the portal is a third party.
     const origin = (await shop.printed(/^The shop is at (\S+)\. /m)).replace("127.0.0.1", "localhost");
-    browser = await launchChromium();
+    browser ??= await launchChromium();
     const page = await openPage(browser, origin, [origin, `http://127.0.0.1:${port}`]);
     // What a browser does to a frame if it blocks third-party cookies.
     await page.addInitScript(`for (const name of ["localStorage", "sessionStorage"])
@@ -115,14 +117,51 @@ test.skipIf(!HAS_CHROMIUM)(
     await expectText(portal, "No deliveries yet");
 
     await button(page, "Order a kettle").click();
-    await portal.getByRole("table", { name: "Deliveries" }).getByText("Delivered").waitFor();
+    await portal.getByRole("table", { name: "Deliveries" }).getByText("Delivered").nth(1).waitFor();
     await screenshot(page, "portal-embedded");
-    const { body, headers } = receiver.requests[0]!;
+    const { body, headers } = receiver.requests.find((each) => each.body.includes("order.placed"))!;
     expect(new Webhook(secret!).verify(body, headers as Record<string, string>)).toMatchObject({
       tenant: "tea-room",
       data: { item: "kettle" },
     });
     expect(await page.context().cookies()).toEqual([]);
+  },
+  120_000,
+);
+
+test.skipIf(!HAS_CHROMIUM)(
+  "its customer watches one order live, and no other, until their tokens are revoked",
+  async () => {
+    using shop = startShop();
+    await shop.printed(/^job /m);
+    const claims = { scopes: ALL_SCOPES, subject: "test", ttlMs: 600_000 };
+    const { subscriptions, tenants } = createClients(
+      `http://127.0.0.1:${port}`,
+      await signDevToken(devSecret(env.WEIR_DEV_DATA_DIR), claims),
+    );
+    const shipping = { name: "subscriptions/shop-shipping" };
+    await subscriptions.pauseSubscription(shipping);
+    const origin = await shop.printed(/^The shop is at (\S+)\. /m);
+    browser ??= await launchChromium();
+    const page = await openPage(browser, origin, [origin, `http://127.0.0.1:${port}`]);
+    const steps = () => page.getByRole("listitem").allTextContents();
+
+    await button(page, "Order a kettle").click();
+    await page.getByRole("link", { name: "Watch your order" }).click();
+    await expectText(page, "Placed: 1 × kettle");
+    expect(await steps()).toEqual(["Placed: 1 × kettle"]);
+
+    await shop.post("/orders", { item: "cup", quantity: 6 });
+    await shop.printed(/6 × cup/);
+    await subscriptions.resumeSubscription(shipping);
+    await expectText(page, "Shipped");
+    expect(await steps()).toEqual(["Placed: 1 × kettle", "Shipped"]);
+
+    await tenants.deleteTenantTokens({ parent: "tenants/tea-room" });
+    await expectText(page, "Updates have stopped.");
+    await page.reload();
+    await expectText(page, "Shipped");
+    expect(await shop.interrupt()).toBe(0);
   },
   120_000,
 );

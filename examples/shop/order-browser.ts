@@ -1,0 +1,45 @@
+/// <reference lib="dom" />
+import { createWeirClient } from "@weir/sdk";
+
+import type { Events } from "./events.ts";
+
+// Runs in the customer's browser, where the SDK calls Weir through Connect-Web.
+
+const weir = createWeirClient<Events>({
+  baseUrl: location.origin,
+  // The tail calls this whenever it connects, so it continues when a token expires.
+  async token() {
+    const response = await fetch("/order-token", {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ id: new URLSearchParams(location.search).get("id") }),
+    });
+    if (!response.ok) throw new Error(`The shop answered with the status ${response.status}.`);
+    return ((await response.json()) as { token: string }).token;
+  },
+});
+
+function showStatus(text: string): void {
+  document.querySelector("p")!.textContent = text;
+}
+
+function addStep(textContent: string): void {
+  document.querySelector("ol")!.append(Object.assign(document.createElement("li"), { textContent }));
+}
+
+// It needs no filter, because the token has one.
+const events = weir.tail({
+  last: 10,
+  withData: true,
+  onOpen: () => showStatus("Live"),
+  onLost: () => showStatus("Reconnecting…"),
+});
+try {
+  for await (const { type, data } of events) {
+    if (type === "com.example.shop.order.placed") addStep(`Placed: ${data.quantity} × ${data.item}`);
+    if (type === "com.example.shop.order.shipped") addStep("Shipped");
+  }
+} catch (error) {
+  console.error(error);
+  showStatus("Updates have stopped. Reload the page.");
+}
