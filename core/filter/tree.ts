@@ -1,5 +1,4 @@
 import { type ANY_ELEMENT } from "../search/terms.ts";
-import { type TenantVisibility } from "../tenants/visibility.ts";
 
 // The filter syntax tree. It is parsed from text, printed in canonical form, evaluated in memory and compiled to SQL.
 // The logic is two-valued: a comparison with a missing value or a value of another type is false, and `not` inverts
@@ -18,7 +17,7 @@ export type Filter =
 /** The events that a tenant sees. It has no syntax: only `restrictFilter` adds it. */
 export interface Visible {
   readonly kind: "visible";
-  readonly to: TenantVisibility;
+  readonly to: { readonly tenant: string; readonly publicTypes: ReadonlySet<string> };
 }
 
 /** A leaf of the filter tree. */
