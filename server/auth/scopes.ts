@@ -144,9 +144,18 @@ export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): Readonl
   return resolveAccess(listed, "add a scope to the route");
 }
 
+const PATTERNS = new WeakMap<ReadonlySet<string>, Partial<Record<Scope, readonly string[] | undefined>>>();
+
+/** Like `patternsOf`, but parses a token's scopes only once, because ingest asks on every request. */
+export function cachedPatternsOf(granted: ReadonlySet<string>, scope: Scope): readonly string[] | undefined {
+  if (granted.has(scope)) return undefined;
+  if (!PATTERNS.has(granted)) PATTERNS.set(granted, {});
+  return (PATTERNS.get(granted)![scope] ??= patternsOf(granted, scope));
+}
+
 /** Whether a token has only a narrow form of this scope. */
 export function hasOnlyNarrow(granted: ReadonlySet<string>, scope: Scope): boolean {
-  return (patternsOf(granted, scope)?.length ?? 0) > 0;
+  return (cachedPatternsOf(granted, scope)?.length ?? 0) > 0;
 }
 
 interface Listed<T> {

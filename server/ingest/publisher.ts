@@ -1,6 +1,7 @@
 import { type Violation } from "#core/reason.ts";
-import { matchesPattern, patternsOf } from "#core/scope-claims.ts";
+import { matchesPattern } from "#core/scope-claims.ts";
 import { type Caller } from "../auth/auth.ts";
+import { cachedPatternsOf } from "../auth/scopes.ts";
 
 /** Who sends an event. */
 export interface Publisher {
@@ -16,7 +17,7 @@ const MAX_ALLOWED_LENGTH = 400;
 
 /** The publisher that a token stands for. Without any form of `events.write`, it may use no source. */
 export function publisherOf({ principal, scopes }: Caller): Publisher {
-  return { principal, sources: patternsOf(scopes, "events.write") ?? "any" };
+  return { principal, sources: cachedPatternsOf(scopes, "events.write") ?? "any" };
 }
 
 /** Returns SOURCE_NOT_ALLOWED, unless the publisher may use this source. */
