@@ -1,12 +1,14 @@
 /// <reference lib="dom" />
+import { createConnectTransport } from "@connectrpc/connect-web";
 import { createWeirClient } from "@weir/sdk";
 
 import type { Events } from "./events.ts";
 
-// Runs in the customer's browser, where the SDK calls Weir through Connect-Web.
+// Runs in the customer's browser.
 
 const weir = createWeirClient<Events>({
-  baseUrl: location.origin,
+  // A page that has no Connect-Web transport of its own can pass `baseUrl` instead.
+  transport: createConnectTransport({ baseUrl: location.origin }),
   // The tail calls this whenever it connects, so it continues when a token expires.
   async token() {
     const response = await fetch("/order-token", {
