@@ -16,7 +16,7 @@ export type ScopeOptions = Readonly<
 /**
  * Returns the scopes that the options ask for. --source, --type and --subscription narrow those of a preset.
  *
- * @throws UsageError if --scope would lift such a limit.
+ * @throws UsageError if --scope or a preset would lift such a limit.
  */
 export function chooseScopes(options: ScopeOptions): string[] {
   const listed = itemsOf(options.scope);
@@ -32,6 +32,10 @@ export function chooseScopes(options: ScopeOptions): string[] {
   const presets = itemsOf(options.preset)
     .flatMap(scopesOfPreset)
     .filter((scope) => !narrow.some((each) => splitScope(each)?.full === scope));
+  if (options.type !== undefined && presets.includes("admin.read"))
+    throw new UsageError(
+      "The preset has admin.read, which reads the dead letters of every type. With --type, choose further scopes with --scope.",
+    );
   return [...new Set([...narrow, ...presets, ...listed])];
 }
 

@@ -220,6 +220,7 @@ describe("weir keys", () => {
 
   test.each([
     ["--source /a --scope events.write", "would lift the limit"],
+    ["--type t --preset read-only", "dead letters of every type"],
     ["--source /a,/b", "Repeat the option"],
     ["--source *", "use events.write alone"],
     ["--type=", "After the colon, put an event type"],
