@@ -36,7 +36,18 @@ export interface WeirTenantClient {
  * Throws a TypeError for an invalid option.
  */
 export function createWeirTenantClient(options: ClientOptions): WeirTenantClient {
-  return { tenants: createClient(TenantService, createTransport(options)) };
+  const service = createClient(TenantService, createTransport(options));
+  return {
+    tenants: {
+      ...service,
+      async createTenantToken(request, callOptions) {
+        // A generated client drops unknown keys, and the token would then allow more than the caller meant.
+        if ("filter" in request) throw new TypeError("A tenant token has no filter. Use createViewerToken.");
+        if ("read_only" in request) throw new TypeError('Unknown key "read_only". Use readOnly.');
+        return await service.createTenantToken(request, callOptions);
+      },
+    },
+  };
 }
 
 /**

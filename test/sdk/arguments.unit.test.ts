@@ -31,3 +31,10 @@ test.each(Object.entries(CALLS))("%s must be an object with known keys", async (
 test("get takes a name, not a request", async () => {
   await expect(weir.get({ name: "events/a:b" } as never)).rejects.toThrow("name must be a string");
 });
+
+test.each([
+  [{ filter: 'ext.user = "u-7"' }, "Use createViewerToken"],
+  [{ read_only: true }, "Use readOnly"],
+])("createTenantToken does not ignore the limit %j", async (limit, advice) => {
+  await expect(weir.tenants.createTenantToken({ parent: "tenants/a", ...limit })).rejects.toThrow(advice);
+});
