@@ -65,7 +65,9 @@ async function get(options: Options, nameOrSource: string, id?: string): Promise
     return 0;
   } catch (error) {
     if (!hasCode(weirErrorOf(error), Code.NotFound)) throw error;
-    process.stderr.write(`The event is not stored. To see why, run: weir where ${withoutControls(name)}\n`);
+    process.stderr.write(
+      `The event is not stored, or this token may not read it. With the scope events.read, find out more with: weir where ${withoutControls(name)}\n`,
+    );
     return 1;
   }
 }

@@ -130,8 +130,8 @@ export function define(command: WeirCommand): void {
       rejectSecret(id, "the tenant's id");
       const parent = tenantName(id);
       const response = await client.tenants.deleteTenantTokens({ parent });
-      const effect = response.count === 0 ? "" : " Every server follows within a minute.";
-      await print([response], `Deleted ${plural(response.count, "token")} of ${parent}.${effect}\n`);
+      const effect = "Its viewer tokens have ended too. Every server follows within a minute.";
+      await print([response], `Deleted ${plural(response.count, "token")} of ${parent}. ${effect}\n`);
     },
   );
   handle(

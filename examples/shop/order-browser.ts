@@ -1,4 +1,5 @@
 /// <reference lib="dom" />
+import { Code, ConnectError } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { createWeirClient } from "@weir/sdk";
 
@@ -16,6 +17,8 @@ const weir = createWeirClient<Events>({
       headers: { "content-type": "application/json" },
       body: JSON.stringify({ id: new URLSearchParams(location.search).get("id") }),
     });
+    // This error ends the tail. After any other, it tries again.
+    if (response.status === 400) throw new ConnectError("The address names no order.", Code.Unauthenticated);
     if (!response.ok) throw new Error(`The shop answered with the status ${response.status}.`);
     return ((await response.json()) as { token: string }).token;
   },

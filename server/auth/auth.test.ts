@@ -331,7 +331,9 @@ describe("narrow scopes", () => {
       const authorize = authorizeWith();
       const header = `Bearer ${await sign({ ...GOOD, scope: `${scope}:a ${scope}:* admin.read:a` })}`;
       expect((await authorize(header, scope, { narrowScope: true })).scopes).toEqual(new Set([`${scope}:a`]));
-      await expect(authorize(header, scope)).rejects.toThrow("A narrow form of it is not enough.");
+      await expect(authorize(header, scope)).rejects.toThrow(
+        `It has only narrow scopes that begin with "${scope}:".`,
+      );
       await expect(authorize(header, "admin.read", { narrowScope: true })).rejects.toThrow("lacks the scope");
     },
   );

@@ -60,7 +60,8 @@ export type Authorize = (
 const VIEWER_DENIED: Failure = {
   code: Code.PermissionDenied,
   reason: "TENANT_TOKEN_DENIED",
-  message: "This call is not available with a viewer token, which can only search, get and follow events.",
+  message:
+    "This call is not available with a viewer token, which can only search without payloads, get single events and follow events.",
 };
 
 /** Creates the check that every RPC and HTTP request passes before its body is read (invariant 1). */
@@ -117,7 +118,7 @@ function scopeMissing({ scopes }: Caller, scope: string): ConnectError {
   return toConnectError({
     code: Code.PermissionDenied,
     reason: "SCOPE_MISSING",
-    message: `The token lacks the scope ${scope}, which this call needs.${isNarrow ? " A narrow form of it is not enough." : ""}`,
+    message: `The token lacks the scope ${scope}, which this call needs.${isNarrow ? ` It has only narrow scopes that begin with "${scope}:".` : ""}`,
     metadata: { scope },
   });
 }
