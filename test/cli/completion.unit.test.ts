@@ -18,7 +18,7 @@ test.each([
   ["send ", ""],
 ])("bash completes %j with %j", (line, expected) => {
   const complete = 'COMP_WORDS=(weir "$@"); COMP_CWORD=$#; _weir; echo "${COMPREPLY[*]}"';
-  const output = execFileSync("bash", ["-c", script + complete, "bash", ...line.split(" ")], {
+  const output = execFileSync("bash", ["--norc", "-c", script + complete, "bash", ...line.split(" ")], {
     encoding: "utf8",
   });
   expect(output).toBe(`${expected}\n`);

@@ -207,7 +207,7 @@ test("keeps its exit code if nothing reads its output", async () => {
   write("orders.ndjson", `nonsense\n${lines(1, "/files")}`);
   const command = `"${process.execPath}" "${join(import.meta.dirname, "../../cli/weir.mjs")}"`;
   const stderrOf = (args: string): string =>
-    spawnSync("bash", ["-c", `{ ${command} ${args}; echo "code $?" >&2; } | head -c 0`], {
+    spawnSync("bash", ["--norc", "-c", `{ ${command} ${args}; echo "code $?" >&2; } | head -c 0`], {
       cwd: folder,
       env: { ...process.env, ...env },
       encoding: "utf8",

@@ -55,7 +55,7 @@ async function setUp(stack: AsyncDisposableStack) {
     const own = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token(), WEIR_DATABASE_URL: databaseUrl };
     const prelude = `set -e; weir() { ${bundledWeir()}; }`;
     const options = { cwd, env: { PATH: process.env["PATH"], ...env, ...own } };
-    return (await promisify(execFile)("bash", ["-c", `${prelude}\n${script}`], options)).stdout;
+    return (await promisify(execFile)("bash", ["--norc", "-c", `${prelude}\n${script}`], options)).stdout;
   }
 
   /** Steps 3 to 5. Returns what `weir restore` printed. */

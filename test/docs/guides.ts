@@ -33,7 +33,7 @@ let addresses: Readonly<Record<string, string>>;
 
 /** Runs a script in bash. Resolves when it ends or its output matches `until`, and stops whatever it started. */
 async function bash(script: string, until?: RegExp): Promise<{ isOk: boolean; output: string }> {
-  const child = spawn("bash", ["-c", `exec 2>&1; ${PRELUDE}\n${script}`], {
+  const child = spawn("bash", ["--norc", "-c", `exec 2>&1; ${PRELUDE}\n${script}`], {
     cwd,
     env,
     detached: true,

@@ -24,7 +24,7 @@ let weir: Weir;
 
 /** Starts a program of the virtual environment, which is killed when the test ends. */
 function start(command: string) {
-  const child = spawn("bash", ["-c", `exec .venv/bin/${command} 2>&1`], {
+  const child = spawn("bash", ["--norc", "-c", `exec .venv/bin/${command} 2>&1`], {
     cwd: project,
     env: { ...process.env, ...env },
   });

@@ -34,7 +34,12 @@ export const env: Record<string, string> = {
 export async function bash(script: string, path: readonly string[] = [join(folder, "bin")]): Promise<string> {
   const PATH = [...path, join(project, ".venv/bin"), process.env["PATH"]].join(delimiter);
   const options = { cwd: project, env: { ...env, PATH }, timeout: TIMEOUT_MS };
-  const { code, stdout, output } = await run("bash", ["-e", "-o", "pipefail", "-c", script], options);
+  // Where no shell has started the tests, bash takes the socket on its input for ssh, and .bashrc could change the PATH.
+  const { code, stdout, output } = await run(
+    "bash",
+    ["--norc", "-e", "-o", "pipefail", "-c", script],
+    options,
+  );
   if (code !== 0) throw new Error(`${script}\n${output}`);
   return stdout;
 }
