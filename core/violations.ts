@@ -74,8 +74,9 @@ function printable(text: string): string {
   return shorten(text).replace(/\p{Cc}/gu, "\ufffd");
 }
 
-function shorten(text: string): string {
-  return (text.length <= 60 ? text : `${text.slice(0, 60)}…`).toWellFormed();
+/** Cuts a text off after `length` characters, for an error message. */
+export function shorten(text: string, length: number = 60): string {
+  return (text.length <= length ? text : `${text.slice(0, length)}…`).toWellFormed();
 }
 
 /** gRPC sends an error's message in trailers, whose size its clients limit. */

@@ -1,5 +1,6 @@
 import { type Violation } from "#core/reason.ts";
 import { matchesPattern } from "#core/scope-claims.ts";
+import { shorten } from "#core/violations.ts";
 import { type Caller } from "../auth/auth.ts";
 import { cachedPatternsOf } from "../auth/scopes.ts";
 
@@ -31,8 +32,4 @@ export function checkSource({ sources }: Publisher, eventSource: string): Violat
     description: `The token may not publish with the source "${source}". It allows only "${allowed.replaceAll(" ", '", "')}". Change the source, or use another token.`,
     metadata: { source, allowed },
   };
-}
-
-function shorten(text: string, length: number): string {
-  return text.length <= length ? text : `${text.slice(0, length)}…`;
 }

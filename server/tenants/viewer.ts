@@ -1,5 +1,4 @@
 import { Code, type HandlerContext } from "@connectrpc/connect";
-import { patternsOf } from "#core/scope-claims.ts";
 import {
   ALL_EVENTS,
   type FullVisibility,
@@ -11,6 +10,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type PublicTypes } from "#postgres/event-types/public-types.ts";
 import { readCursorKey } from "#postgres/tenants/cursor-key.ts";
 import { callerOf } from "../auth/auth.ts";
+import { cachedPatternsOf } from "../auth/scopes.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { createCursorCipher, type CursorCipher } from "./cursor-cipher.ts";
@@ -68,7 +68,7 @@ export function createViewerOf(database: Database, types: PublicTypes): ViewerOf
 }
 
 function operatorWith(scopes: ReadonlySet<string>): Viewer {
-  const patterns = patternsOf(scopes, "events.read");
+  const patterns = cachedPatternsOf(scopes, "events.read");
   if (patterns === undefined) return OPERATOR;
   const visibility = limitedToTypes(patterns);
   return { ...OPERATOR, visibility, currentVisibility: () => Promise.resolve(visibility) };
