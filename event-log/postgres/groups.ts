@@ -1,4 +1,4 @@
-import { encodeArray } from "#postgres/db/binary-format.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { and, eq, isNotNull, sql } from "#postgres/db/drizzle.ts";
 import { orm } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";

@@ -1,6 +1,6 @@
 import { hostname } from "node:os";
 
-import { encodeArray } from "#postgres/db/binary-format.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { and, eq, inArray } from "#postgres/db/drizzle.ts";
 import { createLeases, type Lease } from "#postgres/db/lease.ts";
 import { logAssignments } from "#postgres/schema/tables/event-log.ts";

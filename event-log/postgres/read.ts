@@ -1,4 +1,4 @@
-import { encodeArray } from "#postgres/db/binary-format.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 import { type Fetched } from "../consumer/partition-reader.ts";

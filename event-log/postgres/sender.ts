@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import { encodeArray } from "#postgres/db/binary-format.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { isRolledBack } from "#postgres/db/errors.ts";
 import { notifying } from "#postgres/db/notifier.ts";
 

@@ -1,7 +1,7 @@
 import { type EventSummary, type StoredEvent } from "#core/event.ts";
 import { type EventJoin, type FullKey, type KeyRange, type ListedKey } from "#core/store/writer.ts";
-import { encodeArray, encodeTimestamptz } from "#postgres/db/binary-format.ts";
-import { INFINITE_MICROS, microsSql } from "#postgres/db/columns.ts";
+import { encodeArray, encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
+import { INFINITE_MICROS, microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import {

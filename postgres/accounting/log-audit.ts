@@ -2,7 +2,7 @@ import { type StoredLog, type OffsetRange, type PartitionRange } from "#core/sto
 import { type EventWriter } from "#core/store/writer.ts";
 
 import { and, eq, isNotNull, sql } from "../db/drizzle.ts";
-import { INFINITE_MICROS, toOffsetRange } from "../db/columns.ts";
+import { INFINITE_MICROS, toOffsetRange } from "../db/encoding/columns.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";

@@ -1,4 +1,4 @@
-import { INFINITE_MICROS } from "../db/columns.ts";
+import { INFINITE_MICROS } from "../db/encoding/columns.ts";
 import { and, eq, isNull, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";

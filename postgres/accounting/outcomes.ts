@@ -1,8 +1,8 @@
 import { type LogPosition } from "#core/event.ts";
 import { type StoredLog } from "#core/store/log.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
-import { microsSql } from "../db/columns.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { isExpired } from "../retention/expired-ranges.ts";
 import { logStartTimes } from "../log/resets.ts";
 import { type Database } from "../db/pool.ts";

@@ -1,6 +1,6 @@
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type LogStarts } from "../log/positions.ts";

@@ -10,7 +10,7 @@ import { and, eq, gt, lt, or, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
-import { replaceNul } from "../db/text.ts";
+import { replaceNul } from "../db/encoding/text.ts";
 import { groupControls, members } from "../schema/tables/consumers.ts";
 
 /** The NOTIFY channel that announces a change of a group's desired state. The payload is the group. */

@@ -10,7 +10,7 @@ import { orm, ormRead, type Queryable } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { adoptClearedCheckpoints } from "./claims.ts";
-import { replaceNul } from "../db/text.ts";
+import { replaceNul } from "../db/encoding/text.ts";
 import { type RestartKind, restarts, type RestartStep, type SeekJson } from "../schema/tables/consumers.ts";
 import { type Checkpoint, type CheckpointMove, fenceCheckpoints, moveCheckpoints } from "./checkpoints.ts";
 import { commandGroup, type CommandResult, lockGroup } from "./control.ts";

@@ -1,6 +1,6 @@
 import { type OffsetRange } from "#core/store/log.ts";
 import { type EventWriter } from "#core/store/writer.ts";
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { findUnaccounted, type ConsumedRange } from "../accounting/log-audit.ts";
 import { type Tx } from "../db/tx.ts";
 

@@ -1,7 +1,7 @@
 import { eq, gt, lt, or, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { replaceNul } from "../db/text.ts";
+import { replaceNul } from "../db/encoding/text.ts";
 import { type Fault, workerFaults } from "../schema/tables/status.ts";
 
 export type { Fault };

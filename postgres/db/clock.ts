@@ -1,4 +1,4 @@
-import { microsSql } from "./columns.ts";
+import { microsSql } from "./encoding/columns.ts";
 import { type Tx } from "./tx.ts";
 
 /** Returns the time on the database's clock, in microseconds since 1970. */

@@ -10,7 +10,7 @@ import {
   sql,
   text,
 } from "./drizzle.ts";
-import { int8, timestampMicros } from "./columns.ts";
+import { int8, timestampMicros } from "./encoding/columns.ts";
 import { orm, type Queryable } from "./orm.ts";
 import { type Tx } from "./tx.ts";
 

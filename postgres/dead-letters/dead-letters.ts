@@ -5,11 +5,16 @@ import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
-import { type ElementType, type ElementValue, encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
-import { createParameters } from "../db/parameters.ts";
+import {
+  type ElementType,
+  type ElementValue,
+  encodeArray,
+  encodeTimestamptz,
+} from "../db/encoding/binary-format.ts";
+import { createParameters } from "../db/encoding/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { microsSql } from "../db/columns.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { compileFilter } from "../filter/compile.ts";
 import { NAMED, namesAsArrays } from "./names.ts";
 import { IS_UNRESOLVED } from "./resolution.ts";

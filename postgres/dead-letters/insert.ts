@@ -4,9 +4,9 @@ import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 
-import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
+import { type ElementType, type ElementValue, encodeArray } from "../db/encoding/binary-format.ts";
 import { linkFailedReplays } from "./resolution.ts";
-import { truncateText, replaceNul } from "../db/text.ts";
+import { truncateText, replaceNul } from "../db/encoding/text.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** How many bytes of a record's key or value the dead-letter index keeps. */

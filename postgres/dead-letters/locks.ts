@@ -1,6 +1,6 @@
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { type DeadLetterState, type IndexedDeadLetter } from "./dead-letters.ts";

@@ -1,6 +1,6 @@
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 
-import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
+import { type ElementType, type ElementValue, encodeArray } from "../db/encoding/binary-format.ts";
 
 /** A table of dead-letter identities. Its parameters, $1 to $4, come from {@link namesAsArrays}. */
 export const NAMED = `unnest($1::text[], $2::text[], $3::int[], $4::bigint[]) as named (g, t, p, o)`;

@@ -9,11 +9,11 @@ import {
   DEAD_LETTER_TEXT_BYTES,
   PREVIEW_BYTES,
 } from "./insert.ts";
-import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
+import { type ElementType, type ElementValue, encodeArray } from "../db/encoding/binary-format.ts";
 import { orm } from "../db/orm.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
 import { type Database } from "../db/pool.ts";
-import { truncateText, replaceNul } from "../db/text.ts";
+import { truncateText, replaceNul } from "../db/encoding/text.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
 /** The progress of a scan through one partition of the dead-letter topic. */

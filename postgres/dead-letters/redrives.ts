@@ -5,7 +5,7 @@ import { announceJob } from "../db/jobs.ts";
 import { createLeases, fromNow, isLeased, keepLease, type Lease } from "../db/lease.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { replaceNul } from "../db/text.ts";
+import { replaceNul } from "../db/encoding/text.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { type RedriveCounts, redrives, type RedriveState } from "../schema/tables/dead-letters.ts";
 import { type DeadLetterCursor, markReplayedStatement, type ReplayedDeadLetter } from "./dead-letters.ts";

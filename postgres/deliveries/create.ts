@@ -3,8 +3,8 @@ import type pg from "pg";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
-import { microsSql } from "../db/columns.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 import { AWAITED_RECOVERY } from "../subscriptions/cancellations.ts";

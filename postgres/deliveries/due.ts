@@ -4,8 +4,8 @@ import { type StoredEvent } from "#core/event.ts";
 import { isOwnEvent } from "#core/own-events.ts";
 import { type EventJoin, type EventWriter } from "#core/store/writer.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
-import { microsSql } from "../db/columns.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { fetchOrHeld } from "../retention/held-events.ts";
 import { AWAITED_RECOVERY, readMustWait } from "../subscriptions/cancellations.ts";

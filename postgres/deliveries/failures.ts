@@ -2,8 +2,8 @@ import { mayBeOwnEvent, REPORT_DELAY_MS, summarizeFailures } from "#core/deliver
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
-import { replaceNul, truncateText } from "../db/text.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
+import { replaceNul, truncateText } from "../db/encoding/text.ts";
 import { type Tx } from "../db/tx.ts";
 import { type DeliveryUpdate, type QueueUpdates } from "./updates.ts";
 

@@ -2,7 +2,7 @@ import { type Circuit } from "#core/deliveries/circuit.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 import { type PushDestination, type PushSubscription } from "#core/subscriptions/subscription.ts";
 
-import { microsSql } from "../db/columns.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { eq } from "../db/drizzle.ts";
 import { type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";

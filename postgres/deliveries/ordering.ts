@@ -1,4 +1,4 @@
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { type QueuePosition } from "./position.ts";
 

@@ -1,5 +1,5 @@
-import { encodeArray } from "../db/binary-format.ts";
-import { microsSql } from "../db/columns.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { type DueBatch, type DueRequest, type EventSource, readDue } from "./due.ts";
 import { IS_BLOCKED } from "./ordering.ts";

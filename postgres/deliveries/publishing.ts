@@ -1,4 +1,4 @@
-import { millisSql } from "../db/columns.ts";
+import { millisSql } from "../db/encoding/columns.ts";
 import { and, eq, inArray } from "../db/drizzle.ts";
 import { createLeases, type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";

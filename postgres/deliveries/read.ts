@@ -3,7 +3,7 @@ import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliver
 import { type EventIdentity } from "#core/event-name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
 
-import { microsSql } from "../db/columns.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { and, desc, eq, inArray, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";

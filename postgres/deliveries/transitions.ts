@@ -1,9 +1,9 @@
 import { type DeliveryChange } from "#core/deliveries/change.ts";
 import { type Attempt, type Ending, withoutReceiverText } from "#core/deliveries/delivery.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
-import { replaceNul, truncateText } from "../db/text.ts";
+import { replaceNul, truncateText } from "../db/encoding/text.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { addChanges } from "../subscriptions/notices.ts";

@@ -2,8 +2,8 @@ import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type EventWriter, type FullKey } from "#core/store/writer.ts";
 import { tenantOf } from "#core/tenants/tenant.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
-import { microsSql } from "../db/columns.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { namesAsArrays } from "../dead-letters/names.ts";

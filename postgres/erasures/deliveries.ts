@@ -1,7 +1,7 @@
 import { EVENT_ERASED } from "#core/deliveries/delivery.ts";
 import { type FullKey } from "#core/store/writer.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { and, inArray, isNull } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";

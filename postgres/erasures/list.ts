@@ -9,8 +9,8 @@ import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { idempotencyKeyOf } from "#core/idempotency-key.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
-import { microsSql } from "../db/columns.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { and, eq, gt, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";

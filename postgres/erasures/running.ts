@@ -7,7 +7,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 
-import { microsSql } from "../db/columns.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 import { addFound, type ErasureRow, IS_SEARCHING } from "./erasures.ts";

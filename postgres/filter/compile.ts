@@ -15,8 +15,8 @@ import {
   type TimeField,
 } from "#core/filter/tree.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
-import { encodeTimestamptz } from "../db/binary-format.ts";
-import { type Parameters } from "../db/parameters.ts";
+import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
+import { type Parameters } from "../db/encoding/parameters.ts";
 
 import { compareData, hasData, matchData } from "./data.ts";
 import { matchText } from "./text.ts";

@@ -6,7 +6,7 @@ import {
   type Segment,
 } from "#core/filter/tree.ts";
 import { ANY_ELEMENT } from "#core/search/terms.ts";
-import { type Parameters } from "../db/parameters.ts";
+import { type Parameters } from "../db/encoding/parameters.ts";
 
 import { HAS_ESCAPE, HAS_UNICODE_ESCAPE, IS_JSON, PAYLOAD, payloadLike } from "./payload.ts";
 import { compareText, isStorable, likePattern, NO_ROWS } from "./values.ts";

@@ -1,7 +1,7 @@
 import { charactersFoldingTo } from "#core/filter/fold-case.ts";
 import { type FullText, fullTextOf } from "#core/filter/full-text.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
-import { type Parameters } from "../db/parameters.ts";
+import { type Parameters } from "../db/encoding/parameters.ts";
 
 import { HAS_ESCAPE, IS_JSON, IS_TEXT, PAYLOAD } from "./payload.ts";
 import { isStorable, NO_ROWS } from "./values.ts";

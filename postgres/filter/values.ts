@@ -1,5 +1,5 @@
 import { type Glob, type Operator } from "#core/filter/tree.ts";
-import { type Parameters } from "../db/parameters.ts";
+import { type Parameters } from "../db/encoding/parameters.ts";
 
 /** SQL that is false for every row. */
 export const NO_ROWS = "false";

@@ -3,8 +3,8 @@ import { formatChildName } from "#core/subscriptions/name.ts";
 import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
 import { type FullVisibility } from "#core/tenants/visibility.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
-import { microsSql } from "../db/columns.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { eventHash } from "../schema/keys.ts";

@@ -6,8 +6,8 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { truncateText, replaceNul } from "../db/text.ts";
-import { microsSql } from "../db/columns.ts";
+import { truncateText, replaceNul } from "../db/encoding/text.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { DEAD_LETTER_TEXT_BYTES } from "../dead-letters/insert.ts";
 import { encodePositions } from "../log/positions.ts";
 

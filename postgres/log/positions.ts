@@ -1,6 +1,6 @@
 import { type LogPosition } from "#core/event.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 
 /** The topics, partitions and offsets of positions, as three array parameters. */
 export function encodePositions(positions: readonly LogPosition[]): Buffer[] {

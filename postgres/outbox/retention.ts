@@ -1,6 +1,6 @@
 import { type FullKey } from "#core/store/writer.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type OutboxDatabase } from "./database.ts";
 
 /** The most published entries that one transaction deletes. */

@@ -2,7 +2,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { type Duplicate, type EventWriter, type Written } from "#core/store/writer.ts";
 
 import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers/skips.ts";
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { isUniqueViolation } from "../db/errors.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Database } from "../db/pool.ts";

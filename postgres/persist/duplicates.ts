@@ -1,7 +1,7 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type Duplicate } from "#core/store/writer.ts";
 
-import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
+import { type ElementType, type ElementValue, encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 
 const INSERT_DUPLICATES = `

@@ -6,8 +6,8 @@ import { type StoredAttributes } from "#core/store/conflict.ts";
 import { type EventWriter, type FullKey, fullKeyOf } from "#core/store/writer.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
-import { microsSql } from "../db/columns.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 

@@ -2,8 +2,8 @@ import { type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type QueueTimes } from "#core/deliveries/eligibility.ts";
 import { type EventRef, withinStep } from "#core/store/steps.ts";
 
-import { encodeTimestamptz } from "../db/binary-format.ts";
-import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
+import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
+import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { contains } from "../subscriptions/cancellations.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";

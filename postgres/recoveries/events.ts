@@ -4,7 +4,7 @@ import { type EventRef } from "#core/store/steps.ts";
 import { type EventWriter } from "#core/store/writer.ts";
 import { isVisible, type FullVisibility } from "#core/tenants/visibility.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { eventHash } from "../schema/keys.ts";
 import { type RecoveryRow } from "./store.ts";

@@ -2,8 +2,8 @@ import { clampMillis } from "#core/encoding/timestamp.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
 import { type EventRef } from "#core/store/steps.ts";
 
-import { encodeTimestamptz } from "../db/binary-format.ts";
-import { microsSql } from "../db/columns.ts";
+import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
+import { microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 

@@ -4,8 +4,8 @@ import { type EventKey } from "#core/store/lookup.ts";
 import { type EventWriter, type FullKey } from "#core/store/writer.ts";
 import { isVisible, type FullVisibility } from "#core/tenants/visibility.ts";
 
-import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
-import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
+import { encodeArray, encodeTimestamptz } from "../db/encoding/binary-format.ts";
+import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";

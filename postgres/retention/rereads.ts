@@ -1,7 +1,7 @@
 import { type StoredEvent } from "#core/event.ts";
 import { type Duplicate, type EventBatch } from "#core/store/writer.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { expiredWithin } from "./expired-ranges.ts";
 

@@ -5,8 +5,8 @@ import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
 
-import { encodeTimestamptz } from "../db/binary-format.ts";
-import { INFINITE_MICROS, microsSql } from "../db/columns.ts";
+import { encodeTimestamptz } from "../db/encoding/binary-format.ts";
+import { INFINITE_MICROS, microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { FILTERED, type LogEnds } from "../schema/tables/recoveries.ts";
 

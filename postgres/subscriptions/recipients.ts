@@ -13,7 +13,7 @@ import {
 } from "#core/subscriptions/subscription.ts";
 import { tenantOf } from "#core/tenants/tenant.ts";
 
-import { encodeArray } from "../db/binary-format.ts";
+import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 import { KIND } from "../schema/destination.ts";

@@ -7,7 +7,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { entryName } from "./interceptor.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/page-size.ts";
+import { readPageSize } from "../rpc/fields/page-size.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
 /** Options for {@link createAuditService}. */

@@ -2,7 +2,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 
 import { ListDeadLettersResponseSchema } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { truncateText } from "#postgres/db/text.ts";
+import { truncateText } from "#postgres/db/encoding/text.ts";
 import { DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES } from "#postgres/dead-letters/insert.ts";
 
 import { toDeadLetterMessage } from "./mappers.ts";

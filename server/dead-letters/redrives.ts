@@ -31,7 +31,7 @@ import { auditKey } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
 import { type Selection, readSelection, rejectViolations } from "./selection.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/page-size.ts";
+import { readPageSize } from "../rpc/fields/page-size.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
 /** Options for {@link createRedrives}. */

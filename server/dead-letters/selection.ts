@@ -9,7 +9,7 @@ import {
   type DeadLetterSelection,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
-import { readFilter } from "../rpc/filter.ts";
+import { readFilter } from "../rpc/fields/filter.ts";
 
 /** The dead letters that a request selects, and the page tokens tied to that selection. */
 export interface Selection {

@@ -18,7 +18,7 @@ import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readSelection, rejectViolations } from "./selection.ts";
 import { type RecordParts, toDeadLetterMessage } from "./mappers.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/page-size.ts";
+import { readPageSize } from "../rpc/fields/page-size.ts";
 import { createRedrives } from "./redrives.ts";
 import { createReplay, type ReplayOptions } from "./replay.ts";
 import { createResolve } from "./resolve.ts";

@@ -7,8 +7,8 @@ import { createViolationCollector, type ViolationCollector } from "#core/violati
 import { DeliveryState, type ListDeliveriesRequest } from "#gen/weir/v1/delivery_pb.ts";
 import { type DeliveryQuery, type DeliveryView } from "#postgres/deliveries/read.ts";
 import { valueOf } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/page-size.ts";
-import { readTimeRange } from "../rpc/time-range.ts";
+import { readPageSize } from "../rpc/fields/page-size.ts";
+import { readTimeRange } from "../rpc/fields/time-range.ts";
 import { type Parents, readParents } from "../subscriptions/names.ts";
 import { type Viewer } from "../tenants/viewer.ts";
 

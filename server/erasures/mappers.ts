@@ -14,7 +14,7 @@ import {
 } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { isLeased } from "#postgres/db/lease.ts";
 import { type ErasureRow } from "#postgres/erasures/erasures.ts";
-import { readFilter } from "../rpc/filter.ts";
+import { readFilter } from "../rpc/fields/filter.ts";
 import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
 
 type ErasureMessage = MessageInitShape<typeof ErasureSchema>;

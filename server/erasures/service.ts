@@ -23,8 +23,8 @@ import { auditKey } from "../audit/interceptor.ts";
 import { callerOf } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
-import { readFilter } from "../rpc/filter.ts";
-import { readPageSize } from "../rpc/page-size.ts";
+import { readFilter } from "../rpc/fields/filter.ts";
+import { readPageSize } from "../rpc/fields/page-size.ts";
 import { failedPrecondition } from "../subscriptions/errors.ts";
 import {
   checkText,

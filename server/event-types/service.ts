@@ -11,7 +11,7 @@ import { auditKey } from "../audit/interceptor.ts";
 import { requireScope, tenantIdOf } from "../auth/auth.ts";
 import { type AdminLimiter, type Limiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/page-size.ts";
+import { readPageSize } from "../rpc/fields/page-size.ts";
 import { readQuery } from "../search/query.ts";
 import { OPERATOR, requireFull, type ViewerOf } from "../tenants/viewer.ts";
 import { type Catalogue, getPublicType, getType, listTypes, lookUpType, toMessage } from "./catalogue.ts";

@@ -3,7 +3,7 @@ import { createViolationCollector } from "#core/violations.ts";
 import { type EventType } from "#gen/weir/v1/event_type_pb.ts";
 import { type TypeDescription } from "#postgres/event-types/descriptions.ts";
 import { throwIfInvalid, valueOf } from "../rpc/errors.ts";
-import { readUpdateMask } from "../rpc/update-mask.ts";
+import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 import { MAX_SCHEMA_BYTES, type SchemaRunner } from "./schema-runner.ts";
 
 const WRITABLE = ["description", "schema", "example", "public", "deprecated"] as const;

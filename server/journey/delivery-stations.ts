@@ -1,6 +1,6 @@
 import { type Attempt } from "#core/deliveries/delivery.ts";
 import { type DeliveryFacts } from "#postgres/journey/deliveries.ts";
-import { truncateText } from "#postgres/db/text.ts";
+import { truncateText } from "#postgres/db/encoding/text.ts";
 import { toDeliveryMessage } from "../deliveries/mappers.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { type Station } from "./stations.ts";

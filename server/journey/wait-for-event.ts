@@ -13,7 +13,7 @@ import { type Progress } from "#postgres/log/progress.ts";
 import { tenantIdOf } from "../auth/auth.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { waitTime } from "../ingest/receipts.ts";
-import { readDuration } from "../rpc/durations.ts";
+import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type Outboxes } from "../outbox/outboxes.ts";

@@ -16,7 +16,7 @@ import { createSecret } from "../auth/secrets.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { callKey } from "../rpc/call.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
-import { nextPageToken, readPage } from "../rpc/id-pages.ts";
+import { nextPageToken, readPage } from "../rpc/fields/id-pages.ts";
 import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
 import { checkLabel } from "../tenants/mappers.ts";
 import { type KeyVerifier } from "./verifier.ts";

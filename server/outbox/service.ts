@@ -23,7 +23,7 @@ import { auditKey } from "../audit/interceptor.ts";
 import { hasScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/page-size.ts";
+import { readPageSize } from "../rpc/fields/page-size.ts";
 import { toEntryMessage, toOutboxMessage } from "./mappers.ts";
 import { type Outboxes } from "./outboxes.ts";
 

@@ -39,7 +39,7 @@ import { callerOf, requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
-import { readPageSize } from "../rpc/page-size.ts";
+import { readPageSize } from "../rpc/fields/page-size.ts";
 import { requireFeature } from "../rpc/version-gate.ts";
 import { failedPrecondition, found } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";

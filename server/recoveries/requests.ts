@@ -12,8 +12,8 @@ import {
 import { type RecoveryRange } from "#postgres/recoveries/store.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { valueOf } from "../rpc/errors.ts";
-import { readFilter } from "../rpc/filter.ts";
-import { readTimeRange } from "../rpc/time-range.ts";
+import { readFilter } from "../rpc/fields/filter.ts";
+import { readTimeRange } from "../rpc/fields/time-range.ts";
 import { readSubscriptionName } from "../subscriptions/names.ts";
 import { checkTenantFilter } from "../subscriptions/tenant-limits.ts";
 

@@ -4,7 +4,7 @@ import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, pageTokenViolations } from "#core/search/page-token.ts";
 import { type Violation, type Result } from "#core/reason.ts";
 import { type Continuation, type EventOrder, type ScanQuery } from "#core/store/search.ts";
-import { readFilter } from "../rpc/filter.ts";
+import { readFilter } from "../rpc/fields/filter.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { type Viewer } from "../tenants/viewer.ts";
 

@@ -32,9 +32,9 @@ import {
 } from "#postgres/sources/sources.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { readDuration } from "../rpc/durations.ts";
+import { readDuration } from "../rpc/fields/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
-import { nextPageToken, readPage } from "../rpc/id-pages.ts";
+import { nextPageToken, readPage } from "../rpc/fields/id-pages.ts";
 import { type LinkBaseOf } from "../rpc/link-base.ts";
 import { etagOf, toRejectionMessage, toSourceMessage } from "./mappers.ts";
 import { createPlaceholder, createVerifyToken, decryptSecrets, type SourceSecrets } from "./secrets.ts";

@@ -15,7 +15,7 @@ import { type ViolationCollector } from "#core/violations.ts";
 import { SignatureSchemeSchema } from "#gen/weir/v1/signature_pb.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
 import { type SourceSettings } from "#postgres/sources/sources.ts";
-import { readUpdateMask } from "../rpc/update-mask.ts";
+import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 import { checkLabel } from "../tenants/mappers.ts";
 
 /** By their paths in an update mask. */

@@ -3,7 +3,7 @@ import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import { type ViolationCollector } from "#core/violations.ts";
 import { field_behavior, FieldBehavior } from "#gen/weir/v1/options_pb.ts";
 import { type Subscription, SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
-import { readUpdateMask } from "../rpc/update-mask.ts";
+import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 
 const { name, etag } = SubscriptionSchema.field;
 const KINDS = SubscriptionSchema.oneofs.find((oneof) => oneof.name === "destination")!.fields;

@@ -6,8 +6,8 @@ import { type ViolationCollector } from "#core/violations.ts";
 import { type FieldChecks, type Outbound, type Plain } from "#destinations/driver.ts";
 import { driverOf } from "#destinations/index.ts";
 import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
-import { type DurationRange, readDuration } from "../rpc/durations.ts";
-import { readFilter } from "../rpc/filter.ts";
+import { type DurationRange, readDuration } from "../rpc/fields/durations.ts";
+import { readFilter } from "../rpc/fields/filter.ts";
 import { readRetry } from "./retry-policy.ts";
 import { checkTenantLimits } from "./tenant-limits.ts";
 

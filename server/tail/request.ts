@@ -6,7 +6,7 @@ import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type Violation, type Result } from "#core/reason.ts";
 import { decodeTailCursor, type TailPosition } from "#core/tail/cursor.ts";
 import { OnLag, OnLagSchema, type TailEventsRequest } from "#gen/weir/v1/tail_pb.ts";
-import { readFilter } from "../rpc/filter.ts";
+import { readFilter } from "../rpc/fields/filter.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type Viewer } from "../tenants/viewer.ts";
 import { type TailFilter } from "./chunk.ts";

@@ -7,7 +7,7 @@ import { type TenantChanges, type TenantView } from "#postgres/tenants/tenants.t
 import { type TokenRow } from "#postgres/tenants/tokens.ts";
 import { valueOf } from "../rpc/errors.ts";
 import { fromMicros } from "../rpc/mappers.ts";
-import { readUpdateMask } from "../rpc/update-mask.ts";
+import { readUpdateMask } from "../rpc/fields/update-mask.ts";
 import { formatTenantName, formatTokenName } from "#core/tenants/name.ts";
 
 const MAX_LABEL_LENGTH = 200;

@@ -2,7 +2,7 @@ import { countConditions } from "#core/filter/cost.ts";
 import { type Condition } from "#core/filter/tree.ts";
 import { type Result } from "#core/reason.ts";
 import { reject } from "#core/violations.ts";
-import { readFilter } from "../rpc/filter.ts";
+import { readFilter } from "../rpc/fields/filter.ts";
 
 /** The attributes that both stores match exactly, and whose match does not change with time. */
 const FIELDS = [

@@ -9,7 +9,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import { type Result } from "#core/reason.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 
 import { createRandom } from "../server/fuzz/random.ts";
 import { SEED } from "../support/seed.ts";

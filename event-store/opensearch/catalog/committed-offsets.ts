@@ -1,6 +1,6 @@
 import { type LogPosition } from "#core/event.ts";
 import { type OffsetRange, type PartitionRange } from "#core/store/log.ts";
-import { microsSql, toOffsetRange } from "#postgres/db/columns.ts";
+import { microsSql, toOffsetRange } from "#postgres/db/encoding/columns.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
 

@@ -1,4 +1,4 @@
-import { microsSql } from "#postgres/db/columns.ts";
+import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { type PartitionLog } from "./committed-offsets.ts";

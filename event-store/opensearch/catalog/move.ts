@@ -1,5 +1,5 @@
 import { type OffsetRange } from "#core/store/log.ts";
-import { microsSql } from "#postgres/db/columns.ts";
+import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { isLockTimeout } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";

@@ -1,4 +1,4 @@
-import { int8, timestampMicros } from "#postgres/db/columns.ts";
+import { int8, timestampMicros } from "#postgres/db/encoding/columns.ts";
 import { boolean, customType, integer, pgSchema, primaryKey, text } from "#postgres/db/drizzle.ts";
 
 const schema = pgSchema("events");

@@ -1,6 +1,6 @@
 import { EVENT_OVERHEAD, interleave, type LogChunk, type LogQuery } from "#core/store/log.ts";
 import { examine } from "#core/filter/examine.ts";
-import { encodeArray } from "#postgres/db/binary-format.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";

@@ -1,8 +1,8 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type Newest, type NewestQuery, type SinceQuery } from "#core/store/log.ts";
-import { encodeArray, encodeTimestamptz } from "#postgres/db/binary-format.ts";
+import { encodeArray, encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { logStartTimes } from "#postgres/log/resets.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 

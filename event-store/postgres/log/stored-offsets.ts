@@ -1,8 +1,8 @@
 import { type LogPosition } from "#core/event.ts";
 import { type OffsetRange, type PartitionRange, type StoredOffsets } from "#core/store/log.ts";
 import { type TimeSpan } from "#core/store/periods.ts";
-import { encodeArray } from "#postgres/db/binary-format.ts";
-import { toOffsetRange } from "#postgres/db/columns.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
+import { toOffsetRange } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { type Tx } from "#postgres/db/tx.ts";

@@ -1,7 +1,7 @@
 import { type StoredEvent } from "#core/event.ts";
 import { type OffsetRange } from "#core/store/log.ts";
-import { encodeTimestamptz } from "#postgres/db/binary-format.ts";
-import { microsSql } from "#postgres/db/columns.ts";
+import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
+import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 

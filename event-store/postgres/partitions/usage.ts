@@ -1,5 +1,5 @@
 import { type StoreUsage } from "#core/store/log.ts";
-import { microsSql } from "#postgres/db/columns.ts";
+import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 

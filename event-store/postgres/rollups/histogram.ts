@@ -1,7 +1,7 @@
 import type pg from "pg";
 
 import { type SearchQuery } from "#core/store/search.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 

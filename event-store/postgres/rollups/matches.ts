@@ -1,8 +1,8 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type SearchQuery } from "#core/store/search.ts";
-import { encodeTimestamptz } from "#postgres/db/binary-format.ts";
-import { type Parameters } from "#postgres/db/parameters.ts";
+import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
+import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { estimateRows } from "../search/planner/estimates.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";

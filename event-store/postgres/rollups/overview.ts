@@ -1,6 +1,6 @@
 import { type Overview, type OverviewQuery, type TopValues } from "#core/store/search.ts";
 import { overviewBuckets, toHistogram } from "#core/store/summaries.ts";
-import { encodeTimestamptz } from "#postgres/db/binary-format.ts";
+import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 

@@ -1,6 +1,6 @@
 import { type TypeQuery } from "#core/store/search.ts";
-import { encodeTimestamptz } from "#postgres/db/binary-format.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 

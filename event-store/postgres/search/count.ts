@@ -1,5 +1,5 @@
 import { type SearchQuery } from "#core/store/search.ts";
-import { type Parameters } from "#postgres/db/parameters.ts";
+import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { matchedRollups, rollupFilterIfFaster } from "../rollups/matches.ts";
 import { selectSome } from "./sql.ts";

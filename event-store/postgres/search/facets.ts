@@ -1,7 +1,7 @@
 import { isRestricted } from "#core/filter/restrict.ts";
 import { type Facet, type FacetField, type FacetRequest, type SearchQuery } from "#core/store/search.ts";
 import { type FieldSet, fieldSets, severityRange } from "#core/store/summaries.ts";
-import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
+import { createParameters, type Parameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 

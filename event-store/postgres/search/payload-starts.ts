@@ -1,6 +1,6 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type EventSummary } from "#core/event.ts";
-import { encodeArray } from "#postgres/db/binary-format.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 

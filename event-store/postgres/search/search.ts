@@ -1,6 +1,6 @@
 import { type EventSummary, type StoredEvent } from "#core/event.ts";
 import { type Continuation, cursorOf, cutAt, EXPORT_BATCH, type Page } from "#core/store/search.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { type Budget } from "#runtime/budget.ts";

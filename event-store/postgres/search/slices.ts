@@ -1,10 +1,10 @@
 import { isRestricted } from "#core/filter/restrict.ts";
 import { type Cursor } from "#core/store/search.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
-import { microsSql } from "#postgres/db/columns.ts";
+import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Budget, tryWithin, WHOLE_QUERY_SHARE } from "#runtime/budget.ts";
 
 import { estimateRows } from "./planner/estimates.ts";

@@ -4,8 +4,8 @@ import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { isRestriction } from "#core/filter/restrict.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type EventOrder, type SearchQuery } from "#core/store/search.ts";
-import { encodeTimestamptz } from "#postgres/db/binary-format.ts";
-import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
+import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
+import { createParameters, type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { PAGE_INDEX_PREDICATE, compilePageIndexConditions } from "./planner/page-index.ts";

@@ -1,6 +1,6 @@
 import { type Histogram, MAX_BUCKETS, type SearchQuery } from "#core/store/search.ts";
 import { intervalFor, INTERVALS, toHistogram } from "#core/store/summaries.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 

@@ -1,4 +1,4 @@
-import { type Parameters } from "#postgres/db/parameters.ts";
+import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { compileLogRange } from "./planner/log-range.ts";
 import { type IndexLookup, MAX_SORTED, type SearchPlan } from "./planner/plan.ts";

@@ -9,7 +9,7 @@ import {
   text,
   uuid,
 } from "#postgres/db/drizzle.ts";
-import { bytea, int8, timestampMicros } from "#postgres/db/columns.ts";
+import { bytea, int8, timestampMicros } from "#postgres/db/encoding/columns.ts";
 
 const schema = pgSchema("events");
 

@@ -1,5 +1,5 @@
 import { integer, pgSchema, primaryKey, smallint, sql, text } from "#postgres/db/drizzle.ts";
-import { int8, timestampMicros } from "#postgres/db/columns.ts";
+import { int8, timestampMicros } from "#postgres/db/encoding/columns.ts";
 
 const events = pgSchema("events");
 

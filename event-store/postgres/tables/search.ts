@@ -1,5 +1,5 @@
 import { integer, pgSchema, text, uuid } from "#postgres/db/drizzle.ts";
-import { bytea, timestampMicros } from "#postgres/db/columns.ts";
+import { bytea, timestampMicros } from "#postgres/db/encoding/columns.ts";
 
 /** Columnar copies of the searchable fields of events. Each row covers many events of one day. */
 export const rowGroups = pgSchema("events").table("row_group", {

@@ -2,7 +2,7 @@ import { type EventSummary, type StoredEvent } from "#core/event.ts";
 import { declaredKind } from "#core/payload/read.ts";
 import { haveSamePayload, isConflict } from "#core/store/conflict.ts";
 import { type Duplicate, type FullKey, fullKeyOf } from "#core/store/writer.ts";
-import { encodeArray } from "#postgres/db/binary-format.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { SUMMARY_COLUMNS, type SummaryRow, toSummary } from "../event-row.ts";

@@ -5,8 +5,8 @@ import { type Payload, readPayload } from "#core/payload/read.ts";
 import { severityOf } from "#core/search/severity.ts";
 import { tagsOf } from "#core/search/tags.ts";
 import { termsOf } from "#core/search/terms.ts";
-import { type ElementType, type ElementValue, encodeArray } from "#postgres/db/binary-format.ts";
-import { encodeCopy, type RowWriter } from "#postgres/db/copy-format.ts";
+import { type ElementType, type ElementValue, encodeArray } from "#postgres/db/encoding/binary-format.ts";
+import { encodeCopy, type RowWriter } from "#postgres/db/encoding/copy-format.ts";
 
 import { extensionsJson, millisToMicros } from "./event-values.ts";
 import { shapeOf } from "../search/planner/shape.ts";

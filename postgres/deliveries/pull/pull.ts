@@ -1,7 +1,7 @@
 import { EXPIRED } from "#core/deliveries/delivery.ts";
 import { MAX_EXTRA_ATTEMPTS } from "#core/deliveries/isolation.ts";
 
-import { microsSql } from "../../db/columns.ts";
+import { microsSql } from "../../db/encoding/columns.ts";
 import { type LockedQueue } from "../../subscriptions/queue.ts";
 import { type DueDelivery, type EventSource, IS_ISOLATED, readDue, RECHECK_MS } from "../due.ts";
 import { expireTooOld } from "../expiry.ts";

@@ -1,5 +1,5 @@
 import { boolean, jsonb, pgSchema, sql, text } from "../../db/drizzle.ts";
-import { int8, timestampMicros } from "../../db/columns.ts";
+import { int8, timestampMicros } from "../../db/encoding/columns.ts";
 
 /** One row per call of an admin method that writes. */
 export const auditEntries = pgSchema("admin").table("audit_entry", {

@@ -1,7 +1,7 @@
 import { type DesiredState, type MemberState } from "#core/consumers/state.ts";
 
 import { integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
-import { int8, timestampMicros } from "../../db/columns.ts";
+import { int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 
 const consumer = pgSchema("consumer");

@@ -1,5 +1,5 @@
 import { boolean, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
-import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { bytea, int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 
 const consumer = pgSchema("consumer");

@@ -16,7 +16,7 @@ import {
   text,
   uuid,
 } from "../../db/drizzle.ts";
-import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { bytea, int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 import { destinationColumn } from "../destination.ts";
 

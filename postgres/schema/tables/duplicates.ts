@@ -1,5 +1,5 @@
 import { boolean, integer, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
-import { int8, timestampMicros } from "../../db/columns.ts";
+import { int8, timestampMicros } from "../../db/encoding/columns.ts";
 
 /** Records whose event was already stored. */
 export const duplicates = pgSchema("events").table(

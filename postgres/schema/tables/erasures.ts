@@ -2,7 +2,7 @@ import { type ErasureCounts } from "#core/erasures/erasure.ts";
 import { type Scan } from "#core/erasures/scan.ts";
 
 import { boolean, jsonb, pgSchema, sql, text, uuid } from "../../db/drizzle.ts";
-import { int8, timestampMicros } from "../../db/columns.ts";
+import { int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 
 const admin = pgSchema("admin");

@@ -1,4 +1,4 @@
-import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { bytea, int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { bigint, integer, pgSchema, primaryKey, sql, text, uuid } from "../../db/drizzle.ts";
 import { leaseColumns } from "../../db/lease.ts";
 

@@ -1,4 +1,4 @@
-import { bytea, timestampMicros } from "../../db/columns.ts";
+import { bytea, timestampMicros } from "../../db/encoding/columns.ts";
 import { pgSchema, sql, text } from "../../db/drizzle.ts";
 
 const admin = pgSchema("admin");

@@ -1,5 +1,5 @@
 import { boolean, integer, pgSchema, sql, text } from "../../db/drizzle.ts";
-import { timestampMicros } from "../../db/columns.ts";
+import { timestampMicros } from "../../db/encoding/columns.ts";
 
 /** One row per migration file that has been applied. */
 export const appliedMigrations = pgSchema("migration").table("applied", {

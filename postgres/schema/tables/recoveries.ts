@@ -1,5 +1,5 @@
 import { boolean, customType, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
-import { int8, timestampMicros } from "../../db/columns.ts";
+import { int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 import { type notices } from "./deliveries.ts";
 

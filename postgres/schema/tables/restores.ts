@@ -1,4 +1,4 @@
-import { int8, timestampMicros } from "../../db/columns.ts";
+import { int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { boolean, integer, pgSchema, sql } from "../../db/drizzle.ts";
 
 /** One row per hold that `weir restore` has placed. At most one is not released. */

@@ -1,4 +1,4 @@
-import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { bytea, int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { integer, pgSchema, primaryKey, text, uuid } from "../../db/drizzle.ts";
 
 /** The offsets of events that retention has removed. */

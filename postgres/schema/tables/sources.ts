@@ -3,7 +3,7 @@ import { type Scheme } from "#core/signatures/scheme.ts";
 import { type Kept } from "#core/sources/kept.ts";
 import { type AttributeLocations } from "#core/sources/locations.ts";
 
-import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { bytea, int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { boolean, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
 
 const admin = pgSchema("admin");

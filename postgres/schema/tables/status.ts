@@ -1,4 +1,4 @@
-import { timestampMicros } from "../../db/columns.ts";
+import { timestampMicros } from "../../db/encoding/columns.ts";
 import { jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
 
 /** A background task that keeps failing. */

@@ -1,6 +1,6 @@
 import { type TenantLimits } from "#core/tenants/limits.ts";
 
-import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { bytea, int8, timestampMicros } from "../../db/encoding/columns.ts";
 import { boolean, jsonb, pgSchema, primaryKey, sql, text, uuid } from "../../db/drizzle.ts";
 
 const admin = pgSchema("admin");

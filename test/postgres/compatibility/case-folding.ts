@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { foldCase } from "#core/filter/fold-case.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { matchText } from "#postgres/filter/text.ts";
 

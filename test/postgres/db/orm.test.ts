@@ -5,7 +5,7 @@ import { integer, pgTable, text } from "drizzle-orm/pg-core";
 import pg from "pg";
 import { beforeAll, expect, test } from "vitest";
 
-import { bytea, INFINITE_MICROS, int8, timestampMicros } from "#postgres/db/columns.ts";
+import { bytea, INFINITE_MICROS, int8, timestampMicros } from "#postgres/db/encoding/columns.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { orm, ormRead } from "#postgres/db/orm.ts";
 import { transaction } from "#postgres/db/tx.ts";

@@ -6,7 +6,7 @@ import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
-import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
+import { createParameters, type Parameters } from "#postgres/db/encoding/parameters.ts";
 import {
   compileTermLookup,
   type RequiredTerms,

@@ -1,6 +1,6 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { type Condition, type Filter, type Operator } from "#core/filter/tree.ts";
-import { type Parameters } from "#postgres/db/parameters.ts";
+import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { type StoreStatistics } from "./statistics.ts";
 

@@ -1,5 +1,5 @@
 import { type Filter } from "#core/filter/tree.ts";
-import { type Parameters } from "#postgres/db/parameters.ts";
+import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { type RequiredTerms, requiredTerms } from "./required-terms.ts";

@@ -1,7 +1,7 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { costOf } from "#core/filter/cost.ts";
 import { type Condition, type Filter } from "#core/filter/tree.ts";
-import { type Parameters } from "#postgres/db/parameters.ts";
+import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { isStorable } from "#postgres/filter/values.ts";

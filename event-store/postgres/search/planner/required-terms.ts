@@ -27,7 +27,7 @@ import {
   wordTerms,
 } from "#core/search/terms.ts";
 import { TENANT_EXTENSION } from "#core/tenants/tenant.ts";
-import { type Parameters } from "#postgres/db/parameters.ts";
+import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 /**
  * The terms that an event must have to match, unless it has INCOMPLETE_TERM: a list of terms, or a combination of such

@@ -1,6 +1,6 @@
 import { type Filter } from "#core/filter/tree.ts";
 import { attributeTerms } from "#core/search/terms.ts";
-import { type Parameters } from "#postgres/db/parameters.ts";
+import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 import { isStorable } from "#postgres/filter/values.ts";
 import { type TimeRange } from "./time-range.ts";

@@ -1,8 +1,8 @@
 import { timeBounds } from "#core/filter/time-bounds.ts";
 import { type Filter, type TimeField } from "#core/filter/tree.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
-import { encodeTimestamptz, encodeTimestamptzs } from "#postgres/db/binary-format.ts";
-import { type Parameters } from "#postgres/db/parameters.ts";
+import { encodeTimestamptz, encodeTimestamptzs } from "#postgres/db/encoding/binary-format.ts";
+import { type Parameters } from "#postgres/db/encoding/parameters.ts";
 
 /** A half-open time range, in whole milliseconds since 1970. */
 export interface TimeRange {

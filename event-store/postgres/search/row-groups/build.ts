@@ -1,7 +1,7 @@
 import type pg from "pg";
 
 import { floorMicros } from "#core/encoding/timestamp.ts";
-import { encodeArray, encodeTimestamptz } from "#postgres/db/binary-format.ts";
+import { encodeArray, encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 

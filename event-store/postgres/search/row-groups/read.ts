@@ -1,7 +1,7 @@
 import { timeBounds } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
-import { encodeTimestamptz } from "#postgres/db/binary-format.ts";
-import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
+import { encodeTimestamptz } from "#postgres/db/encoding/binary-format.ts";
+import { createParameters, type Parameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 

@@ -1,5 +1,5 @@
-import { encodeArray } from "#postgres/db/binary-format.ts";
-import { microsSql } from "#postgres/db/columns.ts";
+import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
+import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 
 import { isProcessed } from "../../log/segments.ts";

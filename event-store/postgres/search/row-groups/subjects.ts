@@ -1,8 +1,8 @@
 import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { createGlob } from "#core/filter/strings.ts";
 import { type Filter, type Glob } from "#core/filter/tree.ts";
-import { millisSql } from "#postgres/db/columns.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { millisSql } from "#postgres/db/encoding/columns.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";

@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { type Claim, takeOver } from "#postgres/consumers/claims.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { ensureMonthlyPartition } from "#event-store/postgres/partitions/partitions.ts";
 import { MAX_VALUES, rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { MAX_TAIL } from "#event-store/postgres/rollups/counts.ts";

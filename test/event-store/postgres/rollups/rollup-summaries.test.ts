@@ -10,7 +10,7 @@ import { takeOver } from "#postgres/consumers/claims.ts";
 import { SEVERITY_RANGE } from "#event-store/postgres/event-row.ts";
 import { facetEvents } from "#event-store/postgres/search/facets.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { rollUp } from "#event-store/postgres/rollups/roll-up.ts";
 import { countEvents } from "#event-store/postgres/search/summaries.ts";
 

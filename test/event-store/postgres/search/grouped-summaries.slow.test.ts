@@ -8,7 +8,7 @@ import { type FacetField } from "#core/store/search.ts";
 import { facetEvents } from "#event-store/postgres/search/facets.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 import { countEvents, histogramEvents } from "#event-store/postgres/search/summaries.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";

@@ -14,7 +14,7 @@ import { candidateTimesOf } from "#event-store/postgres/search/planner/candidate
 import { planSearch } from "#event-store/postgres/search/planner/plan.ts";
 import { storeStatistics } from "#event-store/postgres/search/planner/statistics.ts";
 import { selectAll, selectStatement } from "#event-store/postgres/search/sql.ts";
-import { createParameters } from "#postgres/db/parameters.ts";
+import { createParameters } from "#postgres/db/encoding/parameters.ts";
 
 import { openDatabase, useDatabase } from "../../../postgres/fixture.ts";
 import { filters, globRuns, storedEvents } from "../../filter-cases.ts";

@@ -1,5 +1,5 @@
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
-import { valueOf } from "./errors.ts";
+import { valueOf } from "../errors.ts";
 import { readPageSize } from "./page-size.ts";
 
 // Pages of a list that is ordered by id.

@@ -1,6 +1,6 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { type ViolationCollector } from "#core/violations.ts";
-import { toMicros } from "./mappers.ts";
+import { toMicros } from "../mappers.ts";
 
 /** Reads the optional fields `since` and `until` as microseconds since 1970. Adds a violation for a bad time or an empty range. */
 export function readTimeRange(

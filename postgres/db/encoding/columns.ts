@@ -1,6 +1,6 @@
 import { type OffsetRange } from "#core/store/log.ts";
 
-import { bigint, customType } from "./drizzle.ts";
+import { bigint, customType } from "../drizzle.ts";
 import { encodeTimestamptz } from "./binary-format.ts";
 
 /** A `bigint` column, read as a JavaScript bigint. Without a name, the column is named after its property. */
