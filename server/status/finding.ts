@@ -1,0 +1,19 @@
+/** Something that an operator should know. weir.admin.v1.Finding describes the fields. */
+export interface Finding {
+  /** Such as "STORING_STOPPED". Together with `resource`, it identifies the finding for as long as it lasts. */
+  readonly code: string;
+  readonly severity: "problem" | "warning" | "note";
+  /** Such as "subscriptions/orders", or empty for the whole installation. */
+  readonly resource: string;
+  readonly title: string;
+  /** It is published in alerts, so it has no payload, address or text from another system. */
+  readonly detail: string;
+  /** What another system said, such as a receiver. Only operators see it. */
+  readonly lastError?: string;
+}
+
+/** What the checks found. */
+export interface Judgement {
+  /** The findings by the name of their check. A check that could not run is missing, and one that found nothing is empty. */
+  readonly findings: ReadonlyMap<string, readonly Finding[]>;
+}
