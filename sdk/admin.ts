@@ -48,7 +48,14 @@ export {
   OutboxEntryState,
   RelayState,
 } from "./gen/weir/admin/v1/outbox_pb.ts";
-export { type Problem, StatusService } from "./gen/weir/admin/v1/status_pb.ts";
+export {
+  type Finding,
+  type GetStatusResponse,
+  type PartSummary,
+  type Problem,
+  Severity,
+  StatusService,
+} from "./gen/weir/admin/v1/status_pb.ts";
 export { Provider } from "./gen/weir/v1/signature_pb.ts";
 export { type Rejection, type Source, SourceService } from "./gen/weir/v1/source_pb.ts";
 export { type WeirClientOptions } from "./rpc/transport.ts";
@@ -82,7 +89,7 @@ export interface WeirAdminClient {
    * `sources.read` or `sources.write`.
    */
   readonly sources: Client<typeof SourceService>;
-  /** Says whether work has stopped: listProblems. */
+  /** Says what needs attention: getStatus and listProblems. */
   readonly status: Client<typeof StatusService>;
 }
 

@@ -2,7 +2,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { findHold, type Hold } from "#postgres/restores/hold.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
-import { type Problem } from "../status/problem.ts";
+import { type Finding } from "../status/finding.ts";
 
 const TITLE = "Tenants' access, webhooks, pulls and retention are on hold after a restore";
 
@@ -20,10 +20,16 @@ export function describeHold({ heldAt }: Hold): string {
 export const HOW_TO_RELEASE: string = `Repeat the changes that the backup lacks (docs/backup.md), then run \`${weirCommand("restore --release")}\`.`;
 
 /** Reports the hold to `weir status` and the console. */
-export async function checkHold(database: Database): Promise<Problem[]> {
+export async function checkHold(database: Database): Promise<Finding[]> {
   const hold = await findHold(database.pool);
   if (hold === undefined) return [];
   return [
-    { part: "restore", title: TITLE, detail: `It began at ${formatTime(hold.heldAt)}. ${HOW_TO_RELEASE}` },
+    {
+      code: "RESTORE_HOLD",
+      severity: "problem",
+      resource: "",
+      title: TITLE,
+      detail: `It began at ${formatTime(hold.heldAt)}. ${HOW_TO_RELEASE}`,
+    },
   ];
 }

@@ -1,28 +1,21 @@
 import { StatusService } from "#gen/weir/admin/v1/status_pb.ts";
 import { repeat } from "#runtime/periodic.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createCheckpointAges } from "./checkpoint-ages.ts";
+import { listChecks } from "./checks.ts";
+import { createJudge } from "./judge.ts";
 import { createStatusService } from "./service.ts";
 
 const WATCH_INTERVAL_MS = 20_000;
 
-/** Tells operators whether work has stopped. It runs in the server, because it must work with no worker. */
+/** Tells operators what needs their attention. It runs in the server, because it must work with no worker. */
 export function statusFeature(context: ServerContext): FeatureParts {
-  const { adminDatabase: database, eventLog, persist } = context;
+  const { adminDatabase: database, persist } = context;
   const checkpointAges = createCheckpointAges(database, persist);
-  const service = createStatusService({
-    ...persist,
-    database,
-    admin: eventLog.admin,
-    clientId: eventLog.clientId,
-    logKind: eventLogKind(context.config),
-    checkpointAges,
-    findIndexProblem: context.findIndexProblem,
-    withPermit: context.adminLimiter,
-  });
+  const judge = createJudge(context, listChecks(context, checkpointAges));
+  const service = createStatusService(judge, context.adminLimiter);
 
   const run = (signal: AbortSignal): Promise<void> =>
     repeat({ intervalMs: WATCH_INTERVAL_MS, signal, waitsFirst: true }, async () => {

@@ -10,6 +10,21 @@ export interface Finding {
   readonly detail: string;
   /** What another system said, such as a receiver. Only operators see it. */
   readonly lastError?: string;
+  /** Its row in `weir status`. The default is `resource`, or else the name of its check. */
+  readonly part?: string;
+}
+
+/** A row of `weir status` for a part that has no finding. weir.admin.v1.PartSummary describes the fields. */
+export interface Summary {
+  readonly part: string;
+  readonly detail: string;
+  readonly skipped?: boolean;
+}
+
+/** The result of a check that also describes what is in order. */
+export interface Report {
+  readonly findings: readonly Finding[];
+  readonly summaries: readonly Summary[];
 }
 
 /** What the checks found. */

@@ -1,10 +1,3 @@
-/** Something that needs an operator. weir.admin.v1.Problem describes the fields. */
-export interface Problem {
-  readonly part: string;
-  readonly title: string;
-  readonly detail: string;
-}
-
 /** Work that has waited this long, with no progress meanwhile, has stopped. It outlasts a rebalance and a lease. */
 export const STOPPED_AFTER_MS = 60_000;
 

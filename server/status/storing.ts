@@ -1,12 +1,15 @@
 import { type Admin } from "#event-log/log.ts";
+import { type StoreProvider } from "#event-store/index.ts";
 import { listLossPeriods, type LossPeriod } from "#postgres/accounting/loss-periods.ts";
 import { isDifferentLog } from "#postgres/consumers/claims.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { weirCommand } from "#runtime/installation.ts";
 
 import { type GroupSnapshot, type SnapshotSources, takeSnapshot } from "../consumers/snapshot.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type CheckpointAges } from "./checkpoint-ages.ts";
-import { formatWait, type Problem, STOPPED_AFTER_MS } from "./problem.ts";
+import { type Finding } from "./finding.ts";
+import { formatWait, STOPPED_AFTER_MS } from "./problem.ts";
 
 /** What {@link checkStoring} reads. */
 export interface StoringSources extends SnapshotSources {
@@ -17,7 +20,7 @@ export interface StoringSources extends SnapshotSources {
 const LOG_TIMEOUT_MS = 1_000;
 
 /** Finds a deleted or replaced events topic, and partitions that store nothing although events wait. */
-export async function checkStoring(sources: StoringSources, signal: AbortSignal): Promise<Problem[]> {
+export async function checkStoring(sources: StoringSources, signal: AbortSignal): Promise<Finding[]> {
   const { database, group, topic } = sources;
   const snapshot = await takeSnapshot(sources, group, signal);
   const state = await stateOfLog(sources, snapshot);
@@ -28,6 +31,17 @@ export async function checkStoring(sources: StoringSources, signal: AbortSignal)
       .map((period) => describeLoss(sources, period, state === "deleted")),
     ...findStalls(snapshot, await sources.checkpointAges(signal)),
   ];
+}
+
+/** Finds OpenSearch indices that are lost, reject writes or belong to another installation. */
+export async function checkIndices(
+  database: Database,
+  find: StoreProvider["findIndexProblem"],
+): Promise<Finding[]> {
+  const found = await find?.(database);
+  if (found === undefined) return [];
+  const [title, detail] = ["Some OpenSearch indices cannot be used", `${found.message} ${found.remedy}`];
+  return [{ code: "INDICES_UNUSABLE", severity: "problem", resource: "", title, detail }];
 }
 
 /** A log that cannot be read counts as the same. /readyz reports that the log is unavailable. */
@@ -51,12 +65,14 @@ function describeLoss(
   { group, topic }: StoringSources,
   { since, until }: LossPeriod,
   isDeleted: boolean,
-): Problem {
-  const part = "events topic";
+): Finding {
+  const about = { severity: "problem", resource: "", part: "events topic" } as const;
   const from = since === undefined ? "" : ` after ${formatTime(since)}`;
   if (until !== undefined)
     return {
-      part,
+      ...about,
+      code: "EVENTS_MAY_BE_LOST",
+      resource: `lossPeriods/${until}`,
       title: "Events may be lost",
       detail:
         `${topic} was recreated or truncated. Events that were accepted${from}${from && " and"} before ${formatTime(until)} may be lost. ` +
@@ -66,18 +82,20 @@ function describeLoss(
   const restart = weirCommand(`consumers restart ${group} --to earliest`);
   return isDeleted
     ? {
-        part,
+        ...about,
+        code: "TOPIC_DELETED",
         title: "The events topic was deleted",
         detail: `${loss} Create ${topic} with \`${weirCommand("migrate")}\`, then run: ${restart}`,
       }
     : {
-        part,
+        ...about,
+        code: "TOPIC_REPLACED",
         title: "The events topic was recreated or truncated",
         detail: `${loss} To read ${topic} from its start, run: ${restart}`,
       };
 }
 
-function findStalls({ group, control, log }: GroupSnapshot, ages: ReadonlyMap<number, number>): Problem[] {
+function findStalls({ group, control, log }: GroupSnapshot, ages: ReadonlyMap<number, number>): Finding[] {
   if (control.desired !== "RUNNING" || log === undefined) return [];
   const now = Date.now();
   const runningMs = now - Number((control.changedAt ?? 0n) / 1_000n);
@@ -91,7 +109,9 @@ function findStalls({ group, control, log }: GroupSnapshot, ages: ReadonlyMap<nu
   const waitMs = now - Math.min(...stalled.map(([, oldest]) => oldest));
   return [
     {
-      part: "storing",
+      code: "STORING_STOPPED",
+      severity: "problem",
+      resource: "",
       title: "Events are not being stored",
       detail:
         `The oldest has waited ${formatWait(waitMs)}, and no progress is made in ${partitions.length === 1 ? "partition" : "partitions"} ${partitions.join(", ")}. ` +

@@ -5,13 +5,14 @@ import { type Database } from "#postgres/db/pool.ts";
 import { findUnattended, MAX_UNATTENDED } from "#postgres/deliveries/unattended.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
 
-import { formatWait, type Problem, STOPPED_AFTER_MS } from "./problem.ts";
+import { type Finding } from "./finding.ts";
+import { formatWait, STOPPED_AFTER_MS } from "./problem.ts";
 
 /** Time for a worker to claim a backlog that was just resumed, or that another worker has just handed over. */
 const CLAIM_MS = 2_000;
 
 /** Finds due webhooks that no worker is sending. */
-export async function checkWebhooks(database: Database, signal: AbortSignal): Promise<Problem[]> {
+export async function checkWebhooks(database: Database, signal: AbortSignal): Promise<Finding[]> {
   const suspects = new Set((await findUnattended(database, STOPPED_AFTER_MS, signal)).map(({ id }) => id));
   if (suspects.size === 0) return [];
   await sleep(CLAIM_MS, undefined, { signal });
@@ -27,7 +28,9 @@ export async function checkWebhooks(database: Database, signal: AbortSignal): Pr
       : "Read the /readyz and the log of the workers that have the deliver role.";
   return [
     {
-      part: "webhooks",
+      code: "WEBHOOKS_STOPPED",
+      severity: "problem",
+      resource: "",
       title: "No worker is sending due webhooks",
       detail: `${formatSubscriptionName(oldest.id)} has waited ${formatWait(oldest.overdueMs)}. Waiting subscriptions: ${count}. ${remedy}`,
     },

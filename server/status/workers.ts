@@ -1,34 +1,67 @@
 import { misconfigurationsOf } from "#core/deliveries/misconfiguration.ts";
+import { listFaults } from "#postgres/consumers/worker-faults.ts";
 import { isMaintainMissing } from "#postgres/db/maintainers.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
 
-import { type Problem } from "./problem.ts";
+import { type Finding } from "./finding.ts";
 
 /** What is wrong on one worker is often wrong on all. */
 const MAX_NAMED = 3;
 
+const MISCONFIGURATIONS = {
+  "secret keys": ["WORKER_LACKS_KEY", "It lacks a secret key."],
+  clock: ["WORKER_CLOCK_WRONG", "Its clock differs from PostgreSQL's."],
+} as const;
+
 /** Finds the workers that lack a secret key or have a wrong clock. */
-export async function checkWorkers(database: Database, signal: AbortSignal): Promise<Problem[]> {
+export async function checkWorkers(database: Database, signal: AbortSignal): Promise<Finding[]> {
   const found = (await listDeliveryWorkers(database, signal)).flatMap(misconfigurationsOf);
   return Array.from(
     Map.groupBy(found, ({ part }) => part),
     ([part, alike]) => {
       const named = alike.slice(0, MAX_NAMED).map(({ message }) => message);
-      const total = alike.length > MAX_NAMED ? [`${alike.length} workers are affected.`] : [];
+      const [code, cause] = MISCONFIGURATIONS[part];
       return {
+        code,
+        severity: "problem",
+        resource: "",
         part,
         title: "A worker is misconfigured",
-        detail: [...named, ...total, alike[0]!.remedy].join(" "),
+        detail: `${cause} Affected workers: ${alike.length}. ${alike[0]!.remedy}`,
+        // A worker's name contains its host.
+        lastError: named.join(" "),
       };
     },
   );
 }
 
 /** Finds that workers run, but none with the maintain role. Nothing else shows that until the disk is full. */
-export async function checkMaintainRole(database: Database, signal: AbortSignal): Promise<Problem[]> {
+export async function checkMaintainRole(database: Database, signal: AbortSignal): Promise<Finding[]> {
   if (!(await isMaintainMissing(database, signal))) return [];
   const detail =
     "Retention, erasures, rollups and the creation of table partitions have stopped. Start a worker that has the role, or add maintain to WEIR_WORKER_ROLES.";
-  return [{ part: "maintain role", title: "No worker has the maintain role", detail }];
+  return [
+    {
+      code: "MAINTAIN_ROLE_MISSING",
+      severity: "problem",
+      resource: "",
+      title: "No worker has the maintain role",
+      detail,
+    },
+  ];
+}
+
+/** Finds the roles that have a background task that keeps failing. */
+export async function checkFaults(database: Database, signal: AbortSignal): Promise<Finding[]> {
+  const byRole = Map.groupBy(await listFaults(database, signal), ({ role }) => role);
+  return Array.from(byRole, ([role, faults]) => ({
+    code: "TASK_FAILING",
+    severity: "problem",
+    resource: `roles/${role}`,
+    part: `${role} role`,
+    title: `A task of the ${role} role keeps failing`,
+    detail: "The workers' log has each failure.",
+    lastError: [...new Set(faults.map(({ message }) => message.replace(/\.?$/, ".")))].join(" "),
+  }));
 }

@@ -2,16 +2,158 @@
 // @generated from file weir/admin/v1/status.proto (package weir.admin.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import { file_weir_v1_options } from "../../v1/options_pb.ts";
-import type { Message } from "@bufbuild/protobuf";
+import type { Message, UnknownEnum } from "@bufbuild/protobuf";
 
 /**
  * Describes the file weir/admin/v1/status.proto.
  */
 export const file_weir_admin_v1_status: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSIVChNMaXN0UHJvYmxlbXNSZXF1ZXN0IkAKFExpc3RQcm9ibGVtc1Jlc3BvbnNlEigKCHByb2JsZW1zGAEgAygLMhYud2Vpci5hZG1pbi52MS5Qcm9ibGVtIjYKB1Byb2JsZW0SDAoEcGFydBgBIAEoCRINCgV0aXRsZRgCIAEoCRIOCgZkZXRhaWwYAyABKAkyewoNU3RhdHVzU2VydmljZRJqCgxMaXN0UHJvYmxlbXMSIi53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZGIGcHJvdG8z", [file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkilQEKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIpCghzZXZlcml0eRgCIAEoDjIXLndlaXIuYWRtaW4udjEuU2V2ZXJpdHkSEAoIcmVzb3VyY2UYAyABKAkSDQoFdGl0bGUYBCABKAkSDgoGZGV0YWlsGAUgASgJEhIKCmxhc3RfZXJyb3IYBiABKAkSDAoEcGFydBgHIAEoCSI8CgtQYXJ0U3VtbWFyeRIMCgRwYXJ0GAEgASgJEg4KBmRldGFpbBgCIAEoCRIPCgdza2lwcGVkGAMgASgIIhUKE0xpc3RQcm9ibGVtc1JlcXVlc3QiQAoUTGlzdFByb2JsZW1zUmVzcG9uc2USKAoIcHJvYmxlbXMYASADKAsyFi53ZWlyLmFkbWluLnYxLlByb2JsZW0iNgoHUHJvYmxlbRIMCgRwYXJ0GAEgASgJEg0KBXRpdGxlGAIgASgJEg4KBmRldGFpbBgDIAEoCSpjCghTZXZlcml0eRIYChRTRVZFUklUWV9VTlNQRUNJRklFRBAAEhQKEFNFVkVSSVRZX1BST0JMRU0QARIUChBTRVZFUklUWV9XQVJOSU5HEAISEQoNU0VWRVJJVFlfTk9URRADMt4BCg1TdGF0dXNTZXJ2aWNlEmEKCUdldFN0YXR1cxIfLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEmoKDExpc3RQcm9ibGVtcxIiLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVxdWVzdBojLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_weir_v1_options]);
+
+/**
+ * The request of GetStatus.
+ *
+ * @generated from message weir.admin.v1.GetStatusRequest
+ */
+export type GetStatusRequest = Message<"weir.admin.v1.GetStatusRequest"> & {
+};
+
+/**
+ * Describes the message weir.admin.v1.GetStatusRequest.
+ * Use `create(GetStatusRequestSchema)` to create a new message.
+ */
+export const GetStatusRequestSchema: GenMessage<GetStatusRequest> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_status, 0);
+
+/**
+ * The response of GetStatus.
+ *
+ * @generated from message weir.admin.v1.GetStatusResponse
+ */
+export type GetStatusResponse = Message<"weir.admin.v1.GetStatusResponse"> & {
+  /**
+   * Problems first, then warnings, then notes. Empty if nothing needs attention.
+   *
+   * @generated from field: repeated weir.admin.v1.Finding findings = 1;
+   */
+  findings: Finding[];
+
+  /**
+   * The parts that are in order, and those that were skipped.
+   *
+   * @generated from field: repeated weir.admin.v1.PartSummary summaries = 2;
+   */
+  summaries: PartSummary[];
+};
+
+/**
+ * Describes the message weir.admin.v1.GetStatusResponse.
+ * Use `create(GetStatusResponseSchema)` to create a new message.
+ */
+export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_status, 1);
+
+/**
+ * Something that an operator should know.
+ *
+ * @generated from message weir.admin.v1.Finding
+ */
+export type Finding = Message<"weir.admin.v1.Finding"> & {
+  /**
+   * The kind of finding, such as "STORING_STOPPED". Together with `resource`, it identifies the finding for as long as it
+   * lasts. docs/status.md lists the codes, and more may be added.
+   *
+   * @generated from field: string code = 1;
+   */
+  code: string;
+
+  /**
+   * How urgent it is.
+   *
+   * @generated from field: weir.admin.v1.Severity severity = 2;
+   */
+  severity: Severity;
+
+  /**
+   * What it concerns, such as "subscriptions/orders". Empty for the whole installation.
+   *
+   * @generated from field: string resource = 3;
+   */
+  resource: string;
+
+  /**
+   * What was found, in a few words and without a full stop.
+   *
+   * @generated from field: string title = 4;
+   */
+  title: string;
+
+  /**
+   * The facts and what to do, in sentences. It contains no payload, address or text from another system.
+   *
+   * @generated from field: string detail = 5;
+   */
+  detail: string;
+
+  /**
+   * The error behind it, if there is one. It can name hosts, and quote another system, such as a webhook's receiver.
+   *
+   * @generated from field: string last_error = 6;
+   */
+  lastError: string;
+
+  /**
+   * Its row in `weir status`, such as "postgresql" or "subscriptions/orders".
+   *
+   * @generated from field: string part = 7;
+   */
+  part: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.Finding.
+ * Use `create(FindingSchema)` to create a new message.
+ */
+export const FindingSchema: GenMessage<Finding> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_status, 2);
+
+/**
+ * The state of a part of Weir that has no finding.
+ *
+ * @generated from message weir.admin.v1.PartSummary
+ */
+export type PartSummary = Message<"weir.admin.v1.PartSummary"> & {
+  /**
+   * Its row in `weir status`, such as "dead letters".
+   *
+   * @generated from field: string part = 1;
+   */
+  part: string;
+
+  /**
+   * Its state, such as "none unresolved", or why it was skipped.
+   *
+   * @generated from field: string detail = 2;
+   */
+  detail: string;
+
+  /**
+   * Whether it was not checked.
+   *
+   * @generated from field: bool skipped = 3;
+   */
+  skipped: boolean;
+};
+
+/**
+ * Describes the message weir.admin.v1.PartSummary.
+ * Use `create(PartSummarySchema)` to create a new message.
+ */
+export const PartSummarySchema: GenMessage<PartSummary> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_status, 3);
 
 /**
  * The request of ListProblems.
@@ -26,7 +168,7 @@ export type ListProblemsRequest = Message<"weir.admin.v1.ListProblemsRequest"> &
  * Use `create(ListProblemsRequestSchema)` to create a new message.
  */
 export const ListProblemsRequestSchema: GenMessage<ListProblemsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 0);
+  messageDesc(file_weir_admin_v1_status, 4);
 
 /**
  * The response of ListProblems.
@@ -47,7 +189,7 @@ export type ListProblemsResponse = Message<"weir.admin.v1.ListProblemsResponse">
  * Use `create(ListProblemsResponseSchema)` to create a new message.
  */
 export const ListProblemsResponseSchema: GenMessage<ListProblemsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 1);
+  messageDesc(file_weir_admin_v1_status, 5);
 
 /**
  * Something that needs an operator.
@@ -83,14 +225,75 @@ export type Problem = Message<"weir.admin.v1.Problem"> & {
  * Use `create(ProblemSchema)` to create a new message.
  */
 export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_status, 2);
+  messageDesc(file_weir_admin_v1_status, 6);
 
 /**
- * Says whether Weir's work goes on. `weir status` and the console's overview show its answer.
+ * How urgent a finding is.
+ *
+ * @generated from enum weir.admin.v1.Severity
+ */
+export const Severity = {
+  /**
+   * Never returned.
+   *
+   * @generated from enum value: SEVERITY_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED: 0,
+
+  /**
+   * Work has stopped or is failing.
+   *
+   * @generated from enum value: SEVERITY_PROBLEM = 1;
+   */
+  PROBLEM: 1,
+
+  /**
+   * Someone must act soon.
+   *
+   * @generated from enum value: SEVERITY_WARNING = 2;
+   */
+  WARNING: 2,
+
+  /**
+   * For information.
+   *
+   * @generated from enum value: SEVERITY_NOTE = 3;
+   */
+  NOTE: 3,
+} as const;
+
+/**
+ * How urgent a finding is.
+ *
+ * @generated from enum weir.admin.v1.Severity
+ */
+export type Severity = (typeof Severity)[keyof typeof Severity] | UnknownEnum;
+
+/**
+ * Describes the enum weir.admin.v1.Severity.
+ */
+export const SeveritySchema: GenEnum<Severity> = /*@__PURE__*/
+  enumDesc(file_weir_admin_v1_status, 0);
+
+/**
+ * Says what needs an operator's attention. `weir status` and the console's overview show its answer.
  *
  * @generated from service weir.admin.v1.StatusService
  */
 export const StatusService: GenService<{
+  /**
+   * Runs every check, and returns what they found. A call can take a few seconds.
+   *
+   * Errors:
+   * - UNAVAILABLE with RetryInfo if there are too many concurrent calls (ADMIN_CAPACITY).
+   *
+   * @generated from rpc weir.admin.v1.StatusService.GetStatus
+   */
+  getStatus: {
+    methodKind: "unary";
+    input: typeof GetStatusRequestSchema;
+    output: typeof GetStatusResponseSchema;
+  },
   /**
    * Lists what has stopped, or may have lost events:
    *

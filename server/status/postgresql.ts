@@ -1,0 +1,30 @@
+import { describeShortage, readSlots, SLOTS_REMEDY } from "#postgres/db/budget/slots.ts";
+import { NO_SLOTS } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { findReadOnlyCause } from "#postgres/db/read-only.ts";
+import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+
+import { type Finding } from "./finding.ts";
+
+const SLOTS_TIMEOUT_MS = 2_000;
+
+/** Finds that the primary rejects writes or connections. Rejects if it is unavailable. */
+export async function checkPostgres(database: Database, logKind: EventLogKind): Promise<Finding[]> {
+  const about = { severity: "problem", resource: "" } as const;
+  const readOnly = await findReadOnlyCause(database);
+  if (readOnly !== undefined) {
+    const effect = "Workers can neither store nor deliver, and they are shown as missing.";
+    const ingest = logKind === "postgres" ? " New events are refused." : "";
+    const detail = `${readOnly.message}${ingest} ${effect} ${readOnly.remedy}`;
+    return [{ ...about, code: "DATABASE_READ_ONLY", title: "PostgreSQL rejects writes", detail }];
+  }
+  const slots = await readSlots(database.probes, SLOTS_TIMEOUT_MS);
+  // A pooler's limit shows only in its refusals.
+  const refusal = database.refusal?.();
+  if (slots.free > 0 && refusal === undefined) return [];
+  const lastError =
+    slots.free > 0 ? `A connection was refused: ${refusal!.message}.` : describeShortage(slots);
+  return [
+    { ...about, code: "DATABASE_NO_SLOTS", title: `PostgreSQL ${NO_SLOTS}`, detail: SLOTS_REMEDY, lastError },
+  ];
+}
