@@ -21,6 +21,7 @@ export {
 } from "./gen/weir/v1/delivery_pb.ts";
 export {
   CircuitState,
+  ConditionSeverity,
   Lane,
   Signature,
   type Subscription,

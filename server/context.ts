@@ -133,7 +133,8 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     eventLog.createProducer({ ...config.producer, topics: [eventsTopic], telemetry }),
   );
 
-  const adminDatabase = openPool(pooled, "admin");
+  // The planner counts every branch of a subscription's condition for every row, and would compile a query that is cheap.
+  const adminDatabase = openPool(pooled, "admin", { settings: { jit: "off" } });
   const readDatabase = openPool(pooled, "read", READING);
   const progressDatabase = openPool(pooled, "progress", READING);
 

@@ -7,12 +7,17 @@ import {
   RelayState,
   type Source,
 } from "../../sdk/admin.ts";
-import { CircuitState, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
+import {
+  CircuitState,
+  ConditionSeverity,
+  type Subscription,
+  SubscriptionState,
+} from "../../sdk/deliveries.ts";
 import { onlyRejects } from "../../sdk/sources/hints.ts";
 import { excerpt, nameOf } from "../command/layout.ts";
 import { toDate } from "../command/time.ts";
 import { formatBytes, formatCount, plural } from "../output/progress.ts";
-import { backlogOf, failedOf, hasRecentFailures, problemsOf } from "../subscriptions/format.ts";
+import { backlogOf, failedOf } from "../subscriptions/format.ts";
 
 /** The state of one part of Weir. A "note" is worth reading but is no failure. "skipped" means that it was not checked. */
 export interface Check {
@@ -135,11 +140,12 @@ export function checkSubscriptions(subscriptions: readonly Subscription[], total
   );
   const failing = subscriptions.flatMap((each): Check | [] => {
     if (each.state === SubscriptionState.PAUSED) {
-      if (!hasRecentFailures(each)) return [];
+      if (each.condition?.code !== "PAUSED_WITH_FAILURES") return [];
       const detail = `paused, recent failures, backlog: ${backlogOf(each)}, failed: ${failedOf(each)}. To see them, run: weir deliveries list ${each.name} --state failed`;
       return { name: each.name, status: "note", detail };
     }
-    const problems = each.state === SubscriptionState.DISABLED ? ["disabled"] : problemsOf(each);
+    const problems =
+      each.condition?.severity === ConditionSeverity.PROBLEM ? [each.condition.title.toLowerCase()] : [];
     if (problems.length === 0) return [];
     const { backlog, circuit, failed = 0n, lastError = "" } = each.health ?? {};
     // Without a backlog there is no probe that could close it.

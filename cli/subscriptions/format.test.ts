@@ -16,13 +16,15 @@ test("a delivery waits while the circuit is open or the endpoint has asked for a
 });
 
 test.each([
-  [[], /^State:? +active$/m],
-  [["headers.Authorization"], /^State:? +active, credentials missing$/m],
-])("the state of an active subscription that lacks the credentials %j is %s", (missingCredentials, state) => {
+  [{ title: "Active" }, /^State:? +active$/m],
+  [{ title: "Credentials missing" }, /^State:? +active, credentials missing$/m],
+  [undefined, /^State:? +active, health unknown$/m],
+])("the state of an active subscription with the condition %j is %s", (condition, state) => {
   const subscription = create(SubscriptionSchema, {
     state: SubscriptionState.ACTIVE,
-    destination: { case: "webhook", value: { url: "https://example.com/", missingCredentials } },
+    destination: { case: "webhook", value: { url: "https://example.com/" } },
     health: {},
+    condition,
   });
   expect(describeSubscription(subscription)).toMatch(state);
 });

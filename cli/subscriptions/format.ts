@@ -6,15 +6,12 @@ import { excerpt, fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 import { describeDestination, describeRetriedStatuses } from "./options.ts";
 
-/** As for `failing` in ListSubscriptionsRequest. */
-const RECENT_FAILURE_MS = 86_400_000;
-
 /** Formats subscriptions as a table. It shows only a webhook's origin, because the rest of a URL often holds a token. */
 export function describeSubscriptions(subscriptions: readonly Subscription[], showsTenant = false): string {
   const rows = subscriptions.map((each) => [
     ...(showsTenant ? [tenantIdIn(each.name)!] : []),
     each.name.split("/").at(-1)!,
-    [nameOf(SubscriptionState, each.state), ...problemsOf(each)].join(", "),
+    stateOf(each),
     backlogOf(each),
     failedOf(each),
     addressOf(each),
@@ -32,7 +29,6 @@ export function describeSubscriptions(subscriptions: readonly Subscription[], sh
 export function describeSubscription(subscription: Subscription, secret = ""): string {
   const { health } = subscription;
   const isPush = subscription.destination.case !== "pull" && health !== undefined;
-  const lacking = missingCredentialsOf(subscription) && ", credentials missing";
   return fields([
     ["Subscription", subscription.name],
     ["Description", subscription.description],
@@ -42,7 +38,8 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ["Retry delays", delaysOf(subscription)],
     ["Retry statuses", describeRetriedStatuses(subscription)],
     ["Maximum age", subscription.retry?.maxAge && formatDuration(subscription.retry.maxAge)],
-    ["State", health && `${nameOf(SubscriptionState, subscription.state)}${lacking}`],
+    ["State", health && stateOf(subscription)],
+    ["Condition", subscription.condition?.detail],
     [
       "Disabled",
       subscription.disableTime && `${time(subscription.disableTime)}: ${subscription.disabledReason}`,
@@ -64,24 +61,18 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
   ]);
 }
 
-/** What is wrong with a subscription apart from its state, in a few words each. */
-export function problemsOf(subscription: Subscription): string[] {
-  const { health } = subscription;
-  if (health === undefined) return [];
-  const isOpen = health.circuit === CircuitState.OPEN || health.circuit === CircuitState.HALF_OPEN;
-  return [
-    ...(missingCredentialsOf(subscription) ? ["credentials missing"] : []),
-    ...(isOpen ? [`circuit ${nameOf(CircuitState, health.circuit)}`] : []),
-    ...(!isOpen && health.failingSince ? [health.failed ? "failing" : "retrying"] : []),
-    ...(!isOpen && health.holdTime ? ["throttled"] : []),
-    ...(health.lane === Lane.SLOW ? ["slow"] : []),
-    ...(hasRecentFailures(subscription) ? ["recent failures"] : []),
-  ];
+/** The state, with the server's judgement if that says more. */
+function stateOf({ state, condition }: Subscription): string {
+  const name = nameOf(SubscriptionState, state);
+  const title = condition?.title.toLowerCase() ?? "health unknown";
+  return title.startsWith(name) ? title : `${name}, ${title}`;
 }
 
-/** Whether a delivery failed in the last day and was not retried. */
-export function hasRecentFailures({ health }: Subscription): boolean {
-  return Date.now() - Number(health?.lastFailureTime?.seconds ?? 0) * 1_000 < RECENT_FAILURE_MS;
+/** How to send the failed deliveries, which resuming leaves alone, or "" if there are none. */
+export function describeUnsentFailures(subscription: Subscription): string {
+  const { name, health, createTime } = subscription;
+  if (!health?.failed) return "";
+  return `Resuming does not send failed deliveries, of which it has ${failedOf(subscription)}. To send them, run: weir deliveries recover ${name} --failed-since ${time(createTime)}\n`;
 }
 
 /** Why the subscription's deliveries are not being sent, as a sentence about one of them, or "" if they are. */

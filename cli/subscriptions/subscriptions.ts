@@ -31,6 +31,7 @@ import {
   describeMissingCredentials,
   describeSubscription,
   describeSubscriptions,
+  describeUnsentFailures,
 } from "./format.ts";
 import { listSubscriptions } from "./list.ts";
 import { addSecretOptions, readSecret, type SecretOptions } from "./secret.ts";
@@ -106,6 +107,7 @@ export function define(command: WeirCommand): void {
     handle(add(name, description), scopes, async ({ client, options, print }: Context, id: string) => {
       const { subscription } = await client.subscriptions[method]({ name: subscriptionName(id, options) });
       await print([subscription!], describeSubscription(subscription!));
+      if (name === "resume") process.stderr.write(describeUnsentFailures(subscription!));
     });
   }
   handle(

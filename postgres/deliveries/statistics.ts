@@ -3,7 +3,8 @@ import { type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { MAX_COUNTED_DELIVERIES, RECENT_FAILURES_SINCE } from "../subscriptions/read.ts";
+import { RECENT_FAILURES_SINCE } from "../subscriptions/condition.ts";
+import { MAX_COUNTED_DELIVERIES } from "../subscriptions/read.ts";
 import { WORKERS } from "./workers.ts";
 
 /** Totals over the operator's own subscriptions in one state. */

@@ -37,7 +37,7 @@ const HAD_WORK = `(${LAST_SUCCESS} > started_at
 const IS_UNSIGNABLE = `${KEY_ID} = key_id and ${HAS_SECRETS} and subscription.state = 'ACTIVE' and ${HAD_WORK}`;
 
 /** SQL: a query for the keys of the selected subscriptions that are failing because a live worker cannot sign them. */
-export function unsignableAmong(selection: SQL | undefined): SQL {
+export function unsignableAmong(selection: SQL): SQL {
   return sql`select found.key from (${sql.raw(MISSING_KEYS)}) as missing,
     lateral (select key from delivery.subscription where ${and(selection, sql.raw(IS_UNSIGNABLE))} offset 0) as found`;
 }

@@ -1,9 +1,11 @@
+import { type ConditionCode } from "#core/subscriptions/condition.ts";
 import { type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
 import { and, count, eq, gt, isNull, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { MISSING_KEY, type MissingKey, unsignableAmong } from "./missing-keys.ts";
+import { conditionOf, isFailed, lastFailure, needsAttention, OLDEST_PENDING } from "./condition.ts";
+import { MISSING_KEY, type MissingKey } from "./missing-keys.ts";
 import { type SubscriptionRow } from "./queue.ts";
 import { deliveries, failureSummaries, queues, subscriptions } from "../schema/tables/deliveries.ts";
 import {
@@ -11,7 +13,6 @@ import {
   isIn,
   isNamed,
   type Restriction,
-  shownBy,
   type SubscriptionRef,
   type SubscriptionSet,
 } from "./restriction.ts";
@@ -21,6 +22,7 @@ export interface SubscriptionView {
   readonly subscription: SubscriptionRow;
   readonly queue: typeof queues.$inferSelect;
   readonly failures: typeof failureSummaries.$inferSelect | null;
+  readonly condition: ConditionCode;
   /** The worker whose lease is current. */
   readonly worker: string | null;
   /** Set if a live worker cannot sign it. Tenants are not told. */
@@ -48,39 +50,12 @@ export interface SubscriptionQuery extends SubscriptionSet {
 export const MAX_COUNTED_DELIVERIES = 1_000_000;
 /** A tenant's requests cost less. */
 const MAX_COUNTED_FOR_TENANT = 100_000;
+/** The status is read all the time. */
+const MAX_COUNTED_FOR_STATUS = 50_000;
 
-/** SQL: a failed delivery needs attention for a day. It cannot be dismissed, and is kept much longer. */
-export const RECENT_FAILURES_SINCE = "now() - interval '24 h'";
-
-const oldestIn = (state: string, key: SQL = sql`${subscriptions.key}`): SQL =>
-  sql`(select min(created_at) from delivery.delivery where subscription = ${key} and state = ${state})`;
-
-const isFailed = (restriction: Restriction): SQL => and(sql`state = 'FAILED'`, shownBy(restriction))!;
-
-const lastFailureOf = (key: SQL, restriction: Restriction): SQL =>
-  sql`(select finished_at from delivery.delivery
-    where subscription = ${key} and ${isFailed(restriction)} order by finished_at desc limit 1)`;
-
-// Each list is built once. Testing every subscription's deliveries would take an index lookup for each.
-function needsAttention(among: SQL | undefined, restriction: Restriction): SQL {
-  const isInSet =
-    among === undefined
-      ? sql`true`
-      : sql`subscription = any(array(select key from ${subscriptions} where ${among} and deleted_at is null))`;
-  const unsignable = restriction.tenant === undefined ? sql`${unsignableAmong(among)} union all` : sql``;
-  const key = sql`queue.subscription`;
-  const hasUndelivered = sql`coalesce(${oldestIn("RETRYING", key)}, ${oldestIn("PENDING", key)},
-    ${lastFailureOf(key, restriction)}) is not null`;
-  return sql`(${subscriptions.state} = 'DISABLED' or ${subscriptions.state} = 'ACTIVE' and (
-    ${subscriptions.destination} -> 'missingCredentials' is not null or ${subscriptions.key} in (
-    ${unsignable}
-    select subscription from delivery.queue
-    where ${isInSet} and (failing_since is not null and ${hasUndelivered}
-      or lane = 'SLOW' or circuit ->> 'state' <> 'CLOSED')
-    union all
-    select subscription from delivery.failure_summary where ${isInSet}
-      and ${lastFailureOf(sql`failure_summary.subscription`, restriction)} > ${sql.raw(RECENT_FAILURES_SINCE)})))`;
-}
+const OPERATOR: Restriction = { tenant: undefined };
+const ITS_QUEUE = eq(queues.id, subscriptions.key);
+const ITS_FAILURES = eq(failureSummaries.subscription, subscriptions.key);
 
 /** The view of a subscription that was just created. */
 export function withoutDeliveries(
@@ -94,7 +69,8 @@ export function withoutDeliveries(
     failed: 0,
     lastFailure: null,
   };
-  return { subscription, queue, failures: null, worker: null, missingKey: null, ...counts };
+  const condition = subscription.state === "ACTIVE" ? "HEALTHY" : subscription.state;
+  return { subscription, queue, condition, failures: null, worker: null, missingKey: null, ...counts };
 }
 
 /** Returns a subscription without its health, or undefined if there is none. */
@@ -126,20 +102,39 @@ export async function listSubscriptions(
   const page = await ormRead(db, signal)
     .select({ key: subscriptions.key })
     .from(subscriptions)
+    .leftJoin(queues, ITS_QUEUE)
+    .leftJoin(failureSummaries, ITS_FAILURES)
     .where(and(matching(query), gt(subscriptions.id, after)))
     // For one owner the order is the same, and this way its index has it.
     .orderBy(...(query.owner === EVERY_TENANT ? [] : [subscriptions.tenant]), subscriptions.id)
     .limit(limit);
-  const keys = page.map(({ key }) => key);
-  return keys.length === 0
-    ? []
-    : selectViews(
-        db,
-        sql`${subscriptions.key} = any(${sql.param(keys)}::int4[])`,
-        query.restriction,
-        keys.length,
-        signal,
-      );
+  return selectViews(db, isOneOf(page), query.restriction, page.length, signal);
+}
+
+/** A subscription's condition, without the figures behind it. */
+export interface ConditionRow extends Pick<SubscriptionRow, "key" | "state"> {
+  readonly condition: ConditionCode;
+}
+
+/** Lists the conditions of all the operator's subscriptions, by id. */
+export function listConditions(db: Database, signal: AbortSignal): Promise<readonly ConditionRow[]> {
+  const isOwn = isNull(subscriptions.tenant);
+  return ormRead(db, signal)
+    .select({ key: subscriptions.key, state: subscriptions.state, condition: conditionOf(isOwn, OPERATOR) })
+    .from(subscriptions)
+    .leftJoin(queues, ITS_QUEUE)
+    .leftJoin(failureSummaries, ITS_FAILURES)
+    .where(and(isOwn, isNull(subscriptions.deletedAt)))
+    .orderBy(subscriptions.tenant, subscriptions.id);
+}
+
+/** Returns these subscriptions as the operator sees them, with a low limit on counting. */
+export function readForStatus(
+  db: Database,
+  rows: readonly ConditionRow[],
+  signal: AbortSignal,
+): Promise<readonly SubscriptionView[]> {
+  return selectViews(db, isOneOf(rows), OPERATOR, rows.length, signal, MAX_COUNTED_FOR_STATUS);
 }
 
 /** Counts the subscriptions that {@link listSubscriptions} returns on all its pages. */
@@ -151,6 +146,8 @@ export async function countSubscriptions(
   const [row] = await ormRead(db, signal)
     .select({ count: count() })
     .from(subscriptions)
+    .leftJoin(queues, ITS_QUEUE)
+    .leftJoin(failureSummaries, ITS_FAILURES)
     .where(matching(query));
   return row!.count;
 }
@@ -172,10 +169,12 @@ export async function readTenantHealth(
   const rows = await ormRead(db, signal)
     .select({
       tenant: subscriptions.tenant,
-      failingSubscriptionCount: countIf(needsAttention(isTheirs, { tenant: undefined })),
+      failingSubscriptionCount: countIf(needsAttention(isTheirs, OPERATOR)),
       pausedSubscriptionCount: countIf(eq(subscriptions.state, "PAUSED")),
     })
     .from(subscriptions)
+    .leftJoin(queues, ITS_QUEUE)
+    .leftJoin(failureSummaries, ITS_FAILURES)
     .where(and(isTheirs, isNull(subscriptions.deletedAt)))
     .groupBy(subscriptions.tenant);
   return new Map(rows.map(({ tenant, ...health }) => [tenant!, health]));
@@ -189,26 +188,28 @@ function matching({ text, state, isFailing, ...set }: SubscriptionQuery): SQL | 
     isIn(set),
     isNull(subscriptions.deletedAt),
     state && eq(subscriptions.state, state),
-    isFailing
-      ? needsAttention(set.owner === EVERY_TENANT ? undefined : isIn(set), set.restriction)
-      : undefined,
+    isFailing ? needsAttention(isIn(set), set.restriction) : undefined,
     text === ""
       ? undefined
       : sql`(${id} ilike ${pattern} or ${description} ilike ${pattern} or ${destination} ->> 'url' ilike ${pattern})`,
   );
 }
 
-/** @param size how many subscriptions the condition selects. */
+function isOneOf(rows: readonly { readonly key: number }[]): SQL {
+  return sql`${subscriptions.key} = any(${sql.param(rows.map(({ key }) => key))}::int4[])`;
+}
+
+/** @param size how many subscriptions are selected. */
 async function selectViews(
   db: Database,
-  condition: SQL,
+  selection: SQL,
   restriction: Restriction,
   size: number,
   signal: AbortSignal | undefined,
+  maxCounted: number = restriction.tenant === undefined ? MAX_COUNTED_DELIVERIES : MAX_COUNTED_FOR_TENANT,
 ): Promise<readonly SubscriptionView[]> {
-  const countLimit = Math.floor(
-    (restriction.tenant === undefined ? MAX_COUNTED_DELIVERIES : MAX_COUNTED_FOR_TENANT) / size,
-  );
+  if (size === 0) return [];
+  const countLimit = Math.floor(maxCounted / size);
   const countIn = (states: SQL) => sql<number>`(select count(*)::int4 from (
     select from delivery.delivery where subscription = ${subscriptions.key} and ${states} limit ${countLimit}) as counted)`;
   const rows = await ormRead(db, signal)
@@ -216,19 +217,18 @@ async function selectViews(
       subscription: subscriptions,
       queue: queues,
       failures: failureSummaries,
+      condition: conditionOf(selection, restriction),
       worker: sql<string | null>`case when ${queues.leaseUntil} > now() then ${queues.owner} end`,
       missingKey: sql<MissingKey | null>`${sql.raw(restriction.tenant === undefined ? MISSING_KEY : "null")}`,
       backlog: countIn(sql`state in ('PENDING', 'RETRYING')`),
-      oldestPending: sql`least(${oldestIn("PENDING")}, ${oldestIn("RETRYING")})`.mapWith(
-        deliveries.createdAt,
-      ),
+      oldestPending: sql`${OLDEST_PENDING}`.mapWith(deliveries.createdAt),
       failed: countIn(isFailed(restriction)),
-      lastFailure: lastFailureOf(sql`${subscriptions.key}`, restriction).mapWith(deliveries.createdAt),
+      lastFailure: lastFailure(restriction).mapWith(deliveries.createdAt),
     })
     .from(subscriptions)
-    .innerJoin(queues, eq(queues.id, subscriptions.key))
-    .leftJoin(failureSummaries, eq(failureSummaries.subscription, subscriptions.key))
-    .where(condition)
+    .innerJoin(queues, ITS_QUEUE)
+    .leftJoin(failureSummaries, ITS_FAILURES)
+    .where(selection)
     .orderBy(subscriptions.id);
   return rows.map((row) => ({ ...row, countLimit }));
 }

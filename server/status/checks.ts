@@ -3,6 +3,7 @@ import { checkHold } from "../restores/describe.ts";
 import { type CheckpointAges } from "./checkpoint-ages.ts";
 import { type Finding, type Report } from "./finding.ts";
 import { checkIndices, checkStoring } from "./storing.ts";
+import { checkSubscriptions, checkTenants } from "./subscriptions.ts";
 import { checkWebhooks } from "./webhooks.ts";
 import { checkFaults, checkMaintainRole, checkWorkers } from "./workers.ts";
 
@@ -34,5 +35,11 @@ export function listChecks(context: ServerContext, checkpointAges: CheckpointAge
     { name: "workers", isProgress: true, run: (signal) => checkWorkers(database, signal) },
     { name: "maintain role", isProgress: true, run: (signal) => checkMaintainRole(database, signal) },
     { name: "tasks", isProgress: true, run: (signal) => checkFaults(database, signal) },
+    {
+      name: "subscriptions",
+      scope: "subscriptions.read",
+      run: (signal) => checkSubscriptions(database, signal),
+    },
+    { name: "tenants", scope: "subscriptions.read", run: (signal) => checkTenants(database, signal) },
   ];
 }

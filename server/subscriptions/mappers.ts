@@ -1,12 +1,14 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
-import { describeFailure } from "#core/deliveries/delivery.ts";
+import { describeFailure, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { describeMissingKey } from "#core/deliveries/misconfiguration.ts";
+import { CONDITIONS } from "#core/subscriptions/condition.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { isPush, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 import { driverOf } from "#destinations/index.ts";
 import {
   CircuitState,
+  ConditionSeverity,
   Lane,
   type Subscription,
   type SubscriptionHealthSchema,
@@ -19,6 +21,13 @@ import { tenantIdOf } from "../auth/auth.ts";
 import { visibleTo } from "../deliveries/mappers.ts";
 import { fromMicros, fromMillis, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
 import { toRetryMessage } from "./retry-policy.ts";
+
+const SEVERITIES = {
+  ok: ConditionSeverity.OK,
+  note: ConditionSeverity.NOTE,
+  warning: ConditionSeverity.WARNING,
+  problem: ConditionSeverity.PROBLEM,
+};
 
 /** The fields of a subscription that a user writes. Credentials are left empty. */
 export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription {
@@ -42,7 +51,8 @@ export function etagOf({ key, tenant, createdAt, revision }: SubscriptionRow): s
 
 /** A subscription as responses have it, without any secret. */
 export function toSubscriptionMessage(view: SubscriptionView, context: HandlerContext): Subscription {
-  const { subscription } = view;
+  const { subscription, condition: code } = view;
+  const { severity, title, detail } = CONDITIONS[code];
   const { $typeName: _, ...spec } = toSpecMessage(subscription.id, subscription);
   return create(SubscriptionSchema, {
     ...spec,
@@ -50,10 +60,28 @@ export function toSubscriptionMessage(view: SubscriptionView, context: HandlerCo
     disabledReason: subscription.disabledReason ?? "",
     disableTime: fromOptionalMicros(subscription.disabledAt),
     health: toHealthMessage(view, context),
+    condition: { code, severity: SEVERITIES[severity], title, detail },
     createTime: fromMicros(subscription.createdAt),
     updateTime: fromMicros(subscription.updatedAt),
     etag: etagOf(subscription),
   });
+}
+
+/** Why the latest unsuccessful attempt failed, or "". Without a caller who may read events, it quotes no receiver. */
+export function lastErrorOf(
+  { subscription, failures, missingKey }: SubscriptionView,
+  context?: HandlerContext,
+): string {
+  if (missingKey !== null) return describeMissingKey(missingKey.worker, "this webhook");
+  if (failures === null || failures.lastErrorAt === null) return "";
+  const attempt = {
+    error: failures.lastError ?? undefined,
+    httpStatus: failures.lastHttpStatus ?? undefined,
+  };
+  const isPull = !isPush(subscription.destination);
+  return describeFailure(
+    context ? visibleTo(context, attempt, isPull) : withoutReceiverText(attempt, isPull),
+  );
 }
 
 function toHealthMessage(
@@ -62,10 +90,6 @@ function toHealthMessage(
 ): MessageInitShape<typeof SubscriptionHealthSchema> {
   const { subscription, queue, failures, missingKey, backlog, failed, countLimit } = view;
   const lastErrorAt = failures?.lastErrorAt ?? null;
-  const lastError = {
-    error: failures?.lastError ?? undefined,
-    httpStatus: failures?.lastHttpStatus ?? undefined,
-  };
   const holdUntil = queue.circuit?.holdUntil ?? 0;
   return {
     backlog: BigInt(backlog),
@@ -73,10 +97,7 @@ function toHealthMessage(
     failed: BigInt(failed),
     failedCapped: failed >= countLimit,
     lastFailureTime: fromOptionalMicros(view.lastFailure),
-    lastError:
-      lastErrorAt === null
-        ? ""
-        : describeFailure(visibleTo(context, lastError, !isPush(subscription.destination))),
+    lastError: lastErrorOf(view, context),
     lastErrorTime: fromOptionalMicros(lastErrorAt),
     oldestPendingTime: fromOptionalMicros(view.oldestPending),
     failingSince: fromOptionalMicros(failingSinceOf(view)),
@@ -89,7 +110,6 @@ function toHealthMessage(
     }),
     ...(missingKey !== null && {
       failingSince: fromOptionalMicros(queue.failingSince) ?? fromMillis(missingKey.since),
-      lastError: describeMissingKey(missingKey.worker, "this webhook"),
       lastErrorTime: fromMillis(missingKey.since),
     }),
   };

@@ -139,12 +139,14 @@ describe("weir deliveries", () => {
     );
     const id = subscription.source.slice(1);
     expect((await weir(`subscriptions list --failing --query ${id}`)).stdout).toMatch(
-      / active, failing, recent failures +0 +1 /,
+      / active, failing +0 +1 /,
     );
     expect((await weir(`subscriptions list --state paused --query ${id}`)).stdout).toBe(
       "No subscription matches.\n",
     );
     expect((await weir(`deliveries recover ${id} --failed-since now-1h`)).stdout).toMatch(/^To retry +1$/m);
+    const [, advice] = (await weir(`subscriptions resume ${id}`)).stderr.split("To send them, run: weir ");
+    expect((await weir(advice!.trim())).stdout).toMatch(/^To retry +1$/m);
     expect(await weir(`deliveries recover ${id}`)).toMatchObject({ code: 2 });
 
     receiver.respond = () => 200;

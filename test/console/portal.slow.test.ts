@@ -148,6 +148,22 @@ describe("a tenant", () => {
     await reviewPortal(page, "resend");
     await button(page, "Send").click();
     await countOf(name, DeliveryState.DELIVERED).toBe(3);
+
+    receiver.respond = () => 401;
+    await send("hooli", PLACED, "1044");
+    await countOf(name, DeliveryState.FAILED).toBe(1);
+    const tenant = await suite.open("tenants?name=tenants/hooli");
+    await tenant.getByRole("heading", { name: "Limits" }).waitFor();
+    await tenant.getByRole("link", { name: "1 failing" }).waitFor();
+    receiver.respond = () => 200;
+    await page.reload();
+    await expectText(page, "The endpoint returned 401");
+    expect(await button(page, "Retry now").count()).toBe(0);
+    await button(page, "Send failed…").click();
+    await expectText(page, "We will resend 1 failed delivery.");
+    await reviewPortal(page, "send-failed");
+    await button(page, "Send").click();
+    await countOf(name, DeliveryState.DELIVERED).toBe(4);
   });
 
   it("finds its own events, follows them live, and learns where one went", async () => {

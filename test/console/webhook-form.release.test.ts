@@ -115,7 +115,7 @@ describe("the webhook form", () => {
     await expectText(page, "Stored credentials do not move to another origin");
     await review(page, "webhook-form-moved");
     await button(page, "Save changes").click();
-    await expectText(page, "Needs credentials");
+    await expectText(page, "Credentials missing");
     await button(page, "Settings").click();
     await review(page, "webhook-needs-credentials");
 

@@ -20,12 +20,7 @@ import { formatOldestAge, isBehind, statusOf as consumerStatus } from "../consum
 import { formatCount, plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { countsOf, relayProblemOf } from "../outboxes/status.tsx";
-import {
-  formatBacklog,
-  formatFailed,
-  hasRecentFailures,
-  statusOf as subscriptionStatus,
-} from "../subscriptions/status.tsx";
+import { formatBacklog, formatFailed, statusOf as subscriptionStatus } from "../subscriptions/status.tsx";
 import { type Tone } from "../ui/feedback.tsx";
 
 /** Something that an operator should look at. */
@@ -153,7 +148,10 @@ function readSubscriptions(
   paused: readonly Subscription[],
 ): Reading {
   // A paused subscription is not failing, but its deliveries can expire.
-  const listed = [...subscriptions, ...paused.filter(({ health }) => hasRecentFailures(health))];
+  const listed = [
+    ...subscriptions,
+    ...paused.filter(({ condition }) => condition?.code === "PAUSED_WITH_FAILURES"),
+  ];
   const problems = listed.map((subscription): Problem => {
     const { name, disabledReason, health } = subscription;
     const { label, tone } = subscriptionStatus(subscription);

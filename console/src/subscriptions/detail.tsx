@@ -26,7 +26,7 @@ import { subscriptionLabel } from "./names.ts";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
 import { DeliveryStats } from "./stats.tsx";
-import { hasRecentFailures, StatusBadge } from "./status.tsx";
+import { ConditionNotice, StatusBadge } from "./status.tsx";
 
 const TABS = [
   { value: "", label: "Deliveries" },
@@ -118,35 +118,14 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
     return (
       <Notice tone="warning">
         This subscription is paused. Deliveries are still collected, and are sent when you resume it.
-        {hasRecentFailures(health) && " Some have failed. Use Recover to queue them again."}
+        {Boolean(health?.failed) && " Some have failed. Use Recover to queue them again."}
       </Notice>
     );
-  if (health?.failingSince === undefined && health?.holdTime === undefined) {
-    if (!hasRecentFailures(health)) return null;
-    return (
-      <Notice tone="danger">
-        <strong>Some deliveries have failed.</strong> Use Recover to send them again.{" "}
-        {health?.lastError && `Last error: ${health.lastError}`}
-      </Notice>
-    );
-  }
   return (
-    <Notice tone={health.failingSince ? "danger" : "warning"}>
-      {health.failingSince && (
-        <strong>
-          Every delivery attempt has failed since <Time value={health.failingSince} />.{" "}
-        </strong>
-      )}
-      {health.failingSince && health.lastError && `Last error: ${health.lastError.replace(/\.?$/, ".")} `}
-      {health.failingSince && destinationOf(subscription).isPush && "Tests do not count. "}
-      {health.holdTime ? (
-        <>
-          Nothing is sent before <Time value={health.holdTime} />.
-        </>
-      ) : (
-        "Open a delivery to see the response."
-      )}
-    </Notice>
+    <ConditionNotice subscription={subscription}>
+      {health?.failingSince && destinationOf(subscription).isPush && "Tests do not count. "}
+      {Boolean(health?.failed) && "Use Recover to send the failed deliveries again."}
+    </ConditionNotice>
   );
 }
 

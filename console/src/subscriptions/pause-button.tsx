@@ -11,7 +11,7 @@ interface PauseButtonProps {
 }
 
 /** Pauses an active subscription, or resumes any other. */
-export function PauseButton({ subscription: { name, state }, scope }: PauseButtonProps) {
+export function PauseButton({ subscription: { name, state, health }, scope }: PauseButtonProps) {
   return state === SubscriptionState.ACTIVE ? (
     <ActionButton
       icon={Pause}
@@ -27,7 +27,9 @@ export function PauseButton({ subscription: { name, state }, scope }: PauseButto
       icon={Play}
       scope={scope}
       run={() => api.subscriptions.resumeSubscription({ name })}
-      done="Resumed."
+      done={
+        health?.failed ? "Resumed. This does not send the deliveries that have already failed." : "Resumed."
+      }
     >
       Resume
     </ActionButton>

@@ -4,7 +4,7 @@ import { type Subscription, type SubscriptionHealth } from "#gen/weir/v1/subscri
 import { href, useParams } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { Time } from "../ui/time.tsx";
-import { formatBacklog, formatFailed, hasRecentFailures } from "./status.tsx";
+import { formatBacklog, formatFailed, statusOf } from "./status.tsx";
 
 interface DeliveryStatsProps {
   readonly subscription: Subscription;
@@ -34,7 +34,7 @@ export function DeliveryStats({ subscription, health }: DeliveryStatsProps) {
       <Stat
         label="Failed"
         value={formatFailed(subscription)}
-        tone={hasRecentFailures(health) ? "danger" : undefined}
+        tone={health.failed > 0n && statusOf(subscription).tone === "danger" ? "danger" : undefined}
         href={href(path, { name, state: "failed" })}
         note={
           health.lastFailureTime ? (

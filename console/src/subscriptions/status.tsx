@@ -1,31 +1,51 @@
-import { CircuitState, Lane, type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { formatCount, toMs } from "../lib/format.ts";
-import { Badge, type Tone } from "../ui/feedback.tsx";
-import { destinationOf } from "./destinations/kinds.ts";
+import { type ReactNode } from "react";
 
-/** A subscription's most pressing condition. The tone is "danger" if its endpoint is failing, or deliveries have failed. */
-export function statusOf(subscription: Subscription): { label: string; tone: Tone } {
-  const { state, health } = subscription;
-  if (state === SubscriptionState.DISABLED) return { label: "Disabled", tone: "danger" };
-  if (destinationOf(subscription).missingCredentials !== "")
-    return { label: "Needs credentials", tone: "danger" };
-  if (state === SubscriptionState.PAUSED) return { label: "Paused", tone: "warning" };
-  if (health?.circuit === CircuitState.OPEN) return { label: "Circuit open", tone: "danger" };
-  if (health?.circuit === CircuitState.HALF_OPEN) return { label: "Recovering", tone: "warning" };
-  if (health?.failingSince !== undefined) return { label: failingLabel(subscription), tone: "danger" };
-  if (hasRecentFailures(health)) return { label: "Some failed", tone: "danger" };
-  if (health?.lane === Lane.SLOW) return { label: "Slow", tone: "warning" };
-  return { label: "Active", tone: "success" };
+import { ConditionSeverity, type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { formatCount } from "../lib/format.ts";
+import { Badge, Notice, type Tone } from "../ui/feedback.tsx";
+import { Time } from "../ui/time.tsx";
+
+const TONES: Readonly<Partial<Record<ConditionSeverity, Tone>>> = {
+  [ConditionSeverity.OK]: "success",
+  [ConditionSeverity.NOTE]: "warning",
+  [ConditionSeverity.WARNING]: "warning",
+  [ConditionSeverity.PROBLEM]: "danger",
+};
+
+/** How to show a subscription's condition. An older server sends none. */
+export function statusOf({ condition }: Subscription): { label: string; tone: Tone } {
+  if (condition === undefined) return { label: "Health unknown", tone: "neutral" };
+  return { label: condition.title, tone: TONES[condition.severity] ?? "neutral" };
 }
 
-/** What to call a subscription whose attempts fail. It is only retrying for as long as no delivery has failed for good. */
-export function failingLabel({ health }: Subscription): string {
-  return health?.failed ? "Failing" : "Retrying";
+interface ConditionNoticeProps {
+  readonly subscription: Subscription;
+  readonly action?: ReactNode;
+  readonly children: ReactNode;
 }
 
-/** Whether a delivery failed in the last day and was not retried, as for `failing` in ListSubscriptionsRequest. */
-export function hasRecentFailures(health: Subscription["health"]): boolean {
-  return health?.lastFailureTime !== undefined && Date.now() - toMs(health.lastFailureTime) < 86_400_000;
+/** Explains an active subscription's condition, unless there is nothing to say. */
+export function ConditionNotice({ subscription, action, children }: ConditionNoticeProps) {
+  const { condition, health } = subscription;
+  if (!condition?.detail || health === undefined) return null;
+  const { failingSince, lastError, holdTime } = health;
+  return (
+    <Notice tone={statusOf(subscription).tone} action={action}>
+      {failingSince && (
+        <strong>
+          Every delivery attempt has failed since <Time value={failingSince} />.{" "}
+        </strong>
+      )}
+      {condition.detail}{" "}
+      {(failingSince || health.failed > 0n) && lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}
+      {holdTime && (
+        <>
+          Nothing is sent before <Time value={holdTime} />.{" "}
+        </>
+      )}
+      {children}
+    </Notice>
+  );
 }
 
 /** A subscription's status. */

@@ -15,11 +15,12 @@ import { Details } from "../ui/details.tsx";
 import { Loaded, Panel } from "../ui/panel.tsx";
 import { toast } from "../ui/toast.tsx";
 import { EditDialog, LIMITS } from "./edit-dialog.tsx";
+import { TenantHealth } from "./health.tsx";
 import { tenantLabel } from "./names.ts";
 import { OpenPortalButton } from "./open-portal.tsx";
 import { Tokens } from "./tokens.tsx";
 
-/** One tenant: its tokens and limits, with links to its subscriptions and events. */
+/** One tenant: its health, tokens and limits, with links to its subscriptions and events. */
 export function TenantDetail({ name }: { readonly name: string }) {
   const query = useQuery(TenantService.method.getTenant, { name });
   const [dialog, setDialog] = useState<"edit" | "delete">();
@@ -47,6 +48,7 @@ export function TenantDetail({ name }: { readonly name: string }) {
     <DetailPage
       title={id}
       parent={{ label: "Tenants", href: "/tenants" }}
+      status={current && current.subscriptionCount > 0 && <TenantHealth tenant={current} />}
       description={current?.displayName}
       actions={actions}
     >

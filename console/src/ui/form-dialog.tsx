@@ -17,7 +17,7 @@ interface FormDialogProps<Result> {
   readonly run: () => Promise<Result>;
   readonly onSuccess: (result: Result) => void;
   /** For a later step: replaces Cancel with a button that returns to the step before. */
-  readonly onBack?: () => void;
+  readonly onBack?: (() => void) | undefined;
   readonly onClose: () => void;
   readonly children: ReactNode;
 }

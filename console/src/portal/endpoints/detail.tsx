@@ -14,6 +14,7 @@ import { useParams } from "../../lib/url-state.ts";
 import { AttemptCharts } from "../../subscriptions/charts.tsx";
 import { destinationOf, webhookOf } from "../../subscriptions/destinations/kinds.ts";
 import { DeliveryStats } from "../../subscriptions/stats.tsx";
+import { ConditionNotice } from "../../subscriptions/status.tsx";
 import { CopyButton } from "../../ui/button.tsx";
 import { Details } from "../../ui/details.tsx";
 import { Badge, Notice } from "../../ui/feedback.tsx";
@@ -25,7 +26,7 @@ import { VerifyCode } from "../verify.tsx";
 import { EndpointActions } from "./actions.tsx";
 import { DiscardButton } from "./discard.tsx";
 import { addressOf, EndpointBadge, endpointLabel } from "./labels.tsx";
-import { ResendButton } from "./resend.tsx";
+import { ResendButton, SendFailedButton } from "./resend.tsx";
 import { ResendProgress } from "./resend-progress.tsx";
 import { labelOf, selectionOf } from "./selection.ts";
 
@@ -143,27 +144,29 @@ function Problem({ endpoint }: { readonly endpoint: Subscription }) {
         This endpoint is paused. We keep its events, and send them when you resume it.
       </Notice>
     );
-  if (health?.failingSince === undefined) return null;
-  const retry = (
+  const { isPush } = destinationOf(endpoint);
+  const actions = (
     <IfWritable>
-      <ActionButton
-        size="small"
-        icon={FastForward}
-        run={() => api.subscriptions.resumeSubscription({ name })}
-        done="Sending the waiting deliveries now."
-      >
-        Retry now
-      </ActionButton>
+      <div className="row wrap">
+        {health?.failingSince && health.backlog > 0n && (
+          <ActionButton
+            size="small"
+            icon={FastForward}
+            run={() => api.subscriptions.resumeSubscription({ name })}
+            done={
+              isPush ? "Sending the waiting deliveries now." : "The waiting deliveries can be pulled now."
+            }
+          >
+            Retry now
+          </ActionButton>
+        )}
+        {Boolean(health?.failed) && <SendFailedButton endpoint={endpoint} />}
+      </div>
     </IfWritable>
   );
   return (
-    <Notice tone="danger" action={retry}>
-      <strong>
-        Every delivery attempt has failed since <Time value={health.failingSince} />.
-      </strong>{" "}
-      {health.lastError && `Last error: ${health.lastError.replace(/\.?$/, ".")} `}
-      {health.backlog > 0n && "We keep retrying. "}
-      {destinationOf(endpoint).isPush && "Examples do not count as deliveries."}
-    </Notice>
+    <ConditionNotice subscription={endpoint} action={actions}>
+      {health?.failingSince && isPush && "Examples do not count as deliveries."}
+    </ConditionNotice>
   );
 }

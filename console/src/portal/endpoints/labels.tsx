@@ -2,7 +2,7 @@ import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
 import { idOf } from "../../admin/values.tsx";
 import { href } from "../../lib/url-state.ts";
 import { destinationOf } from "../../subscriptions/destinations/kinds.ts";
-import { failingLabel, statusOf } from "../../subscriptions/status.tsx";
+import { statusOf } from "../../subscriptions/status.tsx";
 import { Badge } from "../../ui/feedback.tsx";
 
 /** What the tenant calls an endpoint: its description, or else its queue's name or its host. */
@@ -25,5 +25,5 @@ export function endpointHref(name: string): string {
 /** An endpoint's status. To its owner, an open circuit is only a failure. */
 export function EndpointBadge({ endpoint }: { readonly endpoint: Subscription }) {
   const { label, tone } = statusOf(endpoint);
-  return <Badge tone={tone}>{label === "Circuit open" ? failingLabel(endpoint) : label}</Badge>;
+  return <Badge tone={tone}>{endpoint.condition?.code === "CIRCUIT_OPEN" ? "Failing" : label}</Badge>;
 }

@@ -73,6 +73,23 @@ export function ResendButton({ endpoint }: { readonly endpoint: Subscription | u
   );
 }
 
+/** Sends an endpoint all its failed deliveries, after showing how many there are. */
+export function SendFailedButton({ endpoint }: { readonly endpoint: Subscription }) {
+  const [isOpen, setOpen] = useState(false);
+  const busyReason = useBusyReason(endpoint);
+  const scope = { ...useScope(), since: endpoint.createTime };
+  return (
+    <>
+      <Button size="small" icon={History} disabledReason={busyReason} onClick={() => setOpen(true)}>
+        Send failed…
+      </Button>
+      {isOpen && (
+        <PlanDialog endpoint={endpoint} mode="FAILED" scope={scope} onClose={() => setOpen(false)} />
+      )}
+    </>
+  );
+}
+
 interface DialogProps {
   readonly endpoint: Subscription;
   readonly onClose: () => void;
@@ -123,7 +140,7 @@ function ResendDialog({ endpoint, onClose }: DialogProps) {
 interface PlanDialogProps extends DialogProps {
   readonly mode: Mode;
   readonly scope: Scope;
-  readonly onBack: () => void;
+  readonly onBack?: () => void;
 }
 
 function PlanDialog({ endpoint: { name, state, health }, mode, scope, onBack, onClose }: PlanDialogProps) {

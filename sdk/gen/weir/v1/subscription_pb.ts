@@ -17,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/subscription.proto.
  */
 export const file_weir_v1_subscription: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSKpBAoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASIAoDc3FzGBQgASgLMhEud2Vpci52MS5TcXNRdWV1ZUgAEhUKB29yZGVyZWQYBiABKAhCBJjnGAISIwoFcmV0cnkYByABKAsyFC53ZWlyLnYxLlJldHJ5UG9saWN5Ei8KBXN0YXRlGAggASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZUIEmOcYARIdCg9kaXNhYmxlZF9yZWFzb24YCSABKAlCBJjnGAESNgoMZGlzYWJsZV90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARIxCgZoZWFsdGgYCyABKAsyGy53ZWlyLnYxLlN1YnNjcmlwdGlvbkhlYWx0aEIEmOcYARI1CgtjcmVhdGVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESNQoLdXBkYXRlX3RpbWUYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEgwKBGV0YWcYDiABKAlCDQoLZGVzdGluYXRpb24iyAUKB1dlYmhvb2sSEAoDdXJsGAEgASgJQgOAAQESNwoHaGVhZGVycxgCIAMoCzIdLndlaXIudjEuV2ViaG9vay5IZWFkZXJzRW50cnlCB4ABAZjnGAMSJgoGZm9ybWF0GAMgASgOMhYud2Vpci52MS5XZWJob29rRm9ybWF0EisKCXNpZ25hdHVyZRgEIAEoDjISLndlaXIudjEuU2lnbmF0dXJlQgSY5xgCEhgKCnB1YmxpY19rZXkYBSABKAlCBJjnGAESKgoHdGltZW91dBgGIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1tYXhfaW5fZmxpZ2h0GAcgASgFEhYKDm1heF9wZXJfc2Vjb25kGAggASgFEhEKCWhhbmRzaGFrZRgJIAEoCBIQCgh0ZW1wbGF0ZRgKIAEoCRISCgpzZWNyZXRfdXJsGAsgASgIEiQKBW9hdXRoGAwgASgLMhUud2Vpci52MS5XZWJob29rT0F1dGgSIAoDdGxzGA0gASgLMhMud2Vpci52MS5XZWJob29rVGxzEiEKE21pc3NpbmdfY3JlZGVudGlhbHMYDiADKAlCBJjnGAESMAoPZXh0cmFfc2lnbmF0dXJlGA8gASgLMhcud2Vpci52MS5FeHRyYVNpZ25hdHVyZRI5Cg1ldmVudF9oZWFkZXJzGBAgAygLMiIud2Vpci52MS5XZWJob29rLkV2ZW50SGVhZGVyc0VudHJ5EhIKCnVzZXJfYWdlbnQYESABKAkSHgoQZGVmYXVsdGVkX2ZpZWxkcxgSIAMoCUIEmOcYARouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARozChFFdmVudEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInsKDkV4dHJhU2lnbmF0dXJlEigKBnNjaGVtZRgBIAEoCzIYLndlaXIudjEuU2lnbmF0dXJlU2NoZW1lEiUKBnNlY3JldBgCIAEoCUIVgAEBmOcYA6LnGApoYXNfc2VjcmV0EhgKCmhhc19zZWNyZXQYAyABKAhCBJjnGAEijAEKDFdlYmhvb2tPQXV0aBIWCgl0b2tlbl91cmwYASABKAlCA4ABARIRCgljbGllbnRfaWQYAiABKAkSHgoNY2xpZW50X3NlY3JldBgDIAEoCUIHgAEBmOcYAxINCgVzY29wZRgEIAEoCRIQCghhdWRpZW5jZRgFIAEoCRIQCghyZXNvdXJjZRgGIAEoCSJxCgpXZWJob29rVGxzEg8KAmNhGAEgASgJQgOAAQESHwoSY2xpZW50X2NlcnRpZmljYXRlGAIgASgJQgOAAQESMQoKY2xpZW50X2tleRgDIAEoCUIdgAEBmOcYA6LnGBJjbGllbnRfY2VydGlmaWNhdGUi8AEKCFNxc1F1ZXVlEhYKCXF1ZXVlX3VybBgBIAEoCUIDgAEBEg4KBnJlZ2lvbhgCIAEoCRIaCg1hY2Nlc3Nfa2V5X2lkGAMgASgJQgOAAQESIgoRc2VjcmV0X2FjY2Vzc19rZXkYBCABKAlCB4ABAZjnGAMSKgoHdGltZW91dBgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1tYXhfaW5fZmxpZ2h0GAYgASgFEhYKDm1heF9wZXJfc2Vjb25kGAcgASgFEiEKE21pc3NpbmdfY3JlZGVudGlhbHMYCCADKAlCBJjnGAEiSAoEUHVsbBIoCgVsZWFzZRgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIWCghjb2FsZXNjZRgCIAEoCEIEmOcYAiKYAQoLUmV0cnlQb2xpY3kSKQoGZGVsYXlzGAEgAygLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKDnJldHJ5X3N0YXR1c2VzGAIgAygFEhoKEnJldHJ5X2FsbF9zdGF0dXNlcxgDIAEoCBIqCgdtYXhfYWdlGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIosEChJTdWJzY3JpcHRpb25IZWFsdGgSJgoHY2lyY3VpdBgBIAEoDjIVLndlaXIudjEuQ2lyY3VpdFN0YXRlEhsKBGxhbmUYAiABKA4yDS53ZWlyLnYxLkxhbmUSDwoHYmFja2xvZxgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIxCg1mYWlsaW5nX3NpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI1ChFsYXN0X3N1Y2Nlc3NfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOYmFja2xvZ19jYXBwZWQYByABKAgSLQoJaG9sZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ3b3JrZXIYCSABKAkSDgoGZmFpbGVkGAogASgDEhUKDWZhaWxlZF9jYXBwZWQYCyABKAgSNQoRbGFzdF9mYWlsdXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhc3RfZXJyb3IYDSABKAkSMwoPbGFzdF9lcnJvcl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCK2AQoZQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIXCg9zdWJzY3JpcHRpb25faWQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFQoNdmFsaWRhdGVfb25seRgDIAEoCBITCgZzZWNyZXQYBCABKAlCA4ABARIOCgZwYXJlbnQYBSABKAkSFwoPZGlzYWJsZWRfcmVhc29uGAYgASgJIlkKGkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEg4KBnNlY3JldBgCIAEoCSImChZHZXRTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiRgoXR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24inAEKGExpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCRINCgVxdWVyeRgDIAEoCRIpCgVzdGF0ZRgEIAEoDjIaLndlaXIudjEuU3Vic2NyaXB0aW9uU3RhdGUSDwoHZmFpbGluZxgFIAEoCBIOCgZwYXJlbnQYBiABKAkidgoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIsCg1zdWJzY3JpcHRpb25zGAEgAygLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhIKCnRvdGFsX3NpemUYAyABKAUigQEKG0dldFN1YnNjcmlwdGlvblN0YXRzUmVxdWVzdBIMCgRuYW1lGAEgASgJEikKBXNpbmNlGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAicgocR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXNwb25zZRIlCgdidWNrZXRzGAEgAygLMhQud2Vpci52MS5TdGF0c0J1Y2tldBIrCghpbnRlcnZhbBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiLBAQoLU3RhdHNCdWNrZXQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJc3VjY2VlZGVkGAIgASgDEg4KBmZhaWxlZBgDIAEoAxIzChB0eXBpY2FsX2R1cmF0aW9uGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjAKDXNsb3dfZHVyYXRpb24YBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ieQoZVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siSQoaVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24igQEKIVZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siUQoiVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiJOChlEZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkSFQoNdmFsaWRhdGVfb25seRgCIAEoCBIMCgRldGFnGAMgASgJIkkKGkRlbGV0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIigKGFBhdXNlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkgKGVBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKQoZUmVzdW1lU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkkKGlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIn8KE1JvdGF0ZVNlY3JldFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIqCgdvdmVybGFwGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKBnNlY3JldBgDIAEoCUIDgAEBEhkKDGV4dHJhX3NlY3JldBgEIAEoCUIDgAEBIowBChRSb3RhdGVTZWNyZXRSZXNwb25zZRIOCgZzZWNyZXQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SNwoTb2xkX2tleV9leHBpcmVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiSgoXVGVzdFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRINCgVldmVudBgCIAEoCRISCgpldmVudF90eXBlGAMgASgJIj0KGFRlc3RTdWJzY3JpcHRpb25SZXNwb25zZRIhCgdhdHRlbXB0GAEgASgLMhAud2Vpci52MS5BdHRlbXB0IoQBChVQcmV2aWV3V2ViaG9va1JlcXVlc3QSIQoHd2ViaG9vaxgBIAEoCzIQLndlaXIudjEuV2ViaG9vaxINCgVldmVudBgCIAEoCRISCgpldmVudF90eXBlGAMgASgJEg4KBnBhcmVudBgEIAEoCRIVCg1za2lwX2RlZmF1bHRzGAUgASgIIrgBChZQcmV2aWV3V2ViaG9va1Jlc3BvbnNlEj0KB2hlYWRlcnMYASADKAsyLC53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVzcG9uc2UuSGVhZGVyc0VudHJ5EgwKBGJvZHkYAiABKAkSIQoHd2ViaG9vaxgDIAEoCzIQLndlaXIudjEuV2ViaG9vaxouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASqWAQoRU3Vic2NyaXB0aW9uU3RhdGUSIgoeU1VCU0NSSVBUSU9OX1NUQVRFX1VOU1BFQ0lGSUVEEAASHQoZU1VCU0NSSVBUSU9OX1NUQVRFX0FDVElWRRABEh0KGVNVQlNDUklQVElPTl9TVEFURV9QQVVTRUQQAhIfChtTVUJTQ1JJUFRJT05fU1RBVEVfRElTQUJMRUQQAyp8CgxDaXJjdWl0U3RhdGUSHQoZQ0lSQ1VJVF9TVEFURV9VTlNQRUNJRklFRBAAEhgKFENJUkNVSVRfU1RBVEVfQ0xPU0VEEAESFgoSQ0lSQ1VJVF9TVEFURV9PUEVOEAISGwoXQ0lSQ1VJVF9TVEFURV9IQUxGX09QRU4QAyo6CgRMYW5lEhQKEExBTkVfVU5TUEVDSUZJRUQQABINCglMQU5FX0ZBU1QQARINCglMQU5FX1NMT1cQAiq4AQoNV2ViaG9va0Zvcm1hdBIeChpXRUJIT09LX0ZPUk1BVF9VTlNQRUNJRklFRBAAEh0KGVdFQkhPT0tfRk9STUFUX1NUUlVDVFVSRUQQARIZChVXRUJIT09LX0ZPUk1BVF9CSU5BUlkQAhIXChNXRUJIT09LX0ZPUk1BVF9USElOEAMSFwoTV0VCSE9PS19GT1JNQVRfSlNPThAEEhsKF1dFQkhPT0tfRk9STUFUX1RFTVBMQVRFEAUqUQoJU2lnbmF0dXJlEhkKFVNJR05BVFVSRV9VTlNQRUNJRklFRBAAEhIKDlNJR05BVFVSRV9ITUFDEAESFQoRU0lHTkFUVVJFX0VEMjU1MTkQAjLdCwoTU3Vic2NyaXB0aW9uU2VydmljZRJ6ChJDcmVhdGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScwoPR2V0U3Vic2NyaXB0aW9uEh8ud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXF1ZXN0GiAud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESeQoRTGlzdFN1YnNjcmlwdGlvbnMSIS53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBoiLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESggEKFEdldFN1YnNjcmlwdGlvblN0YXRzEiQud2Vpci52MS5HZXRTdWJzY3JpcHRpb25TdGF0c1JlcXVlc3QaJS53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblN0YXRzUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEnoKElVwZGF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhKVAQoaVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGUSKi53ZWlyLnYxLlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVxdWVzdBorLndlaXIudjEuVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXNwb25zZSIekAIBiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnoKEkRlbGV0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ3ChFQYXVzZVN1YnNjcmlwdGlvbhIhLndlaXIudjEuUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0GiIud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISegoSUmVzdW1lU3Vic2NyaXB0aW9uEiIud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmgKDFJvdGF0ZVNlY3JldBIcLndlaXIudjEuUm90YXRlU2VjcmV0UmVxdWVzdBodLndlaXIudjEuUm90YXRlU2VjcmV0UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ0ChBUZXN0U3Vic2NyaXB0aW9uEiAud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBohLndlaXIudjEuVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScAoOUHJldmlld1dlYmhvb2sSHi53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVxdWVzdBofLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
+  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSLiBAoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASIAoDc3FzGBQgASgLMhEud2Vpci52MS5TcXNRdWV1ZUgAEhUKB29yZGVyZWQYBiABKAhCBJjnGAISIwoFcmV0cnkYByABKAsyFC53ZWlyLnYxLlJldHJ5UG9saWN5Ei8KBXN0YXRlGAggASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZUIEmOcYARIdCg9kaXNhYmxlZF9yZWFzb24YCSABKAlCBJjnGAESNgoMZGlzYWJsZV90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIEmOcYARIxCgZoZWFsdGgYCyABKAsyGy53ZWlyLnYxLlN1YnNjcmlwdGlvbkhlYWx0aEIEmOcYARI1CgtjcmVhdGVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBJjnGAESNQoLdXBkYXRlX3RpbWUYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgSY5xgBEgwKBGV0YWcYDiABKAkSNwoJY29uZGl0aW9uGBUgASgLMh4ud2Vpci52MS5TdWJzY3JpcHRpb25Db25kaXRpb25CBJjnGAFCDQoLZGVzdGluYXRpb24icgoVU3Vic2NyaXB0aW9uQ29uZGl0aW9uEgwKBGNvZGUYASABKAkSLAoIc2V2ZXJpdHkYAiABKA4yGi53ZWlyLnYxLkNvbmRpdGlvblNldmVyaXR5Eg0KBXRpdGxlGAMgASgJEg4KBmRldGFpbBgEIAEoCSLIBQoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARI3CgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIHgAEBmOcYAxImCgZmb3JtYXQYAyABKA4yFi53ZWlyLnYxLldlYmhvb2tGb3JtYXQSKwoJc2lnbmF0dXJlGAQgASgOMhIud2Vpci52MS5TaWduYXR1cmVCBJjnGAISGAoKcHVibGljX2tleRgFIAEoCUIEmOcYARIqCgd0aW1lb3V0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW1heF9pbl9mbGlnaHQYByABKAUSFgoObWF4X3Blcl9zZWNvbmQYCCABKAUSEQoJaGFuZHNoYWtlGAkgASgIEhAKCHRlbXBsYXRlGAogASgJEhIKCnNlY3JldF91cmwYCyABKAgSJAoFb2F1dGgYDCABKAsyFS53ZWlyLnYxLldlYmhvb2tPQXV0aBIgCgN0bHMYDSABKAsyEy53ZWlyLnYxLldlYmhvb2tUbHMSIQoTbWlzc2luZ19jcmVkZW50aWFscxgOIAMoCUIEmOcYARIwCg9leHRyYV9zaWduYXR1cmUYDyABKAsyFy53ZWlyLnYxLkV4dHJhU2lnbmF0dXJlEjkKDWV2ZW50X2hlYWRlcnMYECADKAsyIi53ZWlyLnYxLldlYmhvb2suRXZlbnRIZWFkZXJzRW50cnkSEgoKdXNlcl9hZ2VudBgRIAEoCRIeChBkZWZhdWx0ZWRfZmllbGRzGBIgAygJQgSY5xgBGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGjMKEUV2ZW50SGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiewoORXh0cmFTaWduYXR1cmUSKAoGc2NoZW1lGAEgASgLMhgud2Vpci52MS5TaWduYXR1cmVTY2hlbWUSJQoGc2VjcmV0GAIgASgJQhWAAQGY5xgDoucYCmhhc19zZWNyZXQSGAoKaGFzX3NlY3JldBgDIAEoCEIEmOcYASKMAQoMV2ViaG9va09BdXRoEhYKCXRva2VuX3VybBgBIAEoCUIDgAEBEhEKCWNsaWVudF9pZBgCIAEoCRIeCg1jbGllbnRfc2VjcmV0GAMgASgJQgeAAQGY5xgDEg0KBXNjb3BlGAQgASgJEhAKCGF1ZGllbmNlGAUgASgJEhAKCHJlc291cmNlGAYgASgJInEKCldlYmhvb2tUbHMSDwoCY2EYASABKAlCA4ABARIfChJjbGllbnRfY2VydGlmaWNhdGUYAiABKAlCA4ABARIxCgpjbGllbnRfa2V5GAMgASgJQh2AAQGY5xgDoucYEmNsaWVudF9jZXJ0aWZpY2F0ZSLwAQoIU3FzUXVldWUSFgoJcXVldWVfdXJsGAEgASgJQgOAAQESDgoGcmVnaW9uGAIgASgJEhoKDWFjY2Vzc19rZXlfaWQYAyABKAlCA4ABARIiChFzZWNyZXRfYWNjZXNzX2tleRgEIAEoCUIHgAEBmOcYAxIqCgd0aW1lb3V0GAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhUKDW1heF9pbl9mbGlnaHQYBiABKAUSFgoObWF4X3Blcl9zZWNvbmQYByABKAUSIQoTbWlzc2luZ19jcmVkZW50aWFscxgIIAMoCUIEmOcYASJICgRQdWxsEigKBWxlYXNlGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKCGNvYWxlc2NlGAIgASgIQgSY5xgCIpgBCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIEioKB21heF9hZ2UYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iiwQKElN1YnNjcmlwdGlvbkhlYWx0aBImCgdjaXJjdWl0GAEgASgOMhUud2Vpci52MS5DaXJjdWl0U3RhdGUSGwoEbGFuZRgCIAEoDjINLndlaXIudjEuTGFuZRIPCgdiYWNrbG9nGAMgASgDEjcKE29sZGVzdF9wZW5kaW5nX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjEKDWZhaWxpbmdfc2luY2UYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjUKEWxhc3Rfc3VjY2Vzc190aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCg5iYWNrbG9nX2NhcHBlZBgHIAEoCBItCglob2xkX3RpbWUYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBndvcmtlchgJIAEoCRIOCgZmYWlsZWQYCiABKAMSFQoNZmFpbGVkX2NhcHBlZBgLIAEoCBI1ChFsYXN0X2ZhaWx1cmVfdGltZRgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEgoKbGFzdF9lcnJvchgNIAEoCRIzCg9sYXN0X2Vycm9yX3RpbWUYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIrYBChlDcmVhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EhcKD3N1YnNjcmlwdGlvbl9pZBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIVCg12YWxpZGF0ZV9vbmx5GAMgASgIEhMKBnNlY3JldBgEIAEoCUIDgAEBEg4KBnBhcmVudBgFIAEoCRIXCg9kaXNhYmxlZF9yZWFzb24YBiABKAkiWQoaQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SDgoGc2VjcmV0GAIgASgJIiYKFkdldFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJGChdHZXRTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiKcAQoYTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg0KBXF1ZXJ5GAMgASgJEikKBXN0YXRlGAQgASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZRIPCgdmYWlsaW5nGAUgASgIEg4KBnBhcmVudBgGIAEoCSJ2ChlMaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlEiwKDXN1YnNjcmlwdGlvbnMYASADKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEgoKdG90YWxfc2l6ZRgDIAEoBSKBAQobR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXF1ZXN0EgwKBG5hbWUYASABKAkSKQoFc2luY2UYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJyChxHZXRTdWJzY3JpcHRpb25TdGF0c1Jlc3BvbnNlEiUKB2J1Y2tldHMYASADKAsyFC53ZWlyLnYxLlN0YXRzQnVja2V0EisKCGludGVydmFsGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIsEBCgtTdGF0c0J1Y2tldBIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglzdWNjZWVkZWQYAiABKAMSDgoGZmFpbGVkGAMgASgDEjMKEHR5cGljYWxfZHVyYXRpb24YBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMAoNc2xvd19kdXJhdGlvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiJ5ChlVcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayJJChpVcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiKBAQohVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXF1ZXN0EisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayJRCiJWYWxpZGF0ZVN1YnNjcmlwdGlvblVwZGF0ZVJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIk4KGURlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIVCg12YWxpZGF0ZV9vbmx5GAIgASgIEgwKBGV0YWcYAyABKAkiSQoaRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKAoYUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSAoZUGF1c2VTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIpChlSZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSQoaUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24ifwoTUm90YXRlU2VjcmV0UmVxdWVzdBIMCgRuYW1lGAEgASgJEioKB292ZXJsYXAYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoGc2VjcmV0GAMgASgJQgOAAQESGQoMZXh0cmFfc2VjcmV0GAQgASgJQgOAAQEijAEKFFJvdGF0ZVNlY3JldFJlc3BvbnNlEg4KBnNlY3JldBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhI3ChNvbGRfa2V5X2V4cGlyZV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJKChdUZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkiPQoYVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlEiEKB2F0dGVtcHQYASABKAsyEC53ZWlyLnYxLkF0dGVtcHQihAEKFVByZXZpZXdXZWJob29rUmVxdWVzdBIhCgd3ZWJob29rGAEgASgLMhAud2Vpci52MS5XZWJob29rEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkSDgoGcGFyZW50GAQgASgJEhUKDXNraXBfZGVmYXVsdHMYBSABKAgiuAEKFlByZXZpZXdXZWJob29rUmVzcG9uc2USPQoHaGVhZGVycxgBIAMoCzIsLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZS5IZWFkZXJzRW50cnkSDAoEYm9keRgCIAEoCRIhCgd3ZWJob29rGAMgASgLMhAud2Vpci52MS5XZWJob29rGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBKq8BChFDb25kaXRpb25TZXZlcml0eRIiCh5DT05ESVRJT05fU0VWRVJJVFlfVU5TUEVDSUZJRUQQABIZChVDT05ESVRJT05fU0VWRVJJVFlfT0sQARIbChdDT05ESVRJT05fU0VWRVJJVFlfTk9URRACEh4KGkNPTkRJVElPTl9TRVZFUklUWV9XQVJOSU5HEAMSHgoaQ09ORElUSU9OX1NFVkVSSVRZX1BST0JMRU0QBCqWAQoRU3Vic2NyaXB0aW9uU3RhdGUSIgoeU1VCU0NSSVBUSU9OX1NUQVRFX1VOU1BFQ0lGSUVEEAASHQoZU1VCU0NSSVBUSU9OX1NUQVRFX0FDVElWRRABEh0KGVNVQlNDUklQVElPTl9TVEFURV9QQVVTRUQQAhIfChtTVUJTQ1JJUFRJT05fU1RBVEVfRElTQUJMRUQQAyp8CgxDaXJjdWl0U3RhdGUSHQoZQ0lSQ1VJVF9TVEFURV9VTlNQRUNJRklFRBAAEhgKFENJUkNVSVRfU1RBVEVfQ0xPU0VEEAESFgoSQ0lSQ1VJVF9TVEFURV9PUEVOEAISGwoXQ0lSQ1VJVF9TVEFURV9IQUxGX09QRU4QAyo6CgRMYW5lEhQKEExBTkVfVU5TUEVDSUZJRUQQABINCglMQU5FX0ZBU1QQARINCglMQU5FX1NMT1cQAiq4AQoNV2ViaG9va0Zvcm1hdBIeChpXRUJIT09LX0ZPUk1BVF9VTlNQRUNJRklFRBAAEh0KGVdFQkhPT0tfRk9STUFUX1NUUlVDVFVSRUQQARIZChVXRUJIT09LX0ZPUk1BVF9CSU5BUlkQAhIXChNXRUJIT09LX0ZPUk1BVF9USElOEAMSFwoTV0VCSE9PS19GT1JNQVRfSlNPThAEEhsKF1dFQkhPT0tfRk9STUFUX1RFTVBMQVRFEAUqUQoJU2lnbmF0dXJlEhkKFVNJR05BVFVSRV9VTlNQRUNJRklFRBAAEhIKDlNJR05BVFVSRV9ITUFDEAESFQoRU0lHTkFUVVJFX0VEMjU1MTkQAjLdCwoTU3Vic2NyaXB0aW9uU2VydmljZRJ6ChJDcmVhdGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScwoPR2V0U3Vic2NyaXB0aW9uEh8ud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXF1ZXN0GiAud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESeQoRTGlzdFN1YnNjcmlwdGlvbnMSIS53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBoiLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAESggEKFEdldFN1YnNjcmlwdGlvblN0YXRzEiQud2Vpci52MS5HZXRTdWJzY3JpcHRpb25TdGF0c1JlcXVlc3QaJS53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblN0YXRzUmVzcG9uc2UiHZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWSQ5xgBEnoKElVwZGF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhKVAQoaVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGUSKi53ZWlyLnYxLlZhbGlkYXRlU3Vic2NyaXB0aW9uVXBkYXRlUmVxdWVzdBorLndlaXIudjEuVmFsaWRhdGVTdWJzY3JpcHRpb25VcGRhdGVSZXNwb25zZSIekAIBiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEnoKEkRlbGV0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ3ChFQYXVzZVN1YnNjcmlwdGlvbhIhLndlaXIudjEuUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0GiIud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAISegoSUmVzdW1lU3Vic2NyaXB0aW9uEiIud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZSIbiucYE3N1YnNjcmlwdGlvbnMud3JpdGWQ5xgCEmgKDFJvdGF0ZVNlY3JldBIcLndlaXIudjEuUm90YXRlU2VjcmV0UmVxdWVzdBodLndlaXIudjEuUm90YXRlU2VjcmV0UmVzcG9uc2UiG4rnGBNzdWJzY3JpcHRpb25zLndyaXRlkOcYAhJ0ChBUZXN0U3Vic2NyaXB0aW9uEiAud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBohLndlaXIudjEuVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlIhuK5xgTc3Vic2NyaXB0aW9ucy53cml0ZZDnGAIScAoOUHJldmlld1dlYmhvb2sSHi53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVxdWVzdBofLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZSIdkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZJDnGAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options, file_weir_v1_signature]);
 
 /**
  * A standing request for the events that match a filter.
@@ -139,6 +139,13 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
    * @generated from field: string etag = 14;
    */
   etag: string;
+
+  /**
+   * Output only. The server's judgement of its state and health. Weir 0.5.0 and earlier send none.
+   *
+   * @generated from field: weir.v1.SubscriptionCondition condition = 21;
+   */
+  condition?: SubscriptionCondition | undefined;
 };
 
 /**
@@ -147,6 +154,50 @@ export type Subscription = Message<"weir.v1.Subscription"> & {
  */
 export const SubscriptionSchema: GenMessage<Subscription> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 0);
+
+/**
+ * The most pressing thing to know about a subscription.
+ *
+ * @generated from message weir.v1.SubscriptionCondition
+ */
+export type SubscriptionCondition = Message<"weir.v1.SubscriptionCondition"> & {
+  /**
+   * The first that applies of DISABLED, PAUSED_WITH_FAILURES, PAUSED, CREDENTIALS_MISSING, NOT_PULLED_WITH_FAILURES,
+   * NOT_PULLED, CIRCUIT_OPEN, THROTTLED, HANDLER_FAILING, FAILING, RETRYING, RECENT_FAILURES, SLOW, AWAITING_CANCELLATION
+   * and HEALTHY. Later versions may add codes.
+   *
+   * @generated from field: string code = 1;
+   */
+  code: string;
+
+  /**
+   * Whether somebody must act.
+   *
+   * @generated from field: weir.v1.ConditionSeverity severity = 2;
+   */
+  severity: ConditionSeverity;
+
+  /**
+   * A few words for a badge, such as "Circuit open". The wording may change.
+   *
+   * @generated from field: string title = 3;
+   */
+  title: string;
+
+  /**
+   * What it means, in sentences. Empty if the title says it all.
+   *
+   * @generated from field: string detail = 4;
+   */
+  detail: string;
+};
+
+/**
+ * Describes the message weir.v1.SubscriptionCondition.
+ * Use `create(SubscriptionConditionSchema)` to create a new message.
+ */
+export const SubscriptionConditionSchema: GenMessage<SubscriptionCondition> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 1);
 
 /**
  * An HTTP endpoint that receives events signed as in Standard Webhooks 1.0.
@@ -302,7 +353,7 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
  * Use `create(WebhookSchema)` to create a new message.
  */
 export const WebhookSchema: GenMessage<Webhook> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 1);
+  messageDesc(file_weir_v1_subscription, 2);
 
 /**
  * A signature in another sender's format. Its headers follow the rules of a webhook's `headers`.
@@ -339,7 +390,7 @@ export type ExtraSignature = Message<"weir.v1.ExtraSignature"> & {
  * Use `create(ExtraSignatureSchema)` to create a new message.
  */
 export const ExtraSignatureSchema: GenMessage<ExtraSignature> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 2);
+  messageDesc(file_weir_v1_subscription, 3);
 
 /**
  * The OAuth 2.0 client credentials grant. A token is used until shortly before it expires. If the endpoint answers 401,
@@ -396,7 +447,7 @@ export type WebhookOAuth = Message<"weir.v1.WebhookOAuth"> & {
  * Use `create(WebhookOAuthSchema)` to create a new message.
  */
 export const WebhookOAuthSchema: GenMessage<WebhookOAuth> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 3);
+  messageDesc(file_weir_v1_subscription, 4);
 
 /**
  * The certificates of one endpoint. Each field is PEM of at most 64 KiB.
@@ -432,7 +483,7 @@ export type WebhookTls = Message<"weir.v1.WebhookTls"> & {
  * Use `create(WebhookTlsSchema)` to create a new message.
  */
 export const WebhookTlsSchema: GenMessage<WebhookTls> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 4);
+  messageDesc(file_weir_v1_subscription, 5);
 
 /**
  * A standard or FIFO queue of Amazon SQS, or of a server with the same JSON API. A message's body is the event as structured
@@ -507,7 +558,7 @@ export type SqsQueue = Message<"weir.v1.SqsQueue"> & {
  * Use `create(SqsQueueSchema)` to create a new message.
  */
 export const SqsQueueSchema: GenMessage<SqsQueue> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 5);
+  messageDesc(file_weir_v1_subscription, 6);
 
 /**
  * A queue that clients read with PullDeliveries.
@@ -536,7 +587,7 @@ export type Pull = Message<"weir.v1.Pull"> & {
  * Use `create(PullSchema)` to create a new message.
  */
 export const PullSchema: GenMessage<Pull> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 6);
+  messageDesc(file_weir_v1_subscription, 7);
 
 /**
  * The retry schedule of a subscription.
@@ -584,7 +635,7 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
  * Use `create(RetryPolicySchema)` to create a new message.
  */
 export const RetryPolicySchema: GenMessage<RetryPolicy> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 7);
+  messageDesc(file_weir_v1_subscription, 8);
 
 /**
  * How well a subscription keeps up.
@@ -704,7 +755,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
  * Use `create(SubscriptionHealthSchema)` to create a new message.
  */
 export const SubscriptionHealthSchema: GenMessage<SubscriptionHealth> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 8);
+  messageDesc(file_weir_v1_subscription, 9);
 
 /**
  * The request of CreateSubscription.
@@ -761,7 +812,7 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
  * Use `create(CreateSubscriptionRequestSchema)` to create a new message.
  */
 export const CreateSubscriptionRequestSchema: GenMessage<CreateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 9);
+  messageDesc(file_weir_v1_subscription, 10);
 
 /**
  * The response of CreateSubscription.
@@ -789,7 +840,7 @@ export type CreateSubscriptionResponse = Message<"weir.v1.CreateSubscriptionResp
  * Use `create(CreateSubscriptionResponseSchema)` to create a new message.
  */
 export const CreateSubscriptionResponseSchema: GenMessage<CreateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 10);
+  messageDesc(file_weir_v1_subscription, 11);
 
 /**
  * The request of GetSubscription.
@@ -810,7 +861,7 @@ export type GetSubscriptionRequest = Message<"weir.v1.GetSubscriptionRequest"> &
  * Use `create(GetSubscriptionRequestSchema)` to create a new message.
  */
 export const GetSubscriptionRequestSchema: GenMessage<GetSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 11);
+  messageDesc(file_weir_v1_subscription, 12);
 
 /**
  * The response of GetSubscription.
@@ -831,7 +882,7 @@ export type GetSubscriptionResponse = Message<"weir.v1.GetSubscriptionResponse">
  * Use `create(GetSubscriptionResponseSchema)` to create a new message.
  */
 export const GetSubscriptionResponseSchema: GenMessage<GetSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 12);
+  messageDesc(file_weir_v1_subscription, 13);
 
 /**
  * The request of ListSubscriptions.
@@ -868,8 +919,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
   state: SubscriptionState;
 
   /**
-   * Only subscriptions that need attention: those that are disabled, and active ones that lack credentials, are in the
-   * slow lane, have an open circuit, have a failing_since, or still have a delivery that failed in the last 24 hours.
+   * Only subscriptions that need attention: those whose condition is a warning or a problem.
    *
    * @generated from field: bool failing = 5;
    */
@@ -888,7 +938,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
  * Use `create(ListSubscriptionsRequestSchema)` to create a new message.
  */
 export const ListSubscriptionsRequestSchema: GenMessage<ListSubscriptionsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 13);
+  messageDesc(file_weir_v1_subscription, 14);
 
 /**
  * The response of ListSubscriptions.
@@ -923,7 +973,7 @@ export type ListSubscriptionsResponse = Message<"weir.v1.ListSubscriptionsRespon
  * Use `create(ListSubscriptionsResponseSchema)` to create a new message.
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 14);
+  messageDesc(file_weir_v1_subscription, 15);
 
 /**
  * The request of GetSubscriptionStats.
@@ -959,7 +1009,7 @@ export type GetSubscriptionStatsRequest = Message<"weir.v1.GetSubscriptionStatsR
  * Use `create(GetSubscriptionStatsRequestSchema)` to create a new message.
  */
 export const GetSubscriptionStatsRequestSchema: GenMessage<GetSubscriptionStatsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 15);
+  messageDesc(file_weir_v1_subscription, 16);
 
 /**
  * The response of GetSubscriptionStats.
@@ -987,7 +1037,7 @@ export type GetSubscriptionStatsResponse = Message<"weir.v1.GetSubscriptionStats
  * Use `create(GetSubscriptionStatsResponseSchema)` to create a new message.
  */
 export const GetSubscriptionStatsResponseSchema: GenMessage<GetSubscriptionStatsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 16);
+  messageDesc(file_weir_v1_subscription, 17);
 
 /**
  * The attempts that began in one interval.
@@ -1036,7 +1086,7 @@ export type StatsBucket = Message<"weir.v1.StatsBucket"> & {
  * Use `create(StatsBucketSchema)` to create a new message.
  */
 export const StatsBucketSchema: GenMessage<StatsBucket> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 17);
+  messageDesc(file_weir_v1_subscription, 18);
 
 /**
  * The request of UpdateSubscription.
@@ -1064,7 +1114,7 @@ export type UpdateSubscriptionRequest = Message<"weir.v1.UpdateSubscriptionReque
  * Use `create(UpdateSubscriptionRequestSchema)` to create a new message.
  */
 export const UpdateSubscriptionRequestSchema: GenMessage<UpdateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 18);
+  messageDesc(file_weir_v1_subscription, 19);
 
 /**
  * The response of UpdateSubscription.
@@ -1085,7 +1135,7 @@ export type UpdateSubscriptionResponse = Message<"weir.v1.UpdateSubscriptionResp
  * Use `create(UpdateSubscriptionResponseSchema)` to create a new message.
  */
 export const UpdateSubscriptionResponseSchema: GenMessage<UpdateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 19);
+  messageDesc(file_weir_v1_subscription, 20);
 
 /**
  * The request of ValidateSubscriptionUpdate.
@@ -1113,7 +1163,7 @@ export type ValidateSubscriptionUpdateRequest = Message<"weir.v1.ValidateSubscri
  * Use `create(ValidateSubscriptionUpdateRequestSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateRequestSchema: GenMessage<ValidateSubscriptionUpdateRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 20);
+  messageDesc(file_weir_v1_subscription, 21);
 
 /**
  * The response of ValidateSubscriptionUpdate.
@@ -1134,7 +1184,7 @@ export type ValidateSubscriptionUpdateResponse = Message<"weir.v1.ValidateSubscr
  * Use `create(ValidateSubscriptionUpdateResponseSchema)` to create a new message.
  */
 export const ValidateSubscriptionUpdateResponseSchema: GenMessage<ValidateSubscriptionUpdateResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 21);
+  messageDesc(file_weir_v1_subscription, 22);
 
 /**
  * The request of DeleteSubscription.
@@ -1169,7 +1219,7 @@ export type DeleteSubscriptionRequest = Message<"weir.v1.DeleteSubscriptionReque
  * Use `create(DeleteSubscriptionRequestSchema)` to create a new message.
  */
 export const DeleteSubscriptionRequestSchema: GenMessage<DeleteSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 22);
+  messageDesc(file_weir_v1_subscription, 23);
 
 /**
  * The response of DeleteSubscription.
@@ -1190,7 +1240,7 @@ export type DeleteSubscriptionResponse = Message<"weir.v1.DeleteSubscriptionResp
  * Use `create(DeleteSubscriptionResponseSchema)` to create a new message.
  */
 export const DeleteSubscriptionResponseSchema: GenMessage<DeleteSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 23);
+  messageDesc(file_weir_v1_subscription, 24);
 
 /**
  * The request of PauseSubscription.
@@ -1211,7 +1261,7 @@ export type PauseSubscriptionRequest = Message<"weir.v1.PauseSubscriptionRequest
  * Use `create(PauseSubscriptionRequestSchema)` to create a new message.
  */
 export const PauseSubscriptionRequestSchema: GenMessage<PauseSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 24);
+  messageDesc(file_weir_v1_subscription, 25);
 
 /**
  * The response of PauseSubscription.
@@ -1232,7 +1282,7 @@ export type PauseSubscriptionResponse = Message<"weir.v1.PauseSubscriptionRespon
  * Use `create(PauseSubscriptionResponseSchema)` to create a new message.
  */
 export const PauseSubscriptionResponseSchema: GenMessage<PauseSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 25);
+  messageDesc(file_weir_v1_subscription, 26);
 
 /**
  * The request of ResumeSubscription.
@@ -1253,7 +1303,7 @@ export type ResumeSubscriptionRequest = Message<"weir.v1.ResumeSubscriptionReque
  * Use `create(ResumeSubscriptionRequestSchema)` to create a new message.
  */
 export const ResumeSubscriptionRequestSchema: GenMessage<ResumeSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 26);
+  messageDesc(file_weir_v1_subscription, 27);
 
 /**
  * The response of ResumeSubscription.
@@ -1274,7 +1324,7 @@ export type ResumeSubscriptionResponse = Message<"weir.v1.ResumeSubscriptionResp
  * Use `create(ResumeSubscriptionResponseSchema)` to create a new message.
  */
 export const ResumeSubscriptionResponseSchema: GenMessage<ResumeSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 27);
+  messageDesc(file_weir_v1_subscription, 28);
 
 /**
  * The request of RotateSecret.
@@ -1317,7 +1367,7 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
  * Use `create(RotateSecretRequestSchema)` to create a new message.
  */
 export const RotateSecretRequestSchema: GenMessage<RotateSecretRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 28);
+  messageDesc(file_weir_v1_subscription, 29);
 
 /**
  * The response of RotateSecret.
@@ -1352,7 +1402,7 @@ export type RotateSecretResponse = Message<"weir.v1.RotateSecretResponse"> & {
  * Use `create(RotateSecretResponseSchema)` to create a new message.
  */
 export const RotateSecretResponseSchema: GenMessage<RotateSecretResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 29);
+  messageDesc(file_weir_v1_subscription, 30);
 
 /**
  * The request of TestSubscription.
@@ -1387,7 +1437,7 @@ export type TestSubscriptionRequest = Message<"weir.v1.TestSubscriptionRequest">
  * Use `create(TestSubscriptionRequestSchema)` to create a new message.
  */
 export const TestSubscriptionRequestSchema: GenMessage<TestSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 30);
+  messageDesc(file_weir_v1_subscription, 31);
 
 /**
  * The response of TestSubscription.
@@ -1408,7 +1458,7 @@ export type TestSubscriptionResponse = Message<"weir.v1.TestSubscriptionResponse
  * Use `create(TestSubscriptionResponseSchema)` to create a new message.
  */
 export const TestSubscriptionResponseSchema: GenMessage<TestSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 31);
+  messageDesc(file_weir_v1_subscription, 32);
 
 /**
  * The request of PreviewWebhook.
@@ -1458,7 +1508,7 @@ export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
  * Use `create(PreviewWebhookRequestSchema)` to create a new message.
  */
 export const PreviewWebhookRequestSchema: GenMessage<PreviewWebhookRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 32);
+  messageDesc(file_weir_v1_subscription, 33);
 
 /**
  * The response of PreviewWebhook.
@@ -1494,7 +1544,62 @@ export type PreviewWebhookResponse = Message<"weir.v1.PreviewWebhookResponse"> &
  * Use `create(PreviewWebhookResponseSchema)` to create a new message.
  */
 export const PreviewWebhookResponseSchema: GenMessage<PreviewWebhookResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 33);
+  messageDesc(file_weir_v1_subscription, 34);
+
+/**
+ * How serious a subscription's condition is.
+ *
+ * @generated from enum weir.v1.ConditionSeverity
+ */
+export const ConditionSeverity = {
+  /**
+   * Not used.
+   *
+   * @generated from enum value: CONDITION_SEVERITY_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED: 0,
+
+  /**
+   * Nothing is wrong.
+   *
+   * @generated from enum value: CONDITION_SEVERITY_OK = 1;
+   */
+  OK: 1,
+
+  /**
+   * Deliveries wait because somebody asked for that.
+   *
+   * @generated from enum value: CONDITION_SEVERITY_NOTE = 2;
+   */
+  NOTE: 2,
+
+  /**
+   * Somebody should act soon.
+   *
+   * @generated from enum value: CONDITION_SEVERITY_WARNING = 3;
+   */
+  WARNING: 3,
+
+  /**
+   * Deliveries fail or are held up.
+   *
+   * @generated from enum value: CONDITION_SEVERITY_PROBLEM = 4;
+   */
+  PROBLEM: 4,
+} as const;
+
+/**
+ * How serious a subscription's condition is.
+ *
+ * @generated from enum weir.v1.ConditionSeverity
+ */
+export type ConditionSeverity = (typeof ConditionSeverity)[keyof typeof ConditionSeverity] | UnknownEnum;
+
+/**
+ * Describes the enum weir.v1.ConditionSeverity.
+ */
+export const ConditionSeveritySchema: GenEnum<ConditionSeverity> = /*@__PURE__*/
+  enumDesc(file_weir_v1_subscription, 0);
 
 /**
  * Whether a subscription sends its deliveries. It collects them in every state.
@@ -1542,7 +1647,7 @@ export type SubscriptionState = (typeof SubscriptionState)[keyof typeof Subscrip
  * Describes the enum weir.v1.SubscriptionState.
  */
 export const SubscriptionStateSchema: GenEnum<SubscriptionState> = /*@__PURE__*/
-  enumDesc(file_weir_v1_subscription, 0);
+  enumDesc(file_weir_v1_subscription, 1);
 
 /**
  * The state of a webhook's circuit breaker.
@@ -1590,7 +1695,7 @@ export type CircuitState = (typeof CircuitState)[keyof typeof CircuitState] | Un
  * Describes the enum weir.v1.CircuitState.
  */
 export const CircuitStateSchema: GenEnum<CircuitState> = /*@__PURE__*/
-  enumDesc(file_weir_v1_subscription, 1);
+  enumDesc(file_weir_v1_subscription, 2);
 
 /**
  * The share of a worker's connections that a webhook uses.
@@ -1631,7 +1736,7 @@ export type Lane = (typeof Lane)[keyof typeof Lane] | UnknownEnum;
  * Describes the enum weir.v1.Lane.
  */
 export const LaneSchema: GenEnum<Lane> = /*@__PURE__*/
-  enumDesc(file_weir_v1_subscription, 2);
+  enumDesc(file_weir_v1_subscription, 3);
 
 /**
  * How an event is encoded in a webhook request.
@@ -1693,7 +1798,7 @@ export type WebhookFormat = (typeof WebhookFormat)[keyof typeof WebhookFormat] |
  * Describes the enum weir.v1.WebhookFormat.
  */
 export const WebhookFormatSchema: GenEnum<WebhookFormat> = /*@__PURE__*/
-  enumDesc(file_weir_v1_subscription, 3);
+  enumDesc(file_weir_v1_subscription, 4);
 
 /**
  * A Standard Webhooks signature scheme.
@@ -1734,7 +1839,7 @@ export type Signature = (typeof Signature)[keyof typeof Signature] | UnknownEnum
  * Describes the enum weir.v1.Signature.
  */
 export const SignatureSchema: GenEnum<Signature> = /*@__PURE__*/
-  enumDesc(file_weir_v1_subscription, 4);
+  enumDesc(file_weir_v1_subscription, 5);
 
 /**
  * Manages subscriptions. A subscription gets exactly one delivery for each matching event that is stored after it was

@@ -1,0 +1,80 @@
+import { WEIR_SOURCE } from "#core/deliveries/change-events.ts";
+import { type ConditionCode, CONDITIONS, NOT_PULLED_MINUTES } from "#core/subscriptions/condition.ts";
+
+import { and, type SQL, sql } from "../db/drizzle.ts";
+import { AWAITED_RECOVERY } from "./cancellations.ts";
+import { unsignableAmong } from "./missing-keys.ts";
+import { type Restriction, shownBy } from "./restriction.ts";
+
+// The one judgement of a subscription's health. It is SQL so that lists can select and count by it. Every expression here
+// is about a row `subscription`, joined to its `queue` and, if it has one, its `failure_summary`.
+
+/** SQL: a failed delivery needs attention for a day. It cannot be dismissed, and is kept much longer. */
+export const RECENT_FAILURES_SINCE = "now() - interval '24 h'";
+
+const DELIVERIES = "delivery.delivery where delivery.subscription = subscription.key";
+const IS_PULL = "subscription.destination ->> 'kind' = 'pull'";
+const IDLE_SINCE = `now() - interval '${NOT_PULLED_MINUTES} min'`;
+
+/** SQL: when the oldest unfinished delivery was created. */
+export const OLDEST_PENDING: SQL = sql.raw(`least(
+  (select min(created_at) from ${DELIVERIES} and state = 'PENDING'),
+  (select min(created_at) from ${DELIVERIES} and state = 'RETRYING'))`);
+
+// Pulls are not recorded, but each leaves a lease and then an attempt. A few of Weir's own events do not count, or the
+// event that resolves this warning would raise the next one.
+const IS_NOT_PULLED = `${IS_PULL}
+  and greatest(subscription.updated_at, queue.last_success_at, failure_summary.last_error_at) < ${IDLE_SINCE}
+  and (select bool_or(source <> '${WEIR_SOURCE}') or count(*) = 100 from (
+    select source from ${DELIVERIES} and due_at < ${IDLE_SINCE} order by due_at limit 100) as due) is true
+  and (select max(due_at) > now() from ${DELIVERIES} and leased_at is not null) is not true
+  and ${AWAITED_RECOVERY} is null`;
+
+const AWAITS_CANCELLATION = `subscription.key in (
+    select subscription from delivery.recovery where state = 'RUNNING' and started_at < now() - interval '1 min')
+  and ${AWAITED_RECOVERY} is not null`;
+
+/** SQL: the row `delivery` has failed, and the caller may see it. */
+export function isFailed(restriction: Restriction): SQL {
+  return and(sql`state = 'FAILED'`, shownBy(restriction))!;
+}
+
+/** SQL: when the latest of the failed deliveries failed. */
+export function lastFailure(restriction: Restriction): SQL {
+  return sql`(select finished_at from ${sql.raw(DELIVERIES)} and ${isFailed(restriction)} order by finished_at desc limit 1)`;
+}
+
+/**
+ * SQL: the most pressing condition. It reads no deliveries of a webhook that has never failed.
+ *
+ * @param among selects at least the subscriptions that are judged.
+ */
+export function conditionOf(among: SQL, restriction: Restriction): SQL<ConditionCode> {
+  const failedAt = lastFailure(restriction);
+  const hasRecentFailures = sql`failure_summary.subscription is not null and ${failedAt} > ${sql.raw(RECENT_FAILURES_SINCE)}`;
+  const isFailing = sql`queue.failing_since is not null and coalesce(${OLDEST_PENDING}, ${failedAt}) is not null`;
+  const isUnsignable =
+    restriction.tenant === undefined ? sql`subscription.key in (${unsignableAmong(among)})` : sql`false`;
+  return sql`case
+    when subscription.state = 'DISABLED' then 'DISABLED'
+    when subscription.state = 'PAUSED' then case when ${hasRecentFailures} then 'PAUSED_WITH_FAILURES' else 'PAUSED' end
+    when subscription.destination -> 'missingCredentials' is not null then 'CREDENTIALS_MISSING'
+    when ${sql.raw(IS_NOT_PULLED)} then
+      case when ${isFailing} or ${hasRecentFailures} then 'NOT_PULLED_WITH_FAILURES' else 'NOT_PULLED' end
+    when queue.circuit ->> 'state' <> 'CLOSED' then 'CIRCUIT_OPEN'
+    when (queue.circuit ->> 'holdUntil')::float8 > date_part('epoch', now()) * 1000 then 'THROTTLED'
+    when ${isFailing} or ${isUnsignable} then
+      case when ${sql.raw(IS_PULL)} then 'HANDLER_FAILING' when ${failedAt} is null then 'RETRYING' else 'FAILING' end
+    when ${hasRecentFailures} then 'RECENT_FAILURES'
+    when queue.lane = 'SLOW' then 'SLOW'
+    when ${sql.raw(AWAITS_CANCELLATION)} and ${OLDEST_PENDING} is not null then 'AWAITING_CANCELLATION'
+    else 'HEALTHY' end`;
+}
+
+/** SQL: the condition is a problem or a warning. */
+export function needsAttention(among: SQL, restriction: Restriction): SQL {
+  const codes = Object.entries(CONDITIONS).flatMap(([code, { severity }]) =>
+    severity === "problem" || severity === "warning" ? code : [],
+  );
+  return sql`${conditionOf(among, restriction)} = any(${sql.param(codes)}::text[])`;
+}
