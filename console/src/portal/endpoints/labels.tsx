@@ -25,5 +25,6 @@ export function endpointHref(name: string): string {
 /** An endpoint's status. To its owner, an open circuit is only a failure. */
 export function EndpointBadge({ endpoint }: { readonly endpoint: Subscription }) {
   const { label, tone } = statusOf(endpoint);
-  return <Badge tone={tone}>{endpoint.condition?.code === "CIRCUIT_OPEN" ? "Failing" : label}</Badge>;
+  const failing = endpoint.health?.failed ? "Failing" : "Retrying";
+  return <Badge tone={tone}>{endpoint.condition?.code === "CIRCUIT_OPEN" ? failing : label}</Badge>;
 }
