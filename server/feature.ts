@@ -3,11 +3,16 @@ import { type ConnectRouter, type ServiceImpl } from "@connectrpc/connect";
 import { type Dependency } from "#runtime/dependency.ts";
 import { type Service } from "#runtime/service.ts";
 import { type ServerContext } from "./context.ts";
+import { type Readiness } from "./health/readiness.ts";
 import { type DocumentedRoute } from "./openapi/routes.ts";
 import { type FastPath } from "./rpc/fast-path.ts";
 
-/** Wires one feature of the server. Each folder exports its own from `feature.ts`, and `features.ts` lists them. */
-export type Feature = (context: ServerContext) => FeatureParts;
+/**
+ * Wires one feature of the server. Each folder exports its own from `feature.ts`, and `features.ts` lists them.
+ *
+ * @param readiness can be called once all features are wired.
+ */
+export type Feature = (context: ServerContext, readiness: () => Readiness) => FeatureParts;
 
 /** What a feature adds to the server. */
 export interface FeatureParts {

@@ -8,7 +8,7 @@ import { createJwtAuthenticate } from "./auth/jwt.ts";
 import { createTokenKeys } from "./auth/token-keys.ts";
 import { createServerContext, type ServerProcess } from "./context.ts";
 import { type Feature } from "./feature.ts";
-import { createHealth } from "./health/feature.ts";
+import { createHealth, type HealthParts } from "./health/feature.ts";
 import { createBodyBudget } from "./http/body-budget.ts";
 import { createCors } from "./http/cors.ts";
 import { createDispatch } from "./http/dispatch.ts";
@@ -67,10 +67,10 @@ export async function createServer(
     isOwnLog: async () => !choice.isLogInDoubt || (await eventLog.admin.hasTopic(eventsTopic.name)),
     log: log.scope("topics"),
   });
-  const parts = features.map((feature) => feature(context));
+  const parts = features.map((feature) => feature(context, () => health.readiness));
   const rpcServices = parts.flatMap((part) => part.rpcServices ?? []);
   const notes = () => parts.flatMap((part) => part.note?.() ?? []);
-  const health = createHealth(context, { rpcServices, topics, keys, notes });
+  const health: HealthParts = createHealth(context, { rpcServices, topics, keys, notes });
 
   const shutdown = new AbortController();
   const bodies = createBodyBudget(http.bodyMemoryBytes);

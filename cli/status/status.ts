@@ -1,28 +1,18 @@
-import { type WeirAdminClient } from "../../sdk/admin.ts";
-import { SubscriptionState, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions, isTenant } from "../command/connection.ts";
 import { Code, hasCode, networkErrorMessage } from "../command/failure.ts";
 import { jsonLine } from "../command/json.ts";
 import { table } from "../command/layout.ts";
-import { readPages } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { openOutput } from "../output/output.ts";
-import { listSubscriptions } from "../subscriptions/list.ts";
 import {
   type Check,
-  checkConsumers,
-  checkDeadLetters,
-  checkOutboxes,
-  checkProgress,
-  checkServer,
-  checkSources,
-  checkStorage,
-  checkSubscriptions,
-  isPostgresDown,
   needsPostgres,
   type Readiness,
+  showReadiness,
+  showStatus,
+  showStorage,
 } from "./checks.ts";
 
 interface Options extends ConnectionOptions {
@@ -30,6 +20,10 @@ interface Options extends ConnectionOptions {
 }
 
 const TIMEOUT_MS = 10_000;
+/** The rows that scripts can rely on, even if the server returns no judgement. */
+const JUDGED_PARTS = ["progress", "consumers", "dead letters", "outboxes", "subscriptions", "sources"];
+const OLDER_SERVER =
+  "not checked, because the server is older than this command. Upgrade it, or use the command of its version.";
 
 /** Defines `weir status`. */
 export function define(command: WeirCommand): void {
@@ -62,42 +56,22 @@ async function status(options: Options): Promise<number> {
     return 3;
   }
   const admin = await client.admin();
-  const failed = (name: string) => failedCheck(name, readiness);
   const parts = await Promise.all([
-    admin.status.listProblems({}).then(({ problems }) => checkProgress(problems), failed("progress")),
-    admin.accounting.getStorage({}).then(checkStorage, failed("storage")),
-    admin.consumers.listConsumers({}).then(({ consumers }) => checkConsumers(consumers), failed("consumers")),
-    admin.deadLetters.getDeadLetterDepth({}).then(checkDeadLetters, failed("dead letters")),
-    admin.outboxes.listOutboxes({}).then(({ outboxes }) => checkOutboxes(outboxes), failed("outboxes")),
-    readSubscriptions(client).catch(failed("subscriptions")),
-    readSources(admin).catch(failed("sources")),
+    admin.accounting.getStorage({}).then(showStorage, (error) => [showFailure("storage", error, readiness)]),
+    admin.status
+      .getStatus({})
+      .then(showStatus, (error) => JUDGED_PARTS.map((name) => showFailure(name, error, readiness))),
   ]);
-  const others = parts.flat();
-  // Both can report on PostgreSQL, and the later one knows more.
-  const own = checkServer(readiness).filter(({ name }) => !others.some((other) => other.name === name));
-  const checks = [...own, ...others];
+  const judged = parts.flat();
+  // A finding about a dependency says more than /readyz, so it takes that row.
+  const first = showReadiness(readiness).map((row) => judged.find(({ name }) => name === row.name) ?? row);
+  const checks = [...new Set([...first, ...judged])];
   const ok = checks.every((check) => check.status !== "problem");
   const rows = checks.map((check) => [check.name, check.status, check.detail]);
   await openOutput().write(
     options.json ? jsonLine({ url, ok, checks }) : table(["PART ", "STATUS ", "DETAIL "], rows, ""),
   );
   return ok ? 0 : 1;
-}
-
-async function readSubscriptions(client: WeirDeliveryClient): Promise<Check[]> {
-  const first = await client.subscriptions.listSubscriptions({ pageSize: 200 });
-  if (first.nextPageToken === "") return checkSubscriptions(first.subscriptions, first.totalSize);
-  const failing = await listSubscriptions(client, { failing: true });
-  const paused = await listSubscriptions(client, { state: SubscriptionState.PAUSED });
-  return checkSubscriptions([...failing.items, ...paused.items], first.totalSize);
-}
-
-async function readSources(admin: WeirAdminClient): Promise<Check[]> {
-  const { items } = await readPages(Infinity, async (page) => {
-    const { sources, nextPageToken } = await admin.sources.listSources(page);
-    return [sources, nextPageToken];
-  });
-  return checkSources(items);
 }
 
 async function readReadiness(url: string): Promise<Readiness> {
@@ -109,13 +83,13 @@ async function readReadiness(url: string): Promise<Readiness> {
   throw new Error(`/readyz returned status ${response.status} without a readiness report. Check the URL.`);
 }
 
-function failedCheck(name: string, readiness: Readiness): (error: unknown) => Check[] {
-  return (error) => {
-    const weirError = weirErrorOf(error);
-    if (weirError === undefined || hasCode(weirError, Code.Unauthenticated)) throw error;
-    if (weirError.reason === "DATABASE_UNAVAILABLE" && isPostgresDown(readiness))
-      return [needsPostgres(name)];
-    const isSkipped = hasCode(weirError, Code.PermissionDenied, Code.Unimplemented);
-    return [{ name, status: isSkipped ? "skipped" : "problem", detail: weirError.message }];
-  };
+function showFailure(name: string, error: unknown, { dependencies }: Readiness): Check {
+  const weirError = weirErrorOf(error);
+  if (weirError === undefined || hasCode(weirError, Code.Unauthenticated)) throw error;
+  // Not "skipped": a script must not take a server that was never checked for a healthy one.
+  if (hasCode(weirError, Code.Unimplemented)) return { name, status: "problem", detail: OLDER_SERVER };
+  if (weirError.reason === "DATABASE_UNAVAILABLE" && dependencies["postgresql"]?.ready === false)
+    return needsPostgres(name);
+  const isDenied = hasCode(weirError, Code.PermissionDenied);
+  return { name, status: isDenied ? "skipped" : "problem", detail: weirError.message };
 }

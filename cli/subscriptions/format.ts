@@ -126,7 +126,7 @@ export function backlogOf({ health }: Subscription): string {
 }
 
 /** The number of failed deliveries. */
-export function failedOf({ health }: Subscription): string {
+function failedOf({ health }: Subscription): string {
   return formatCount(Number(health?.failed ?? 0)) + (health?.failedCapped ? "+" : "");
 }
 

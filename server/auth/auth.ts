@@ -25,6 +25,8 @@ export interface Caller {
   readonly tenant?: CallerTenant;
   /** Set if the token is an API key. */
   readonly key?: KeyRow;
+  /** Set if the token is an API key that may have been deleted: the error that kept the server from finding out. */
+  readonly unconfirmed?: Error;
 }
 
 /** The tenant of a tenant token, as it was at most a minute ago. */
@@ -66,14 +68,34 @@ const VIEWER_DENIED: Failure = {
 
 /** Creates the check that every RPC and HTTP request passes before its body is read (invariant 1). */
 export function createAuthorize(authenticate: Authenticate): Authorize {
-  return async (header, access, { tenants, viewers = false, anyKey = false, narrowScope = false } = {}) => {
+  async function authenticateInOutage(
+    header: string | null | undefined,
+    access: Access,
+  ): Promise<Caller | Failure> {
+    try {
+      return await authenticate(header, access);
+    } catch (error) {
+      // Publishers are verified against the keys that were last loaded.
+      const last = await authenticate(header, "events.write");
+      if ("reason" in last || last.key === undefined) return last;
+      const { principal, scopes, expiresAt } = last;
+      return { principal, scopes, expiresAt, unconfirmed: error as Error };
+    }
+  }
+
+  return async (header, access, exceptions = {}) => {
     if (access === "open") return ANONYMOUS;
-    const caller = await authenticate(header, access);
+    const { tenants, viewers, anyKey, narrowScope, otherScopes, inOutage } = exceptions;
+    const caller = await (inOutage ? authenticateInOutage : authenticate)(header, access);
     if ("reason" in caller) throw toConnectError(caller);
     if (anyKey && caller.key !== undefined) return caller;
     if (caller.tenant?.filter !== undefined && !viewers) throw toConnectError(VIEWER_DENIED);
     if (caller.tenant !== undefined) checkTenantAccess(caller.tenant, tenants);
-    else if (!includesScope(caller.scopes, access) && !(narrowScope && hasOnlyNarrow(caller.scopes, access)))
+    else if (
+      !includesScope(caller.scopes, access) &&
+      !(narrowScope && hasOnlyNarrow(caller.scopes, access)) &&
+      !otherScopes?.some((scope) => includesScope(caller.scopes, scope))
+    )
       throw scopeMissing(caller, access);
     return caller;
   };

@@ -3,6 +3,8 @@ import { includesScope, patternsOf, type Scope, SCOPES } from "#core/scope-claim
 import {
   any_api_key,
   narrow_scope,
+  other_scopes,
+  outage_access,
   scope as scopeOption,
   tenant_access,
   TenantAccess,
@@ -102,6 +104,10 @@ export interface Exceptions {
   readonly anyKey?: boolean;
   /** Tokens with a narrow form of the scope. The handler must keep them to its patterns. */
   readonly narrowScope?: boolean;
+  /** Tokens with one of these scopes. */
+  readonly otherScopes?: readonly Scope[];
+  /** API keys that had the scope when they could last be loaded. */
+  readonly inOutage?: boolean;
 }
 
 /**
@@ -116,6 +122,8 @@ export function methodExceptions(methods: readonly DescMethod[]): ReadonlyMap<De
     viewers: getOption(method, viewer_access),
     anyKey: getOption(method, any_api_key),
     narrowScope: getOption(method, narrow_scope),
+    otherScopes: SCOPES.filter((scope) => getOption(method, other_scopes).includes(scope)),
+    inOutage: getOption(method, outage_access),
   });
   return new Map(methods.map((method) => [method, read(method)]));
 }

@@ -1,14 +1,17 @@
 import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { describeReadOnly } from "#postgres/db/read-only.ts";
 import { readOverview, type StateStatistics } from "#postgres/deliveries/statistics.ts";
+import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
+import { type Finding } from "../status/finding.ts";
 
 const INTERVAL_MS = 5_000;
 const STATE_LABELS = { ACTIVE: "active", PAUSED: "paused", DISABLED: "disabled" } as const;
-const NO_WORKER =
-  "Subscriptions exist, but no worker has the deliver role, so no webhook is sent. Start a worker, or add deliver to WEIR_WORKER_ROLES.";
+const START_WORKER = "Start a worker, or add deliver to WEIR_WORKER_ROLES.";
+const NO_WORKER = `Subscriptions exist, but no worker has the deliver role, so no webhook is sent. ${START_WORKER}`;
 
 /** Reports the state of delivery in gauges and /readyz. It runs in the server, because it must work with no worker. */
 export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
@@ -53,8 +56,7 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
     try {
       ({ workers, states, hasTenants } = await readOverview(database, signal));
       isWorkerMissing =
-        workers.length === 0 &&
-        (hasTenants || states.some(({ subscriptions }) => subscriptions > 0)) &&
+        lacksWorker({ workers, states, hasTenants }) &&
         // Workers cannot announce themselves in a read-only database.
         (await describeReadOnly(context.adminDatabase)) === undefined;
     } catch (error) {
@@ -69,4 +71,17 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
     tasks: [{ name: "delivery monitor", ready: Promise.resolve(), run }],
     note: () => (isWorkerMissing ? NO_WORKER : undefined),
   };
+}
+
+/** Finds that subscriptions exist, and no worker has the deliver role. */
+export async function checkDeliverRole(database: Database, signal: AbortSignal): Promise<Finding[]> {
+  // Cheaper than the overview, and usually enough.
+  if ((await listDeliveryWorkers(database, signal)).length > 0) return [];
+  if (!lacksWorker(await readOverview(database, signal))) return [];
+  const [title, detail] = ["No worker has the deliver role", `No webhook is sent. ${START_WORKER}`];
+  return [{ code: "DELIVER_ROLE_MISSING", severity: "problem", resource: "", part: "server", title, detail }];
+}
+
+function lacksWorker({ workers, states, hasTenants }: Awaited<ReturnType<typeof readOverview>>): boolean {
+  return workers.length === 0 && (hasTenants || states.some(({ subscriptions }) => subscriptions > 0));
 }

@@ -1,6 +1,13 @@
 import { type DescMessage, type DescMethod, getOption, type JsonObject } from "@bufbuild/protobuf";
 import { type CodeSample, type Content, type Operation } from "#core/openapi.ts";
-import { narrow_scope, scope, tenant_access, TenantAccess, viewer_access } from "#gen/weir/v1/options_pb.ts";
+import {
+  narrow_scope,
+  other_scopes,
+  scope,
+  tenant_access,
+  TenantAccess,
+  viewer_access,
+} from "#gen/weir/v1/options_pb.ts";
 import { commentOn, paragraphs } from "./comments.ts";
 import { command, jsonBody, jsonWord, TOKEN_HEADER, urlWord } from "./curl.ts";
 import { ERRORS } from "./errors.ts";
@@ -30,7 +37,9 @@ export function describeMethod(method: DescMethod, schemas: Schemas, tenantsOnly
   const scopes = tenantsOnly ? [] : [getOption(method, scope)];
   const narrow = getOption(method, narrow_scope) ? " A narrow form of it is enough." : "";
   const access = [
-    ...scopes.map((each) => `Needs the scope \`${each}\`.${narrow}`),
+    ...scopes.map(
+      (each) => `Needs the scope \`${[each, ...getOption(method, other_scopes)].join("` or `")}\`.${narrow}`,
+    ),
     TENANTS[getOption(method, tenant_access)],
     getOption(method, viewer_access) ? "So can a viewer token." : undefined,
   ];

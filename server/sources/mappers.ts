@@ -13,6 +13,7 @@ import {
 import { type RejectionRow } from "#postgres/sources/activity.ts";
 import { type FoundSource, type SourceRow } from "#postgres/sources/sources.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
+import { onlyRejects } from "./health.ts";
 import { isRotating, type SourceSecrets } from "./secrets.ts";
 
 /** The etag never matches a recreated source. */
@@ -30,7 +31,7 @@ export function toSourceMessage(
   secrets: SourceSecrets | undefined,
 ): Source {
   const counts = Object.entries(source.rejectedCounts).map(([reason, n]) => [reason, BigInt(n)] as const);
-  return create(SourceSchema, {
+  const message = create(SourceSchema, {
     name: sourceName(source.id),
     description: source.description,
     scheme: toSchemeMessage(source.scheme) as MessageInitShape<typeof SignatureSchemeSchema>,
@@ -63,6 +64,8 @@ export function toSourceMessage(
       isRotating(source, Date.now()) ? source.oldSecretExpiresAt : null,
     ),
   });
+  message.health!.onlyRejects = onlyRejects(message);
+  return message;
 }
 
 /** Converts a stored rejection. */

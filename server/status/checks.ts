@@ -1,20 +1,29 @@
+import { checkConsumers } from "../consumers/check.ts";
 import { type ServerContext } from "../context.ts";
+import { checkDeadLetters } from "../dead-letters/check.ts";
+import { checkDeliverRole } from "../deliveries/monitor.ts";
+import { checkKeys } from "../keys/check.ts";
+import { checkOutboxes } from "../outbox/check.ts";
 import { checkHold } from "../restores/describe.ts";
+import { checkSources } from "../sources/check.ts";
 import { type CheckpointAges } from "./checkpoint-ages.ts";
 import { type Finding, type Report } from "./finding.ts";
 import { checkIndices, checkStoring } from "./storing.ts";
 import { checkSubscriptions, checkTenants } from "./subscriptions.ts";
+import { checkVacuum } from "./vacuum.ts";
 import { checkWebhooks } from "./webhooks.ts";
 import { checkFaults, checkMaintainRole, checkWorkers } from "./workers.ts";
 
-/** Judges one part of Weir. It runs only while PostgreSQL can be used. */
+/** Judges one part of Weir. It runs only while PostgreSQL can be read. */
 export interface Check {
   readonly name: string;
   readonly run: (signal: AbortSignal) => Promise<Finding[] | Report>;
   /** The scope that a caller needs to see its result. The default is admin.read. */
-  readonly scope?: "subscriptions.read" | "sources.read";
+  readonly scope?: "admin.read" | "subscriptions.read" | "sources.read";
   /** Whether it finds stopped work. ListProblems runs only these. */
   readonly isProgress?: boolean;
+  /** Whether it relies on what workers write, as all checks of progress do. It would blame them if PostgreSQL rejects writes. */
+  readonly needsWrites?: boolean;
 }
 
 /** Every check. docs/status.md lists the codes of their findings. */
@@ -41,5 +50,12 @@ export function listChecks(context: ServerContext, checkpointAges: CheckpointAge
       run: (signal) => checkSubscriptions(database, signal),
     },
     { name: "tenants", scope: "subscriptions.read", run: (signal) => checkTenants(database, signal) },
+    { name: "deliver role", needsWrites: true, run: (signal) => checkDeliverRole(database, signal) },
+    { name: "consumers", needsWrites: true, run: (signal) => checkConsumers(storing, signal) },
+    { name: "dead letters", run: () => checkDeadLetters(context) },
+    { name: "outboxes", run: () => checkOutboxes(context.outboxes) },
+    { name: "sources", scope: "sources.read", run: (signal) => checkSources(database, signal) },
+    { name: "key expiry", run: () => checkKeys(database) },
+    { name: "vacuum", run: () => checkVacuum(database) },
   ];
 }

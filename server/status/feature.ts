@@ -3,6 +3,7 @@ import { repeat } from "#runtime/periodic.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
+import { type Readiness } from "../health/readiness.ts";
 import { createCheckpointAges } from "./checkpoint-ages.ts";
 import { listChecks } from "./checks.ts";
 import { createJudge } from "./judge.ts";
@@ -11,11 +12,12 @@ import { createStatusService } from "./service.ts";
 const WATCH_INTERVAL_MS = 20_000;
 
 /** Tells operators what needs their attention. It runs in the server, because it must work with no worker. */
-export function statusFeature(context: ServerContext): FeatureParts {
+export function statusFeature(context: ServerContext, readiness: () => Readiness): FeatureParts {
   const { adminDatabase: database, persist } = context;
   const checkpointAges = createCheckpointAges(database, persist);
-  const judge = createJudge(context, listChecks(context, checkpointAges));
-  const service = createStatusService(judge, context.adminLimiter);
+  const checks = listChecks(context, checkpointAges);
+  const judge = createJudge(context, readiness, checks);
+  const service = createStatusService(context, judge, checks);
 
   const run = (signal: AbortSignal): Promise<void> =>
     repeat({ intervalMs: WATCH_INTERVAL_MS, signal, waitsFirst: true }, async () => {

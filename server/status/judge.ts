@@ -1,48 +1,103 @@
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { StoreUnavailableError } from "#core/store/store.ts";
+import { EventLogError } from "#event-log/errors.ts";
 
 import { type ServerContext } from "../context.ts";
+import { type Readiness } from "../health/readiness.ts";
+import { abortable } from "../http/deadlines.ts";
 import { type Check } from "./checks.ts";
-import { type Finding, type Judgement, type Summary } from "./finding.ts";
-import { checkPostgres } from "./postgresql.ts";
+import { checkDependencies, checkPrimary, rejectsWrites } from "./dependencies.ts";
+import { type Finding, type Judgement, type Report, type Summary } from "./finding.ts";
 
-/** A judgement, with what else the RPCs return. */
+/** A judgement, and the parts that have no finding. */
 export interface Status extends Judgement {
   readonly summaries: readonly Summary[];
-  /** The errors of the checks that could not run. */
-  readonly errors: readonly unknown[];
 }
 
-/** Runs the checks, or those that `include` selects. */
-export type Judge = (signal: AbortSignal, include?: (check: Check) => boolean) => Promise<Status>;
+/** Judges the dependencies, and runs each check unless `whySkip` gives a reason. It rejects only if it is aborted. */
+export type Judge = (signal: AbortSignal, whySkip?: (check: Check) => string | undefined) => Promise<Status>;
+
+/** Why a check is skipped while a finding about PostgreSQL names the cause. */
+export const NEEDS_POSTGRES = "needs PostgreSQL";
+
+const CHECK_TIMEOUT_MS = 15_000;
+
+type Outcome = Report | { readonly skipped: string } | { readonly failure: string };
 
 /** Creates the one place that judges what needs attention. */
-export function createJudge(context: ServerContext, checks: readonly Check[]): Judge {
-  return async (signal, include = () => true) => {
-    const causes = await checkPostgres(context.adminDatabase, eventLogKind(context.config));
-    const findings = new Map<string, readonly Finding[]>([["postgresql", causes]]);
-    const [summaries, errors, failed]: [Summary[], unknown[], Finding[]] = [[], [], []];
-    // It stops all work, so the other checks would only name false causes.
-    if (causes[0]?.code === "DATABASE_READ_ONLY") return { findings, summaries, errors };
-    for (const { name, run } of checks.filter(include)) {
+export function createJudge(
+  context: ServerContext,
+  readiness: () => Readiness,
+  checks: readonly Check[],
+): Judge {
+  return async (signal, whySkip) => {
+    const primary = await checkPrimary(context, readiness());
+    const dependencies = checkDependencies(context, readiness(), primary);
+
+    async function attempt(check: Check): Promise<Outcome> {
+      const wouldMislead = (check.isProgress || check.needsWrites) && primary.findings.some(rejectsWrites);
+      const skipped = !primary.isReadable || wouldMislead ? NEEDS_POSTGRES : whySkip?.(check);
+      if (skipped !== undefined) return { skipped };
+      const timeout = AbortSignal.timeout(CHECK_TIMEOUT_MS);
+      const limit = AbortSignal.any([signal, timeout]);
       try {
-        const result = await run(signal);
-        findings.set(name, Array.isArray(result) ? result : result.findings);
-        if (!Array.isArray(result)) summaries.push(...result.summaries);
+        return toReport(await abortable(check.run(limit), limit));
       } catch (error) {
         signal.throwIfAborted();
-        if (causes.length > 0) continue;
-        errors.push(error);
-        failed.push({
-          code: "CHECK_FAILED",
-          severity: "problem",
-          resource: `checks/${name.replaceAll(" ", "-")}`,
-          part: name,
-          title: `The ${name} check could not run`,
-          detail: "A problem there would go unnoticed.",
-          lastError: (error as Error).message,
-        });
+        if (primary.findings.length > 0) return { skipped: NEEDS_POSTGRES };
+        const isOutage = error instanceof StoreUnavailableError || error instanceof EventLogError;
+        if (isOutage && dependencies.length > 0) return { skipped: "needs an unavailable dependency" };
+        return {
+          failure: timeout.aborted
+            ? `no result within ${CHECK_TIMEOUT_MS / 1_000} s`
+            : (error as Error).message,
+        };
       }
     }
-    return { findings: findings.set("checks", failed), summaries, errors };
+
+    const outcomes = await Promise.all(checks.map(async (check) => [check, await attempt(check)] as const));
+    const { findings, summaries } = collect(outcomes);
+    return {
+      findings: new Map([["postgresql", primary.findings], ["dependencies", dependencies], ...findings]),
+      summaries,
+    };
+  };
+}
+
+/** The result of a check in its longer form. */
+export function toReport(result: Finding[] | Report): Report {
+  return Array.isArray(result) ? { findings: result, summaries: [] } : result;
+}
+
+function collect(outcomes: readonly (readonly [Check, Outcome])[]): Status {
+  const findings = new Map<string, readonly Finding[]>();
+  const failures: Finding[] = [];
+  // The checks of progress share one row.
+  const summaries = new Map<string, Summary>([
+    ["progress", { part: "progress", detail: "no work has stopped" }],
+  ]);
+  for (const [{ name, isProgress }, outcome] of outcomes) {
+    const part = isProgress ? "progress" : name;
+    if ("skipped" in outcome) {
+      summaries.set(part, { part, detail: outcome.skipped, skipped: true });
+      continue;
+    }
+    if ("failure" in outcome || outcome.findings.length > 0) summaries.delete(part);
+    if ("failure" in outcome) failures.push({ ...describeFailure(name, outcome.failure), part });
+    else {
+      findings.set(name, outcome.findings);
+      for (const summary of outcome.summaries) summaries.set(summary.part, summary);
+    }
+  }
+  return { findings: findings.set("checks", failures), summaries: [...summaries.values()] };
+}
+
+function describeFailure(check: string, lastError: string): Finding {
+  return {
+    code: "CHECK_FAILED",
+    severity: "problem",
+    resource: `checks/${check.replaceAll(" ", "-")}`,
+    title: `${check[0]!.toUpperCase()}${check.slice(1)} could not be checked`,
+    detail: "Until that is fixed, a problem there goes unnoticed.",
+    lastError,
   };
 }

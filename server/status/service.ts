@@ -1,47 +1,81 @@
 import { type ServiceImpl } from "@connectrpc/connect";
 
 import { Severity, type StatusService } from "#gen/weir/admin/v1/status_pb.ts";
+import { createSemaphore } from "#runtime/semaphore.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 
-import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { type Finding, type Judgement } from "./finding.ts";
-import { type Judge } from "./judge.ts";
+import { callerOf, hasScope } from "../auth/auth.ts";
+import { type ServerContext } from "../context.ts";
+import { capacityReached, createLimiter } from "../rpc/admin-limiter.ts";
+import { type Check } from "./checks.ts";
+import { rejectsWrites } from "./dependencies.ts";
+import { type Finding } from "./finding.ts";
+import { type Judge, NEEDS_POSTGRES, toReport } from "./judge.ts";
+import { checkPostgres } from "./postgresql.ts";
 
 const SEVERITIES = { problem: Severity.PROBLEM, warning: Severity.WARNING, note: Severity.NOTE } as const;
 
 /** Implements weir.admin.v1.StatusService. */
 export function createStatusService(
+  context: ServerContext,
   judge: Judge,
-  withPermit: AdminLimiter,
+  checks: readonly Check[],
 ): ServiceImpl<typeof StatusService> {
+  const { concurrency, queue, queueWaitMs: waitMs } = context.config.admin;
+  // Its own permits, because other admin calls hold all of theirs while PostgreSQL does not respond.
+  const withPermit = createLimiter(
+    createSemaphore({ concurrency, queue, waitMs }),
+    context.schema,
+    capacityReached,
+  );
   return {
-    getStatus: (_request, context) =>
-      withPermit(context, async (signal) => {
-        const status = await judge(signal);
-        const findings = listFindings(status).map((each) => ({
-          ...each,
-          severity: SEVERITIES[each.severity],
-        }));
-        return {
-          findings: findings.toSorted((a, b) => a.severity - b.severity),
-          summaries: [...status.summaries],
-        };
-      }),
-    listProblems: (_request, context) =>
-      withPermit(context, async (signal) => {
-        const status = await judge(signal, ({ isProgress = false }) => isProgress);
-        if (status.errors.length > 0) throw status.errors[0];
-        const problems = listFindings(status).map(({ part, title, detail, lastError }) => ({
-          part,
-          title,
-          detail: lastError === undefined ? detail : `${lastError} ${detail}`,
-        }));
-        return { problems };
-      }),
+    async getStatus(_request, call) {
+      const { unconfirmed } = callerOf(call);
+      const whySkip = ({ scope = "admin.read" }: Check): string | undefined => {
+        if (unconfirmed) return NEEDS_POSTGRES;
+        return hasScope(call, scope) ? undefined : `needs the scope ${scope}`;
+      };
+      const status = await withPermit(call.signal, () => judge(call.signal, whySkip));
+      const findings = [...status.findings]
+        .flatMap(([check, found]) => withParts(check, found))
+        .map((each) => ({ ...each, severity: SEVERITIES[each.severity] }))
+        .toSorted((a, b) => a.severity - b.severity);
+      // Nothing was checked, so an empty list would mislead.
+      if (unconfirmed && findings.length === 0) throw unconfirmed;
+      return { findings, summaries: [...status.summaries] };
+    },
+    listProblems: (_request, call) =>
+      context.adminLimiter(call, async (signal) => ({
+        problems: (await findStoppedWork(context, checks, signal)).map(
+          ({ part, title, detail, lastError }) => ({
+            part,
+            title,
+            detail: lastError === undefined ? detail : `${lastError} ${detail}`,
+          }),
+        ),
+      })),
   };
 }
 
-function listFindings({ findings }: Judgement): (Finding & { readonly part: string })[] {
-  return [...findings].flatMap(([check, found]) =>
-    found.map((each) => ({ part: each.resource || check, ...each })),
+type PartFinding = Finding & { readonly part: string };
+
+/** Unlike a judgement, it rejects if PostgreSQL is unavailable or a check fails. */
+async function findStoppedWork(
+  { adminDatabase, config }: ServerContext,
+  checks: readonly Check[],
+  signal: AbortSignal,
+): Promise<PartFinding[]> {
+  const causes = withParts("postgresql", await checkPostgres(adminDatabase, eventLogKind(config)));
+  if (causes.some(rejectsWrites)) return causes;
+  const found = Promise.all(
+    checks
+      .filter(({ isProgress }) => isProgress)
+      .map(async ({ name, run }) => withParts(name, toReport(await run(signal)).findings)),
   );
+  // Without free slots, a check that needs a new connection fails.
+  return [...causes, ...(await (causes.length > 0 ? found.catch(() => []) : found)).flat()];
+}
+
+function withParts(check: string, findings: readonly Finding[]): PartFinding[] {
+  return findings.map((each) => ({ part: each.resource || check, ...each }));
 }

@@ -151,7 +151,9 @@ describe.concurrent("a source", () => {
 
     await receive("never", "--id-from body:evnet_id", bodies[0]!);
     const status = async () => (await weir("status")).stdout;
-    await expect.poll(status, SOON).toMatch(/^sources\/never +note +has never found an id/m);
+    await expect
+      .poll(status, SOON)
+      .toMatch(/^sources\/never +note +An inbound webhook has never found an id/m);
     expect(await status()).not.toContain("sources/typo");
   });
 

@@ -29,6 +29,9 @@ test("a deleted topic is a problem with a period, until the operator acknowledge
   await deleteTopics(weir.brokers, [weir.topic]);
   const detail = async () => (await readStatus(weir)).problems["events topic"];
   await expect.poll(detail, soon).toMatch(/was deleted. Events that were accepted after 20\S+ may be lost/);
+  await expect
+    .poll(async () => (await readStatus(weir)).problems["kafka"], soon)
+    .toMatch(/^Kafka cannot be used\. .*New events are refused/);
   expect(await doctor(weir, check)).toMatchObject(problem("It was deleted"));
   expect(await runCli(weir, "audit")).toMatchObject({ code: 3, stderr: expect.stringMatching(/not exist/) });
 

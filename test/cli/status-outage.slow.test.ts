@@ -2,6 +2,7 @@ import { tmpdir } from "node:os";
 
 import { expect, test } from "vitest";
 
+import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { queryOnce } from "../faults/query.ts";
 import { diagnose } from "../postgres/compatibility/diagnose.ts";
 import { createClients, rejectionOf } from "../server/clients.ts";
@@ -15,6 +16,7 @@ const soon = { timeout: 20_000, interval: 250 };
 test("with the log in PostgreSQL, a read-only or closed database is named as the reason why events are refused", async () => {
   await using database = await createTestDatabase();
   const WEIR_TOKEN = await createApiKey({ databaseUrl: database.url });
+  const publisher = await createApiKey({ databaseUrl: database.url }, { scopes: ["events.write"] });
   await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, env: WITHOUT_JWT });
   const cli = (...args: string[]) => runWithEnv({ WEIR_URL: weir.baseUrl, WEIR_TOKEN }, args);
   const status = async () => (await cli("status")).stdout;
@@ -26,6 +28,9 @@ test("with the log in PostgreSQL, a read-only or closed database is named as the
 
   await alter("set default_transaction_read_only = on");
   expect.soft(await status()).toMatch(/^postgresql +problem .*New events are refused/m);
+  const getStatus = (token: string) =>
+    createWeirAdminClient({ baseUrl: weir.baseUrl, token }).status.getStatus({});
+  expect.soft((await getStatus(WEIR_TOKEN)).findings).toMatchObject([{ code: "DATABASE_READ_ONLY" }]);
   await alter("reset default_transaction_read_only");
 
   await alter("allow_connections false");
@@ -50,13 +55,18 @@ test("with the log in PostgreSQL, a read-only or closed database is named as the
   await expect.poll(async () => (await searchFailure()).message, soon).toContain("token cannot be checked");
   expect.soft((await searchFailure()).message).toContain("PostgreSQL is unavailable, so the token");
 
+  const { findings, summaries } = await getStatus(WEIR_TOKEN);
+  expect.soft(findings).toMatchObject([{ code: "DATABASE_UNAVAILABLE" }]);
+  expect.soft(new Set(summaries.map(({ detail }) => detail))).toEqual(new Set(["needs PostgreSQL"]));
+  await expect(getStatus(publisher)).rejects.toThrow("lacks the scope");
+
   const lines = (await status()).split("\n");
   expect
     .soft(lines.filter((line) => / (ok|problem) /.test(line)))
     .toEqual([
       expect.stringMatching(/^server +problem +not ready$/),
       expect.stringMatching(/^event log +problem +in PostgreSQL, so new events are refused$/),
-      expect.stringMatching(/^postgresql +problem +PostgreSQL is unavailable: .*not currently accepting/),
+      expect.stringMatching(/^postgresql +problem +PostgreSQL is unavailable\. .*not currently accepting/),
     ]);
   for (const dependency of ["postgresql", "event_log"])
     expect

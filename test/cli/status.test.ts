@@ -2,15 +2,18 @@ import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { encodeRecord } from "#event-log/record.ts";
+import { findOldTransactions } from "#postgres/accounting/old-transactions.ts";
 import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createWeirAdminClient, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
+import { checkVacuum } from "../../server/status/vacuum.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { silentLogger } from "../support/logger.ts";
 import { openLogOf } from "../support/event-log.ts";
-import { sketchEvent } from "../postgres/fixture.ts";
+import { createApiKey } from "../support/keys.ts";
+import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { untilConsuming } from "../sdk/running-consumer.ts";
 import { readStatus, runCli } from "./status.ts";
 
@@ -100,7 +103,7 @@ describe("with workers that do not deliver", () => {
     const { stdout } = await runCli(weir, "status");
     expect(stdout.split("\n").filter((line) => /^(other )?sources/.test(line))).toEqual([
       expect.stringMatching(
-        /^sources\/mistyped +note +only rejects .*SIGNATURE_MISMATCH.*: weir sources rejections sources\/mistyped$/,
+        /^sources\/mistyped +note +An inbound webhook only rejects .*SIGNATURE_MISMATCH.*: weir sources rejections sources\/mistyped$/,
       ),
       expect.stringMatching(/^other sources +ok +2 without problems$/),
     ]);
@@ -109,6 +112,75 @@ describe("with workers that do not deliver", () => {
       code: 0,
       stdout: expect.stringMatching(/^sources +skipped .*sources\.read/m),
     });
+    const narrow = await runCli(weir, "status", "--token", await weir.token({ scope: "sources.read" }));
+    expect(narrow.stdout).toMatch(
+      /^sources\/mistyped +note .*^consumers +skipped +needs the scope admin.read$/ms,
+    );
+  });
+
+  test("a key that is about to expire is a warning, unless it is short-lived, unused or replaced", async () => {
+    // Its scope, and in days from now its creation, expiry and last use.
+    const keys = {
+      due: ["a", -80, 10, 0],
+      daily: ["a", -80, 11, -1],
+      neighbour: ["a", -30, null, 0],
+      expired: ["b", -80, -1, -1],
+      distant: ["c", -300, 15, 0],
+      young: ["d", -5, 10, 0],
+      brief: ["e", -1, 0.1, 0],
+      unused: ["f", -80, 1, null],
+      forgotten: ["g", -80, 1, -9],
+      replaced: ["h", -80, 1, -1],
+      successor: ["h", -1.1, 90, 0],
+    };
+    const time = (n: number): string => `now() + $${n} * interval '1 day'`;
+    for (const [id, values] of Object.entries(keys))
+      await db.query(
+        `insert into admin.api_key (id, hash, description, scopes, created_at, expires_at, last_used_at)
+        values ($1::text, sha256($1::text::bytea), '', array['events.write:/' || $2], ${time(3)}, ${time(4)}, ${time(5)})`,
+        [id, ...values],
+      );
+    const { code, stdout } = await runCli(fixture.weir, "status");
+    await db.query("delete from admin.api_key");
+    expect(stdout.match(/(?<= warning +)API key [^.]*/g)).toEqual([
+      "API key expired has expired",
+      "API key due expires soon",
+      "API key daily expires soon",
+    ]);
+    expect(code).toBe(0);
+  });
+
+  test("a check that fails is a problem, and a key that cannot be confirmed is shown no check", async () => {
+    const token = await createApiKey(fixture.weir);
+    const getStatus = (key: string) =>
+      fetch(`${fixture.weir.baseUrl}/weir.admin.v1.StatusService/GetStatus?encoding=json&message={}`, {
+        headers: { authorization: `Bearer ${key}` },
+      });
+    expect((await getStatus(token)).status).toBe(200);
+    const unknown = await createApiKey(fixture.weir);
+    await db.query("alter table admin.api_key rename to hidden");
+    try {
+      expect((await readStatus(fixture.weir)).problems).toEqual({
+        "key expiry": expect.stringMatching(/^Key expiry could not be checked/),
+      });
+      // An unknown key makes the server try to load them all.
+      await expect.poll(async () => (await getStatus(unknown)).status, soon).toBe(503);
+      expect((await getStatus(token)).status).toBe(503);
+    } finally {
+      await db.query("alter table admin.hidden rename to api_key");
+    }
+  });
+
+  test("a running group has a problem if a live worker reports one", async () => {
+    const { group } = fixture.weir;
+    await db.query(`insert into consumer.member select (jsonb_populate_record(m, '{"worker": "other", "error": "It is slow"}')).*
+      from consumer.member as m limit 1`);
+    expect((await readStatus(fixture.weir)).problems[`consumers/${group}`]).toMatch(
+      /failing. Last error: It is slow. Workers: 2/,
+    );
+    await db.query(`update consumer.member set heartbeat_at = ${LONG_AGO} where worker = 'other'`);
+    expect((await readStatus(fixture.weir)).problems).toEqual({});
+    await db.query("delete from consumer.member where worker = 'other'");
   });
 
   test("due webhooks are a problem only if they are the operator's, healthy, and held by no worker", async () => {
@@ -148,6 +220,7 @@ describe("with workers that do not deliver", () => {
         `${waiting.name} has waited 1\\d min. Waiting subscriptions: 1. No worker with the deliver role`,
       ),
     );
+    expect(problems["server"]).toMatch(/^No worker has the deliver role/);
     expect(code).toBe(1);
     await db.query("delete from delivery.delivery");
   }, 90_000);
@@ -195,3 +268,27 @@ test("a view that blocks retention is reported with its name, until the worker s
   await worker.stop();
   expect(await parts()).toEqual([]);
 }, 60_000);
+
+test("a transaction is old by its age, or by the transactions since if the role cannot see its age", async () => {
+  await using own = openDatabase(fixture.weir.databaseUrl);
+  const url = new URL(fixture.weir.databaseUrl);
+  // A predefined role that may not read other roles' activity.
+  url.searchParams.set("options", "-c role=pg_read_all_settings");
+  await using restricted = openDatabase(url.href);
+  const { id } = (await db.query<{ id: string }>("select pg_backend_pid()::text as id")).rows[0]!;
+  const isOld = async (database: typeof own, ageMs: number, transactions: number): Promise<boolean> =>
+    (await findOldTransactions(database, { ageMs, transactions })).some((each) => each.id === id);
+
+  await db.query("begin isolation level repeatable read");
+  expect.soft(await isOld(own, 0, 0)).toBe(false);
+  await db.query("select");
+  await own.pool.query("select pg_current_xact_id()");
+  expect.soft([await isOld(own, 0, 1e9), await isOld(own, 1e9, 1)]).toEqual([true, false]);
+  expect.soft([await isOld(restricted, 0, 1e9), await isOld(restricted, 1e9, 1)]).toEqual([false, true]);
+  expect
+    .soft(await checkVacuum(own, { ageMs: 0, transactions: 1e9 }))
+    .toMatchObject([
+      { severity: "warning", detail: expect.stringMatching(/process \d+ has kept dead rows for \d/) },
+    ]);
+  await db.query("rollback");
+});

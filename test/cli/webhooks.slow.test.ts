@@ -130,9 +130,9 @@ describe("weir deliveries", () => {
     expect(await weir(`subscriptions test ${subscription.name}`)).toMatchObject({ code: 1 });
     const status = await weir("status");
     expect(status.code).toBe(1);
-    expect(status.stdout).toMatch(new RegExp(`${subscription.name} +problem +failing`));
+    expect(status.stdout).toMatch(new RegExp(`${subscription.name} +problem +Subscription \\S+: failing`));
     expect(status.stdout).not.toMatch(/problem +\d+ active/);
-    expect(status.stdout).toContain("failed: 1. Last error: The endpoint returned 400. To see");
+    expect(status.stdout).toMatch(/Last error: The endpoint returned 400\. .*failed: 1\. To see/);
     const { webhookId, eventType } = await subscription.delivery("a");
     expect((await weir(`deliveries list --webhook-id ${webhookId} --since now-1h`)).stdout).toMatch(
       new RegExp(`${name} .* 400 +${eventType} `),

@@ -20,7 +20,9 @@ it("the overview shows work that has stopped, with what to do", async () => {
   await reportFaults(db, "worker", [{ role: "maintain", message }]);
   await expect
     .poll(() => page.getByRole("alert").allTextContents(), { timeout: 60_000 })
-    .toEqual([`A task of the maintain role keeps failing. ${message}`]);
+    .toEqual([
+      `A task of the maintain role keeps failing. Last error: ${message} The workers' log has each failure.`,
+    ]);
   await screenshot(page, "overview-stopped");
 });
 

@@ -59,7 +59,7 @@ test("a paused webhook's delivery expires, the journey says why, and a retry sen
   const expired = await hook.until("a", "FAILED");
   expect(describeDelivery(expired)).toMatch(new RegExp(`maximum age.*weir deliveries retry ${expired.name}`));
   expect((await runCli(fixture.weir, "status")).stdout).toMatch(
-    new RegExp(`^${hook.name} +note +paused, recent failures, backlog: 0, failed: 1\\.`, "m"),
+    new RegExp(`^${hook.name} +note .*: paused, recent failures.* Backlog: 0, failed: 1\\.`, "m"),
   );
 
   // A second could run out on a busy machine.

@@ -234,7 +234,7 @@ describe("with a relay that has a low subject limit, and no other role", () => {
     expect((await cli("outbox", "get", entryOf(999))).code).toBe(1);
     expect((await cli("outbox", "requeue", "shop", "1", "--yes")).code).toBe(1);
     expect((await cli("status")).stdout).toMatch(
-      /^outboxes\/shop +problem +relay \w+, pending: 0, poisoned: 2$/m,
+      /^outboxes\/shop +problem +Outbox shop.* pending: 0, poisoned: 2\./m,
     );
   });
 

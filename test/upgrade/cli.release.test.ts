@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 
 import { runWithEnv, startCommand } from "../cli/command.ts";
+import { runCli } from "../cli/status.ts";
 import { startDeliveryFixture } from "../deliveries/fixture.ts";
 import { application, endpoint, startSvixServer, SVIX_TOKEN } from "../import/svix-server.ts";
 import { install } from "./installation.ts";
@@ -48,4 +49,13 @@ test("on 0.4.0, it plans a recovery, and says that filters and cancellations nee
   const refusal = { code: 3, stderr: expect.stringContaining("Upgrade the server.") as string };
   for (const words of ["recover --since now-1h --filter type=a", "cancel --all --pause"])
     expect(await run(`${words} --yes`)).toMatchObject(refusal);
+}, 150_000);
+
+test("on 0.5.0, the status shows the dependencies, and fails because the rest was not checked", async () => {
+  await using installation = await install("0.5.0");
+  const { databaseUrl, env, released } = installation;
+  await using old = await startDeliveryFixture({ databaseUrl, env, workers: false, root: released.root });
+  const { code, stdout } = await runCli(old.weir, "status");
+  expect(stdout).toMatch(/^postgresql +ok .*^storage +ok .*^dead letters +problem +not checked.* is older/ms);
+  expect(code).toBe(1);
 }, 150_000);

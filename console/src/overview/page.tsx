@@ -12,9 +12,9 @@ import { Segmented } from "../ui/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { DeliveredStat } from "./delivered.tsx";
-import { useHealth, useStoppedWork } from "./health.ts";
+import { Banners, Notes, problemsOf, useFindings } from "./findings.tsx";
+import { useHealth } from "./health.ts";
 import { Attention, LatestErrors, TopValues, TrafficChart } from "./panels.tsx";
-import { SourceNotes } from "./source-notes.tsx";
 import { Storage } from "./storage.tsx";
 import { ERRORS, RANGES, type Traffic, useTraffic } from "./traffic.ts";
 
@@ -26,13 +26,10 @@ export default function OverviewPage() {
   const range = RANGES.find(({ value }) => value === chosen) ?? RANGES[1];
   const query = useTraffic(range.hours);
   const figures = useHealth();
-  const stopped = useStoppedWork();
-  const problems = figures.flatMap((figure) => figure.problems);
+  const { findings, isClear } = useFindings();
+  const problems = problemsOf(findings);
   const isHealthy =
-    !query.isError &&
-    stopped?.length === 0 &&
-    problems.length === 0 &&
-    figures.every(({ value }) => value !== "—");
+    isClear && !query.isError && figures.every(({ value }) => value !== "—" && value !== "Unknown");
   const newest = useQuery(
     SearchService.method.searchEvents,
     { pageSize: 1, summaries: [Summary.NONE] },
@@ -45,24 +42,20 @@ export default function OverviewPage() {
       status={isHealthy && <Badge tone="success">No problems found</Badge>}
       actions={<Segmented label="Time range" options={RANGES} value={range.value} onChange={setRange} />}
     >
-      {stopped?.map(({ title, detail }) => (
-        <Notice key={title + detail} tone="danger">
-          <strong>{title}.</strong> {detail}
-        </Notice>
-      ))}
+      <Banners findings={findings} />
       <div className="overview-stats">
         <TrafficStats traffic={query.data} isFailed={query.isError} period={range.label} />
         <DeliveredStat hours={range.hours} />
-        {figures.map(({ problems: own, ...figure }) => (
+        {figures.map((figure) => (
           <Stat
             key={figure.label}
             {...figure}
-            tone={own.some(({ tone }) => tone === "danger") ? "danger" : own[0]?.tone}
+            tone={problems.find(({ page }) => figure.href.startsWith(page))?.tone}
           />
         ))}
       </div>
       {problems.length > 0 && <Attention problems={problems} />}
-      <SourceNotes />
+      <Notes findings={findings} />
       {!isNew && query.data?.caveat !== undefined && <Notice>{query.data.caveat}</Notice>}
       {isNew && (
         <Panel>

@@ -11,7 +11,7 @@ import { Chart, Legend } from "../ui/chart.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
 import { type Loadable, Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
-import { type Problem } from "./health.ts";
+import { type Problem } from "./findings.tsx";
 import { ERRORS, type Traffic } from "./traffic.ts";
 
 const MAX_ROWS = 8;
@@ -24,12 +24,11 @@ interface TrafficProps {
 
 /** Problems with links to their pages, the most serious first. */
 export function Attention({ problems }: { readonly problems: readonly Problem[] }) {
-  const sorted = problems.toSorted((a, b) => Number(b.tone === "danger") - Number(a.tone === "danger"));
   const hidden = problems.length - MAX_ROWS;
   return (
     <Panel flush title="Needs attention" description={hidden > 0 && `${formatCount(hidden)} more not shown`}>
       <ul className="overview-list">
-        {sorted.slice(0, MAX_ROWS).map(({ tone, title, detail, href: target }) => (
+        {problems.slice(0, MAX_ROWS).map(({ tone, title, detail, href: target }) => (
           <li key={title}>
             <Link href={target}>
               {tone === "danger" ? (

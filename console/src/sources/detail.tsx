@@ -3,7 +3,7 @@ import { LoaderCircle } from "lucide-react";
 import { useState } from "react";
 
 import { type Source, SourceService } from "#gen/weir/v1/source_pb.ts";
-import { describeIds, describeReach, notableCounts, onlyRejects } from "#sdk/sources/hints.ts";
+import { describeIds, describeReach, notableCounts } from "#sdk/sources/hints.ts";
 import { describeRetries, urlForProvider } from "#sdk/sources/retries.ts";
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage } from "../admin/navigation.tsx";
@@ -37,7 +37,7 @@ export function SourceDetail({ name }: { readonly name: string }) {
         {({ source }) =>
           source && (
             <>
-              {(source.lacksSecret || onlyRejects(source)) && <OnlyRejects source={source} />}
+              {(source.lacksSecret || source.health?.onlyRejects) && <OnlyRejects source={source} />}
               <div className="admin-split" data-equal-height>
                 <Endpoint source={source} />
                 <RejectionCounts counts={source.health?.rejectedCounts ?? {}} />

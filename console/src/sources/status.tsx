@@ -1,6 +1,5 @@
 import { PROVIDER_NAMES, PROVIDERS } from "#core/signatures/providers.ts";
 import { type Source } from "#gen/weir/v1/source_pb.ts";
-import { onlyRejects } from "#sdk/sources/hints.ts";
 import { Badge } from "../ui/feedback.tsx";
 
 /** The name of a source's provider, such as "Stripe". */
@@ -12,6 +11,6 @@ export function providerLabel({ scheme }: Source): string {
 /** Whether a source lacks its secret, only rejects, has accepted a request, or still waits for one. */
 export function StatusBadge({ source }: { readonly source: Source }) {
   if (source.lacksSecret) return <Badge tone="warning">No secret</Badge>;
-  if (onlyRejects(source)) return <Badge tone="warning">Only rejects</Badge>;
+  if (source.health?.onlyRejects) return <Badge tone="warning">Only rejects</Badge>;
   return source.health?.lastAcceptTime ? <Badge tone="success">Receiving</Badge> : <Badge>Waiting</Badge>;
 }

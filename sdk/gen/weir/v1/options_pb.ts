@@ -12,7 +12,7 @@ import type { UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/options.proto.
  */
 export const file_weir_v1_options: GenFile = /*@__PURE__*/
-  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjEqXgoMVGVuYW50QWNjZXNzEh0KGVRFTkFOVF9BQ0NFU1NfVU5TUEVDSUZJRUQQABIWChJURU5BTlRfQUNDRVNTX1JFQUQQARIXChNURU5BTlRfQUNDRVNTX1dSSVRFEAIqjAEKDUZpZWxkQmVoYXZpb3ISHgoaRklFTERfQkVIQVZJT1JfVU5TUEVDSUZJRUQQABIeChpGSUVMRF9CRUhBVklPUl9PVVRQVVRfT05MWRABEhwKGEZJRUxEX0JFSEFWSU9SX0lNTVVUQUJMRRACEh0KGUZJRUxEX0JFSEFWSU9SX0lOUFVUX09OTFkQAzpeCg5maWVsZF9iZWhhdmlvchIdLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE9wdGlvbnMY84wDIAEoDjIWLndlaXIudjEuRmllbGRCZWhhdmlvclINZmllbGRCZWhhdmlvcjpACgtzdG9yZWRfd2l0aBIdLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE9wdGlvbnMY9IwDIAEoCVIKc3RvcmVkV2l0aDo2CgVzY29wZRIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGPGMAyABKAlSBXNjb3BlOlwKDXRlbmFudF9hY2Nlc3MSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjyjAMgASgOMhUud2Vpci52MS5UZW5hbnRBY2Nlc3NSDHRlbmFudEFjY2VzczpACgthbnlfYXBpX2tleRIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGPqMAyABKAhSCWFueUFwaUtleTpDCgxuYXJyb3dfc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxj7jAMgASgIUgtuYXJyb3dTY29wZTpFCg12aWV3ZXJfYWNjZXNzEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMY/IwDIAEoCFIMdmlld2VyQWNjZXNzYgZwcm90bzM", [file_google_protobuf_descriptor]);
+  fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjEqXgoMVGVuYW50QWNjZXNzEh0KGVRFTkFOVF9BQ0NFU1NfVU5TUEVDSUZJRUQQABIWChJURU5BTlRfQUNDRVNTX1JFQUQQARIXChNURU5BTlRfQUNDRVNTX1dSSVRFEAIqjAEKDUZpZWxkQmVoYXZpb3ISHgoaRklFTERfQkVIQVZJT1JfVU5TUEVDSUZJRUQQABIeChpGSUVMRF9CRUhBVklPUl9PVVRQVVRfT05MWRABEhwKGEZJRUxEX0JFSEFWSU9SX0lNTVVUQUJMRRACEh0KGUZJRUxEX0JFSEFWSU9SX0lOUFVUX09OTFkQAzpeCg5maWVsZF9iZWhhdmlvchIdLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE9wdGlvbnMY84wDIAEoDjIWLndlaXIudjEuRmllbGRCZWhhdmlvclINZmllbGRCZWhhdmlvcjpACgtzdG9yZWRfd2l0aBIdLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE9wdGlvbnMY9IwDIAEoCVIKc3RvcmVkV2l0aDo2CgVzY29wZRIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGPGMAyABKAlSBXNjb3BlOlwKDXRlbmFudF9hY2Nlc3MSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjyjAMgASgOMhUud2Vpci52MS5UZW5hbnRBY2Nlc3NSDHRlbmFudEFjY2VzczpACgthbnlfYXBpX2tleRIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGPqMAyABKAhSCWFueUFwaUtleTpDCgxuYXJyb3dfc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxj7jAMgASgIUgtuYXJyb3dTY29wZTpFCg12aWV3ZXJfYWNjZXNzEh4uZ29vZ2xlLnByb3RvYnVmLk1ldGhvZE9wdGlvbnMY/IwDIAEoCFIMdmlld2VyQWNjZXNzOkMKDG90aGVyX3Njb3BlcxIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGP2MAyADKAlSC290aGVyU2NvcGVzOkUKDW91dGFnZV9hY2Nlc3MSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxj+jAMgASgIUgxvdXRhZ2VBY2Nlc3NiBnByb3RvMw", [file_google_protobuf_descriptor]);
 
 /**
  * Which tenant tokens may call a method.
@@ -163,4 +163,21 @@ export const narrow_scope: GenExtension<MethodOptions, boolean> = /*@__PURE__*/
  */
 export const viewer_access: GenExtension<MethodOptions, boolean> = /*@__PURE__*/
   extDesc(file_weir_v1_options, 6);
+
+/**
+ * Scopes that open the method as well as `scope`. Its handler must show a token only what its scopes may read.
+ *
+ * @generated from extension: repeated string other_scopes = 50813;
+ */
+export const other_scopes: GenExtension<MethodOptions, string[]> = /*@__PURE__*/
+  extDesc(file_weir_v1_options, 7);
+
+/**
+ * While the API keys cannot be loaded, opens the method to those that were last loaded. Such a key may have been
+ * deleted since, so the handler must tell it of nothing but the outage.
+ *
+ * @generated from extension: bool outage_access = 50814;
+ */
+export const outage_access: GenExtension<MethodOptions, boolean> = /*@__PURE__*/
+  extDesc(file_weir_v1_options, 8);
 

@@ -11,7 +11,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/status.proto.
  */
 export const file_weir_admin_v1_status: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkilQEKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIpCghzZXZlcml0eRgCIAEoDjIXLndlaXIuYWRtaW4udjEuU2V2ZXJpdHkSEAoIcmVzb3VyY2UYAyABKAkSDQoFdGl0bGUYBCABKAkSDgoGZGV0YWlsGAUgASgJEhIKCmxhc3RfZXJyb3IYBiABKAkSDAoEcGFydBgHIAEoCSI8CgtQYXJ0U3VtbWFyeRIMCgRwYXJ0GAEgASgJEg4KBmRldGFpbBgCIAEoCRIPCgdza2lwcGVkGAMgASgIIhUKE0xpc3RQcm9ibGVtc1JlcXVlc3QiQAoUTGlzdFByb2JsZW1zUmVzcG9uc2USKAoIcHJvYmxlbXMYASADKAsyFi53ZWlyLmFkbWluLnYxLlByb2JsZW0iNgoHUHJvYmxlbRIMCgRwYXJ0GAEgASgJEg0KBXRpdGxlGAIgASgJEg4KBmRldGFpbBgDIAEoCSpjCghTZXZlcml0eRIYChRTRVZFUklUWV9VTlNQRUNJRklFRBAAEhQKEFNFVkVSSVRZX1BST0JMRU0QARIUChBTRVZFUklUWV9XQVJOSU5HEAISEQoNU0VWRVJJVFlfTk9URRADMt4BCg1TdGF0dXNTZXJ2aWNlEmEKCUdldFN0YXR1cxIfLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkEmoKDExpc3RQcm9ibGVtcxIiLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVxdWVzdBojLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkilQEKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIpCghzZXZlcml0eRgCIAEoDjIXLndlaXIuYWRtaW4udjEuU2V2ZXJpdHkSEAoIcmVzb3VyY2UYAyABKAkSDQoFdGl0bGUYBCABKAkSDgoGZGV0YWlsGAUgASgJEhIKCmxhc3RfZXJyb3IYBiABKAkSDAoEcGFydBgHIAEoCSI8CgtQYXJ0U3VtbWFyeRIMCgRwYXJ0GAEgASgJEg4KBmRldGFpbBgCIAEoCRIPCgdza2lwcGVkGAMgASgIIhUKE0xpc3RQcm9ibGVtc1JlcXVlc3QiQAoUTGlzdFByb2JsZW1zUmVzcG9uc2USKAoIcHJvYmxlbXMYASADKAsyFi53ZWlyLmFkbWluLnYxLlByb2JsZW0iNgoHUHJvYmxlbRIMCgRwYXJ0GAEgASgJEg0KBXRpdGxlGAIgASgJEg4KBmRldGFpbBgDIAEoCSpjCghTZXZlcml0eRIYChRTRVZFUklUWV9VTlNQRUNJRklFRBAAEhQKEFNFVkVSSVRZX1BST0JMRU0QARIUChBTRVZFUklUWV9XQVJOSU5HEAISEQoNU0VWRVJJVFlfTk9URRADMokCCg1TdGF0dXNTZXJ2aWNlEosBCglHZXRTdGF0dXMSHy53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1JlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1Jlc3BvbnNlIjuQAgGK5xgKYWRtaW4ucmVhZOrnGBJzdWJzY3JpcHRpb25zLnJlYWTq5xgMc291cmNlcy5yZWFk8OcYARJqCgxMaXN0UHJvYmxlbXMSIi53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZGIGcHJvdG8z", [file_weir_v1_options]);
 
 /**
  * The request of GetStatus.
@@ -42,7 +42,7 @@ export type GetStatusResponse = Message<"weir.admin.v1.GetStatusResponse"> & {
   findings: Finding[];
 
   /**
-   * The parts that are in order, and those that were skipped.
+   * The parts that are in order, and those that were skipped. /readyz lists the available dependencies.
    *
    * @generated from field: repeated weir.admin.v1.PartSummary summaries = 2;
    */
@@ -282,10 +282,14 @@ export const SeveritySchema: GenEnum<Severity> = /*@__PURE__*/
  */
 export const StatusService: GenService<{
   /**
-   * Runs every check, and returns what they found. A call can take a few seconds.
+   * Runs the checks that the token may read, and returns what they found. Subscriptions need subscriptions.read, sources
+   * need sources.read, and the rest needs admin.read. Each of these scopes shows the server's dependencies.
+   *
+   * An unavailable dependency is a finding, and not an error. A call can take a few seconds.
    *
    * Errors:
-   * - UNAVAILABLE with RetryInfo if there are too many concurrent calls (ADMIN_CAPACITY).
+   * - UNAVAILABLE with RetryInfo if there are too many concurrent calls (ADMIN_CAPACITY), or if PostgreSQL is
+   *   unavailable and the server has not loaded the caller's API key in the last day (DATABASE_UNAVAILABLE).
    *
    * @generated from rpc weir.admin.v1.StatusService.GetStatus
    */
@@ -311,7 +315,7 @@ export const StatusService: GenService<{
    * - A worker's background task, such as retention, keeps failing.
    *
    * A backlog that is being worked off is not a problem. Dead letters, failing subscriptions, outboxes and the state of
-   * consumer groups have their own services. A call can take a few seconds.
+   * consumer groups are reported by GetStatus. A call can take a few seconds.
    *
    * Errors:
    * - UNAVAILABLE with RetryInfo if PostgreSQL is unavailable (DATABASE_UNAVAILABLE) or there are too many concurrent

@@ -2,8 +2,8 @@ import { create } from "@bufbuild/protobuf";
 import { type Timestamp, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { expect, test } from "vitest";
 
-import { SourceSchema } from "../gen/weir/v1/source_pb.ts";
-import { onlyRejects } from "./hints.ts";
+import { SourceSchema } from "#gen/weir/v1/source_pb.ts";
+import { onlyRejects } from "./health.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 

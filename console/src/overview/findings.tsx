@@ -1,0 +1,113 @@
+import { create } from "@bufbuild/protobuf";
+import { useQuery } from "@connectrpc/connect-query";
+import { Link } from "wouter";
+
+import { type Finding, FindingSchema, Severity, StatusService } from "#gen/weir/admin/v1/status_pb.ts";
+import { idOf } from "../admin/values.tsx";
+import { messageOf } from "../api/errors.ts";
+import { useMissingScope } from "../auth/session.ts";
+import { plural } from "../lib/format.ts";
+import { href } from "../lib/url-state.ts";
+import { Notice, type Tone } from "../ui/feedback.tsx";
+
+/** A problem or warning that a page explains. */
+export interface Problem {
+  readonly tone: Tone;
+  readonly title: string;
+  readonly detail: string;
+  readonly page: string;
+  readonly href: string;
+}
+
+const MAX_NOTES = 5;
+
+/** By the first segment of a finding's resource or part. */
+const PAGES: Readonly<Record<string, string>> = {
+  consumers: "/consumers",
+  "dead letters": "/dead-letters",
+  outboxes: "/outboxes",
+  subscriptions: "/subscriptions",
+  sources: "/sources",
+  tenants: "/subscriptions?tenant=-&show=failing",
+  apiKeys: "/keys",
+};
+
+/** The server's findings, most urgent first. `isClear` means that it has answered, with nothing worse than notes. */
+export function useFindings(): { readonly findings: readonly Finding[]; readonly isClear: boolean } {
+  const missing = [
+    useMissingScope("admin.read"),
+    useMissingScope("subscriptions.read"),
+    useMissingScope("sources.read"),
+  ];
+  const options = { enabled: missing.includes(undefined), refetchInterval: 10_000 };
+  const { data, error } = useQuery(StatusService.method.getStatus, {}, options);
+  const findings = error
+    ? [create(FindingSchema, { title: "The status could not be checked", detail: messageOf(error) })]
+    : data?.findings;
+  return { findings: findings ?? [], isClear: findings?.every(isNote) ?? false };
+}
+
+/** The problems and warnings that have a page. */
+export function problemsOf(findings: readonly Finding[]): Problem[] {
+  return findings.flatMap((each) => {
+    const link = linkOf(each);
+    return link && !isNote(each)
+      ? { ...link, tone: toneOf(each), title: each.title, detail: textOf(each) }
+      : [];
+  });
+}
+
+/** The problems and warnings that have no page, in full. */
+export function Banners({ findings }: { readonly findings: readonly Finding[] }) {
+  return findings
+    .filter((each) => !isNote(each) && linkOf(each) === undefined)
+    .map((each) => (
+      <Notice key={each.code + each.resource} tone={toneOf(each)}>
+        <strong>{each.title}.</strong> {textOf(each)}
+      </Notice>
+    ));
+}
+
+/** The first few notes. */
+export function Notes({ findings }: { readonly findings: readonly Finding[] }) {
+  const notes = findings.filter(isNote);
+  if (notes.length === 0) return null;
+  return (
+    <Notice>
+      {notes.slice(0, MAX_NOTES).map((each) => {
+        const link = each.resource && linkOf(each);
+        return (
+          <div key={each.code + each.resource}>
+            <strong>{each.title}.</strong>{" "}
+            {link ? (
+              <>
+                See <Link href={link.href}>{idOf(each.resource)}</Link>.
+              </>
+            ) : (
+              textOf(each)
+            )}
+          </div>
+        );
+      })}
+      {notes.length > MAX_NOTES && `${plural(notes.length - MAX_NOTES, "more note")} not shown`}
+    </Notice>
+  );
+}
+
+function linkOf({ resource, part }: Finding): Pick<Problem, "page" | "href"> | undefined {
+  const [collection = "", id = "-"] = (resource || part).split("/");
+  const page = PAGES[collection];
+  return page === undefined ? undefined : { page, href: id === "-" ? page : href(page, { name: resource }) };
+}
+
+function isNote({ severity }: Finding): boolean {
+  return severity === Severity.NOTE;
+}
+
+function toneOf({ severity }: Finding): Tone {
+  return severity === Severity.WARNING ? "warning" : "danger";
+}
+
+function textOf({ detail, lastError }: Finding): string {
+  return lastError === "" ? detail : `Last error: ${lastError.replace(/\.?$/, ".")} ${detail}`;
+}

@@ -1,0 +1,49 @@
+import { formatApiKeyName } from "#core/api-keys.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type KeyRow, loadKeys } from "#postgres/keys/keys.ts";
+
+import { type Finding } from "../status/finding.ts";
+
+/** In microseconds, like the times of a key. */
+const HOUR = 3_600_000_000n;
+const DAY = 24n * HOUR;
+const NOTICE = 14n * DAY;
+const MIN_LIFETIME = 6n * DAY;
+/** A weekly job keeps its key in use. */
+const UNUSED_AFTER = 8n * DAY;
+const MAX_FINDINGS = 20;
+
+/** Warns of the keys in use that expire soonest. The warning outlasts the expiry, which resolves nothing. */
+export async function checkKeys(database: Database): Promise<Finding[]> {
+  const keys = (await loadKeys(database)).map(({ key }) => key);
+  const now = BigInt(Date.now()) * 1_000n;
+  return keys
+    .filter((key) => isDue(key, now) && !keys.some((other) => hasReplaced(other, key, now)))
+    .toSorted((a, b) => Number(a.expiresAt! - b.expiresAt!) || a.id.localeCompare(b.id))
+    .slice(0, MAX_FINDINGS)
+    .map(({ id, expiresAt }) => ({
+      code: "KEY_EXPIRING",
+      severity: "warning",
+      resource: formatApiKeyName(id),
+      title: `API key ${id} ${expiresAt! > now ? "expires soon" : "has expired"}`,
+      detail: `It was used recently, and is rejected from ${new Date(Number(expiresAt! / 1_000n)).toISOString()}. Give its users a new key, then run: weir keys delete ${id}`,
+    }));
+}
+
+function isDue({ createdAt, expiresAt, lastUsedAt }: KeyRow, now: bigint): boolean {
+  if (expiresAt === null || lastUsedAt === null || now - lastUsedAt > UNUSED_AFTER) return false;
+  const [lifetime, left] = [expiresAt - createdAt, expiresAt - now];
+  return lifetime > MIN_LIFETIME && left < NOTICE && left < lifetime / 4n;
+}
+
+/** Equal scopes alone prove nothing, because many services have the same. The old key must also have fallen silent then. */
+function hasReplaced(next: KeyRow, old: KeyRow, now: bigint): boolean {
+  const lastUse = old.lastUsedAt!;
+  return (
+    next.createdAt > old.createdAt &&
+    (next.lastUsedAt ?? 0n) > lastUse &&
+    lastUse < next.createdAt + DAY &&
+    lastUse < now - HOUR &&
+    next.scopes.toSorted().join(" ") === old.scopes.toSorted().join(" ")
+  );
+}

@@ -1,0 +1,99 @@
+import { SLOTS_REMEDY } from "#postgres/db/budget/slots.ts";
+import { conditionOf, NO_SLOTS } from "#postgres/db/errors.ts";
+import { weirCommand } from "#runtime/installation.ts";
+import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+
+import { type ServerContext } from "../context.ts";
+import { type Readiness } from "../health/readiness.ts";
+import { abortable } from "../http/deadlines.ts";
+import { type Finding } from "./finding.ts";
+import { checkPostgres } from "./postgresql.ts";
+
+/** The state of the primary database. */
+export interface Primary {
+  /** At most one. */
+  readonly findings: readonly Finding[];
+  readonly isReadable: boolean;
+}
+
+type Wording = readonly [code: string, title: string, detail: string];
+
+const TIMEOUT_MS = 3_000;
+const DIAGNOSE = `To find the cause, run: ${weirCommand("doctor")}`;
+
+const OUTAGES = {
+  UNAVAILABLE: [
+    "DATABASE_UNAVAILABLE",
+    "PostgreSQL is unavailable",
+    `Nothing is stored or delivered. ${DIAGNOSE}`,
+  ],
+  NO_SLOTS: ["DATABASE_NO_SLOTS", `PostgreSQL ${NO_SLOTS}`, SLOTS_REMEDY],
+  SCHEMA_BEHIND: ["SCHEMA_BEHIND", "The database lacks migrations", `Run: ${weirCommand("migrate")}`],
+} as const;
+
+/** By the dependency's name in /readyz, where "postgresql" is the database that searches read. */
+const DEPENDENCIES: Readonly<Record<string, Wording>> = {
+  kafka: ["EVENT_LOG_UNAVAILABLE", "Kafka cannot be used", "New events are refused."],
+  event_log: ["EVENT_LOG_UNAVAILABLE", "The event log cannot be used", "New events are refused."],
+  postgresql: ["REPLICA_UNAVAILABLE", "The read replica cannot be used", "Searches fail."],
+  opensearch: ["OPENSEARCH_UNAVAILABLE", "OpenSearch cannot be used", "Storing and searches may fail."],
+  issuer: ["ISSUER_UNAVAILABLE", "The token issuer's keys cannot be loaded", "Its tokens are rejected."],
+  api_keys: ["API_KEYS_UNAVAILABLE", "The API keys cannot be loaded", "They are rejected."],
+};
+
+/** Whether a finding about the primary means that workers cannot write to it. */
+export function rejectsWrites({ code }: Finding): boolean {
+  return code === "DATABASE_READ_ONLY";
+}
+
+/** Judges the primary database within a few seconds, even if it does not respond. */
+export async function checkPrimary(context: ServerContext, readiness: Readiness): Promise<Primary> {
+  const { adminDatabase, config, schema } = context;
+  const reason = readiness.report.dependencies["postgresql"]?.reason;
+  if (reason !== undefined && config.search.databaseUrl === undefined)
+    return describeOutage(
+      schema.isOutOfSlots ? "NO_SLOTS" : reason === schema.behind ? "SCHEMA_BEHIND" : "UNAVAILABLE",
+      reason,
+    );
+  const limit = AbortSignal.timeout(TIMEOUT_MS);
+  try {
+    return {
+      findings: await abortable(checkPostgres(adminDatabase, eventLogKind(config)), limit),
+      isReadable: true,
+    };
+  } catch (error) {
+    if (limit.aborted) return describeOutage("UNAVAILABLE", `no response within ${TIMEOUT_MS} ms`);
+    return describeOutage(
+      conditionOf(error) === NO_SLOTS ? "NO_SLOTS" : "UNAVAILABLE",
+      (error as Error).message,
+    );
+  }
+}
+
+/** Finds the other dependencies that this server cannot use, except those that only share the primary's trouble. */
+export function checkDependencies(
+  { config }: ServerContext,
+  { report }: Readiness,
+  primary: Primary,
+): Finding[] {
+  const covered = [
+    ...(primary.findings.length > 0 ? ["event_log", "api_keys"] : []),
+    ...(config.search.databaseUrl === undefined ? ["postgresql"] : []),
+  ];
+  return Object.entries(report.dependencies).flatMap(([name, { reason }]) => {
+    if (reason === undefined || covered.includes(name)) return [];
+    const [code, title, effect] = DEPENDENCIES[name]!;
+    return {
+      ...toFinding([code, title, `${effect} ${DIAGNOSE}`], reason),
+      part: name === "event_log" ? "event log" : name,
+    };
+  });
+}
+
+function describeOutage(cause: keyof typeof OUTAGES, text: string): Primary {
+  return { findings: [toFinding(OUTAGES[cause], text)], isReadable: false };
+}
+
+function toFinding([code, title, detail]: Wording, lastError: string): Finding {
+  return { code, severity: "problem", resource: "", title, detail, lastError };
+}
