@@ -13,6 +13,7 @@ import { setUpSession } from "../db/session.ts";
 import { describeUnsupportedProcesses } from "../db/version-gate.ts";
 import { checkChosenDatabase } from "./chosen-database.ts";
 import { describeTooOld, TOO_OLD_REMEDY } from "./minimum-version.ts";
+import { advanceSequences } from "./sequences.ts";
 
 /** Options for {@link applyMigrations}. */
 export interface MigrationOptions {
@@ -65,8 +66,8 @@ do $$ begin
 end $$`;
 
 /**
- * Applies the pending migrations, sets up the event store, and returns the names of the files applied.
- * Only one process migrates at a time.
+ * Advances sequences that are behind, applies the pending migrations, sets up the event store, and returns the names of
+ * the files applied. Only one process migrates at a time.
  *
  * Files run in name order, each in its own transaction. A file whose first line is `-- no transaction` runs outside
  * one. It must be a single idempotent statement, because it can run without being recorded. Statements have no timeout,
@@ -101,6 +102,9 @@ export async function applyMigrations(
     if (pending === "newer") return [];
     if (pending.length > 0) await checkObstacles(client, pending);
     await client.query(CREATE_HISTORY);
+    const sequences = await advanceSequences(client);
+    if (sequences.length > 0)
+      logger.warn("Sequences were behind their tables, and have been advanced", { sequences });
     for (const migration of pending) {
       await apply(client, migration);
       logger.info("Migration applied", { name: migration.name });

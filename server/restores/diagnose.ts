@@ -1,16 +1,27 @@
 import { type Checks, inspect } from "#postgres/diagnose.ts";
 import { findHold } from "#postgres/restores/hold.ts";
+import { findSequencesBehind } from "#postgres/schema/sequences.ts";
+import { weirCommand } from "#runtime/installation.ts";
 
 import { describeHold, HOW_TO_RELEASE } from "./describe.ts";
 
 const HAS_TABLE = `select exists (select from pg_tables where schemaname = 'admin' and tablename = 'restore') as "hasTable"`;
 
-/** The check of `weir doctor` for the hold after a restore. */
+/** The checks of `weir doctor` for a database that was restored or moved. */
 export const RESTORE_CHECKS: Checks = {
   async restore(client) {
     const { hasTable } = await inspect<{ hasTable: boolean }>(client, HAS_TABLE);
     const hold = hasTable ? await findHold(client) : undefined;
     if (hold === undefined) return { status: "ok", message: "Nothing is on hold." };
     return { status: "note", message: describeHold(hold), remedy: HOW_TO_RELEASE };
+  },
+  async sequences(client) {
+    const behind = await findSequencesBehind(client);
+    if (behind.length === 0) return { status: "ok", message: "No sequence is behind its table." };
+    return {
+      status: "problem",
+      message: `Sequences are behind their tables, as after a move by logical replication: ${behind.join(", ")}. Storing can stall, and deliveries can lose their order.`,
+      remedy: `Run \`${weirCommand("migrate")}\`, which advances them.`,
+    };
   },
 };
