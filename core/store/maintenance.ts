@@ -1,4 +1,5 @@
 import { type StoredEvent } from "../event.ts";
+import { type SizedPeriod } from "./forecast.ts";
 import { type OffsetRange, type PartitionRange } from "./log.ts";
 import { type TimeSpan } from "./periods.ts";
 
@@ -33,6 +34,8 @@ export interface StoreMaintenance<Tx> {
    * @throws if it could not be removed. Call it again later.
    */
   remove(period: TimeSpan, removal: Removal<Tx>, signal: AbortSignal): Promise<void>;
+  /** Measures the periods that have events, oldest first. Absent if they take no space in the database. */
+  readonly measurePeriods?: () => Promise<readonly SizedPeriod[]>;
   /** Run by the maintain role, before its own tasks. */
   readonly tasks: readonly Task[];
   /** Run by the maintain role, beside the tasks. */

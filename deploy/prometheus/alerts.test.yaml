@@ -17,6 +17,22 @@ tests:
               summary: "No Weir server is running, so no event is accepted."
               runbook_url: docs/operations.md#no-server-is-running
 
+  - name: the database is filling from 80% of its capacity, however many workers measure it
+    interval: 1m
+    input_series:
+      - { series: 'weir_database_size{instance="a"}', values: "79x19 80x20" }
+      - { series: 'weir_database_size{instance="b"}', values: "79x40" }
+      - { series: 'weir_database_capacity{instance="a"}', values: "100x40" }
+    alert_rule_test:
+      - { alertname: WeirDatabaseFilling, eval_time: 34m, exp_alerts: [] }
+      - alertname: WeirDatabaseFilling
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "The database takes 80% of its capacity."
+              runbook_url: docs/operations.md#the-database-is-filling-up
+
   - name: failures to publish count, and invalid events do not
     interval: 1m
     input_series:

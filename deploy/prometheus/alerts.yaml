@@ -75,6 +75,14 @@ groups:
           summary: "Unresolved dead letters: {{ $value }}."
           runbook_url: docs/operations.md#there-are-dead-letters
 
+      - alert: WeirDatabaseFilling
+        expr: max(weir_database_size) / min(weir_database_capacity) >= 0.8
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The database takes {{ $value | humanizePercentage }} of its capacity."
+          runbook_url: docs/operations.md#the-database-is-filling-up
+
       - alert: WeirDefaultPartitionRows
         expr: max(weir_store_default_partition_rows) > 0
         for: 15m

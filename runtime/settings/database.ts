@@ -1,12 +1,14 @@
 import { skipsVerification } from "#core/tls.ts";
 
-import { certificates, duration, integer, url } from "./schemas.ts";
+import { certificates, diskSize, duration, integer, url } from "./schemas.ts";
 import { buildWithPool, type Group, type WithPool } from "./setting.ts";
 
 /** The primary database. Times are in milliseconds. */
 export interface DatabaseConfig {
   readonly url: string;
   readonly ca: string | undefined;
+  /** In bytes. */
+  readonly capacity: number | undefined;
   readonly connections: number | undefined;
   readonly poolSize: number;
   readonly connectTimeoutMs: number;
@@ -32,6 +34,13 @@ export const DATABASE: Group<DatabaseConfig, WithPool<DatabaseConfig>> = {
       unit: "PEM",
       description:
         "One or more certificate authorities, as PEM text. It turns on TLS and counts like sslrootcert in every PostgreSQL URL, including those of the replica and the outboxes.",
+    },
+    capacity: {
+      name: "WEIR_DATABASE_CAPACITY",
+      schema: diskSize,
+      unit: "size",
+      description:
+        "The size that the database may reach, such as 10GB: its disk less the write-ahead log. The status warns at 80% of it, or two weeks before it is reached. Nothing is deleted or refused because of it. Set it for the workers. A server without it uses theirs.",
     },
     connections: {
       name: "WEIR_DATABASE_CONNECTIONS",

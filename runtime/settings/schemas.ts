@@ -72,6 +72,14 @@ export function size(min: string, max: string): Schema<number> {
   return quantity(SIZE_UNITS, min, max, "a size with its unit (B, KiB, MiB or GiB), such as 64MiB");
 }
 
+/** Like {@link size}, but also in the decimal units in which disks are sold. */
+export const diskSize: Schema<number> = quantity(
+  { ...SIZE_UNITS, TiB: 1024 ** 4, MB: 1e6, GB: 1e9, TB: 1e12 },
+  "1MB",
+  "1000TB",
+  "a whole number with its unit (MB, GB, TB, MiB, GiB or TiB), such as 10GB",
+);
+
 function quantity(
   units: Readonly<Record<string, number>>,
   min: string,

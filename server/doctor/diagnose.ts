@@ -10,6 +10,7 @@ import { RESTORE_CHECKS } from "../restores/diagnose.ts";
 import { checkApiKeys } from "./api-keys.ts";
 import { checkAuditLog } from "./audit-log.ts";
 import { reportChosenDatabase } from "./chosen-database.ts";
+import { checkDisk } from "./disk.ts";
 import { checkIssuerClock } from "./issuer-clock.ts";
 import { isHealthy } from "./report.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
@@ -46,6 +47,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
       run("API keys", ["database", "tenants", "admin"], (config) => checkApiKeys(config, sampleToken)),
     ),
     inTurn(() => run("Audit log", ["database", "maintenance"], checkAuditLog)),
+    inTurn(() => run("Disk", ["database", "maintenance"], checkDisk)),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http", "admin"], (config) => checkTokens(config, sampleToken)),
   ]);

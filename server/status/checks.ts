@@ -1,3 +1,4 @@
+import { checkCapacity } from "../accounting/capacity.ts";
 import { checkConsumers } from "../consumers/check.ts";
 import { type ServerContext } from "../context.ts";
 import { checkDeadLetters } from "../dead-letters/check.ts";
@@ -57,5 +58,6 @@ export function listChecks(context: ServerContext, checkpointAges: CheckpointAge
     { name: "sources", scope: "sources.read", run: (signal) => checkSources(database, signal) },
     { name: "key expiry", run: () => checkKeys(database) },
     { name: "vacuum", run: () => checkVacuum(database) },
+    { name: "capacity", run: (signal) => checkCapacity(database, context.config.database.capacity, signal) },
   ];
 }

@@ -1,14 +1,18 @@
 import { expect, test } from "vitest";
 
 import { ensureMonthlyPartition, ensurePartitions } from "#event-store/postgres/partitions/partitions.ts";
+import { insertEvents } from "#event-store/postgres/write/events.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
+import { checkCapacity } from "../../server/accounting/capacity.ts";
+import { sketchEvent } from "../postgres/fixture.ts";
 import { openBench } from "./bench.ts";
 import { startWorkerProcess } from "./process.ts";
 import { letters } from "./redrive-fixture.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
 
-test("a worker process applies WEIR_RETENTION and restores missing rows of the dead-letter index", async () => {
+test("a worker process applies WEIR_RETENTION, reports its capacity, and restores missing rows of the dead-letter index", async () => {
   await using bench = await openBench();
   await letters(bench, 5);
   await bench.db.pool.query("delete from consumer.dead_letter");
@@ -16,10 +20,12 @@ test("a worker process applies WEIR_RETENTION and restores missing rows of the d
   await ensureMonthlyPartition(bench.db, "2020-02");
   // There is one only if the month has changed since the test run began.
   const added = await ensurePartitions(bench.db, new Date());
-  await using _worker = await startWorkerProcess(bench, {
+  await transaction(bench.db, (tx) => insertEvents(tx, [sketchEvent({ offset: 0n })]));
+  await using worker = await startWorkerProcess(bench, {
     WEIR_WORKER_ROLES: "maintain",
     WEIR_RETENTION: "13mo",
     WEIR_RETENTION_DROP: "true",
+    WEIR_DATABASE_CAPACITY: "2MB",
   });
   const count = async (from: string): Promise<number> =>
     (await bench.db.pool.query<{ count: number }>(`select count(*)::int as count from ${from}`)).rows[0]!
@@ -29,6 +35,12 @@ test("a worker process applies WEIR_RETENTION and restores missing rows of the d
     .poll(() => count("pg_class where relname like 'event_2020_%' and relkind = 'r'"), soon)
     .toBe(0);
   expect(await count("pg_inherits where inhparent = 'events.event'::regclass")).toBe(9 + added.length);
+  expect(await worker.metric("weir_database_capacity")).toBe(2_000_000);
+  expect(await worker.metric("weir_database_size")).toBeGreaterThan(2_000_000);
+  expect((await checkCapacity(bench.db, undefined)).map(({ detail }) => detail)).toEqual([
+    expect.stringMatching(/ of 1\.9 MiB .* shorten WEIR_RETENTION/),
+    expect.stringMatching(/^Retention will free [1-9][\d.]+ KiB on \d{4}-\d\d-01\.$/),
+  ]);
 });
 
 test("a worker process reports the unresolved dead letters", async () => {

@@ -181,12 +181,13 @@ test("days replace the empty months, and expire one by one even if no events arr
   const age = { months: 0, days: 2 };
   await using running = maintain(db, { ...KEEP, age, drop: true, logMs: async () => Infinity }, () => now);
   const attached = async (): Promise<string[]> => (await months(db)).attached;
-  // June has an event, so it stays a month.
-  await expect.poll(attached, soon).toEqual(["2021_06"]);
+  // June has an event, so it is only ended early.
+  const june = [17, 18, 19, 20, 21, 22].map((day) => `2021_06_${day}`);
+  await expect.poll(attached, soon).toEqual(["2021_06_01_16", ...june]);
   const july = (from: number, to: number): string[] =>
     Array.from({ length: to - from + 1 }, (_, index) => `2021_07_${String(from + index).padStart(2, "0")}`);
   now = new Date("2021-07-02T23:00:00Z");
-  await expect.poll(attached, soon).toEqual(["2021_06", ...july(1, 9)]);
+  await expect.poll(attached, soon).toEqual(["2021_06_30", ...july(1, 9)]);
   await insert(db, "2021-07-01T23:59:59Z", now);
   await insert(db, "2021-07-02T00:00:00Z", new Date(now.getTime() + 1));
   now = new Date("2021-07-04T00:00:01Z");

@@ -7,6 +7,7 @@ import { createErasureTask } from "../erasures/task.ts";
 import { type Role } from "../role.ts";
 import { createMaintain } from "./role.ts";
 import { rowRetentionTasks } from "./row-retention.ts";
+import { sizeTask } from "./size.ts";
 import { watermarkTask } from "./watermark.ts";
 
 /** The maintain role: the event store's upkeep, retention, erasures, and reconciliation of the dead-letter index. */
@@ -33,7 +34,12 @@ export function maintainFeature(context: WorkerContext): Role {
       logMs: () => admin.longestRetention(events),
       logStarts: async () => ({ topic: events.name, starts: await admin.logRanges(events.name) }),
     },
-    tasks: [depthTask(context), watermarkTask(context), ...(logRetention ? [logRetention] : [])],
+    tasks: [
+      sizeTask(context),
+      depthTask(context),
+      watermarkTask(context),
+      ...(logRetention ? [logRetention] : []),
+    ],
     rowRetention: rowRetentionTasks({
       db,
       store,

@@ -7,8 +7,10 @@ import { type Logger } from "#runtime/log.ts";
 import { readMove } from "../../opensearch/catalog/move.ts";
 import { listOffsets } from "../log/stored-offsets.ts";
 import { countDetached, listPartitions } from "../partitions/catalog.ts";
+import { endPartitionEarly } from "../partitions/end-early.ts";
 import { countDefaultRows, countPartitionsAhead, ensurePartitions } from "../partitions/partitions.ts";
 import { deleteTimelessKeys, removePartition, safeRetentionTime } from "../partitions/retention.ts";
+import { measurePartitions } from "../partitions/usage.ts";
 import { createHistoryPartitions, type HistoryOptions } from "./history.ts";
 import { createIndexTerms } from "./merge-terms.ts";
 import { createRollUp, type RollUpOptions } from "./roll-up.ts";
@@ -19,6 +21,7 @@ export interface MaintenanceOptions extends RollUpOptions, Omit<HistoryOptions, 
   readonly storingDb?: Database;
 }
 
+const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 
 /** Looks after the table partitions, the rollups, the row groups and the term index. */
@@ -53,6 +56,11 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
     }
   }
 
+  async function endEarly(time: Date): Promise<void> {
+    const isMoving = (await readMove(db.pool)) !== undefined;
+    await endPartitionEarly(db, time, log, isMoving ? undefined : retention);
+  }
+
   return {
     prepare: history.prepare,
     retentionTime: (clock) => safeRetentionTime(db, clock),
@@ -66,6 +74,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
       return partitions.flatMap(({ from, before }) => (before <= cutoff.getTime() ? { from, before } : []));
     },
     listOffsets,
+    measurePeriods: () => measurePartitions(db),
     async remove(period, removal, signal) {
       const removed = await removePartition(db, period, removal);
       if (removed === undefined) return;
@@ -76,6 +85,7 @@ export function createStoreMaintenance(options: MaintenanceOptions): StoreMainte
     },
     tasks: [
       { name: "creating partitions", everyMs: DAY_MS, run: (time) => setUpStore(db, time, log, retention) },
+      { name: "ending a partition early", everyMs: HOUR_MS, run: endEarly },
       { name: "emptying the default partition", everyMs: 0, run: history.sweep },
       { name: "counting rows", everyMs: 0, run: count },
     ],

@@ -188,7 +188,8 @@ function replaceIfEmpty(
   });
 }
 
-async function createPartitions(tx: Tx, spans: readonly TimeSpan[]): Promise<readonly string[]> {
+/** Creates a partition for each span within {@link changePartitions}, and returns their names. */
+export async function createPartitions(tx: Tx, spans: readonly TimeSpan[]): Promise<readonly string[]> {
   const names: string[] = [];
   for (const span of spans) {
     const name = await unusedName(tx, span);
@@ -228,6 +229,6 @@ async function createPartition(tx: Tx, name: string, span: TimeSpan): Promise<vo
 }
 
 /** Formats as ISO 8601, but without the plus sign before years of more than four digits. */
-function toInstant(time: number): string {
+export function toInstant(time: number): string {
   return new Date(time).toISOString().replace(/^\+0*/, "");
 }

@@ -1,9 +1,10 @@
+import { type SizedPeriod } from "#core/store/forecast.ts";
 import { type StoreUsage } from "#core/store/log.ts";
 import { microsSql } from "#postgres/db/encoding/columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { read } from "#postgres/db/read.ts";
 
-import { DETACHED_USAGE } from "./catalog.ts";
+import { DETACHED_USAGE, PARTITIONS } from "./catalog.ts";
 
 // Counting rows would read them all, so their number comes from the statistics. An empty partition's indexes take space
 // too, which is no event's.
@@ -28,4 +29,13 @@ export async function readUsage(db: Database, signal?: AbortSignal): Promise<Sto
   const [row] = await read<Row>(db, { text: USAGE }, signal);
   const { bytes, bytes_per_event: bytesPerEvent, oldest, detached } = row!;
   return { bytes, bytesPerEvent, oldestTime: oldest === null ? undefined : BigInt(oldest), detached };
+}
+
+/** Implements `StoreMaintenance.measurePeriods`. */
+export function measurePartitions(db: Database): Promise<readonly SizedPeriod[]> {
+  // OFFSET keeps the planner from measuring, and so locking, every relation in the catalog.
+  const text = `select date_part('epoch', starts) * 1000 as from, date_part('epoch', ends) * 1000 as before,
+      coalesce(pg_total_relation_size(oid), 0)::float8 as bytes
+    from (select * from ${PARTITIONS} offset 0) as attached where pg_relation_size(oid) > 0 order by starts`;
+  return read<SizedPeriod>(db, { text });
 }

@@ -1,5 +1,5 @@
 import { bytea, int8, timestampMicros } from "../../db/encoding/columns.ts";
-import { integer, pgSchema, primaryKey, text, uuid } from "../../db/drizzle.ts";
+import { integer, jsonb, pgSchema, primaryKey, text, uuid } from "../../db/drizzle.ts";
 
 /** The offsets of events that retention has removed. */
 export const expiredRanges = pgSchema("consumer").table(
@@ -25,3 +25,12 @@ export const heldEvents = pgSchema("delivery").table(
   },
   (table) => [primaryKey({ columns: [table.eventHash, table.occurredAt] })],
 );
+
+/** The database's size on each recent day, with the settings of the worker that measured it. */
+export const databaseSizes = pgSchema("admin").table("database_size", {
+  day: timestampMicros().primaryKey(),
+  bytes: int8().notNull(),
+  lowestBytes: int8("lowest_bytes").notNull(),
+  capacity: int8(),
+  retention: jsonb(),
+});

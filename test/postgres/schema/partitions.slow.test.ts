@@ -5,6 +5,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type Age } from "#core/store/age.ts";
 import { PARTITIONS } from "#event-store/postgres/partitions/catalog.ts";
+import { endPartitionEarly } from "#event-store/postgres/partitions/end-early.ts";
 import { insertEvents } from "#event-store/postgres/write/events.ts";
 import {
   analyzeNewPartitions,
@@ -17,6 +18,7 @@ import {
 import { transaction } from "#postgres/db/tx.ts";
 import { getEvent } from "#event-store/postgres/lookup.ts";
 
+import { silentLogger } from "../../support/logger.ts";
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
@@ -220,4 +222,49 @@ test("partitions of different sizes fit together when the retention changes", as
      from ${PARTITIONS} join pg_class using (oid)`,
   );
   expect(rows).toEqual([{ is_right: true }]);
+});
+
+const ONE_DAY: Age = { months: 0, days: 1 };
+
+/** Stores an event at noon, and returns its partition. */
+async function storeOn(day: string): Promise<string | undefined> {
+  const event = sketchEvent({ time: `${day}T12:00:00Z`, offset: 0n });
+  await insert([event]);
+  return partitionOf(event);
+}
+
+test.each([
+  { year: 2141, newest: 15, age: ONE_DAY, last: 16, next: "17" },
+  { year: 2142, newest: 18, age: ONE_DAY, last: 18, next: "19" },
+  { year: 2143, newest: 15, age: { months: 2, days: 0 }, last: 21, next: "22_31" },
+])(
+  "a shorter retention on 15 January ends the month on day $last",
+  async ({ year, newest, age, last, next }) => {
+    const now = new Date(`${year}-01-15T12:00:00Z`);
+    await ensureMonthlyPartition(suite.db, `${year}-01`);
+    const event = sketchEvent({ time: `${year}-01-${newest}T00:00:00Z`, offset: 0n });
+    await insert([event]);
+    await Promise.all([1, 2].map(() => endPartitionEarly(suite.db, now, silentLogger, age)));
+    expect(await partitionOf(event)).toBe(`events.event_${year}_01_01_${last}`);
+    expect(await storeOn(`${year}-01-${last}`)).toBe(`events.event_${year}_01_01_${last}`);
+    expect(await storeOn(`${year}-01-${last + 1}`)).toBe(`events.event_${year}_01_${next}`);
+  },
+);
+
+test("a partition that could not be ended early still takes the whole month's events", async () => {
+  await ensureMonthlyPartition(suite.db, "2144-01");
+  await transaction(suite.db, async (tx) => {
+    await tx.query({ text: "lock table only events.event in access share mode" });
+    await endPartitionEarly(suite.db, new Date("2144-01-15T12:00:00Z"), silentLogger, ONE_DAY);
+  });
+  expect(await storeOn("2144-01-31")).toBe("events.event_2144_01");
+});
+
+test("the constraint of a worker that was killed is removed, even without a retention", async () => {
+  await ensureMonthlyPartition(suite.db, "2145-01");
+  await suite.db.pool.query(
+    "alter table events.event_2145_01 add constraint ends_early check (occurred_at < '2145-01-17')",
+  );
+  await endPartitionEarly(suite.db, new Date(), silentLogger);
+  expect(await storeOn("2145-01-31")).toBe("events.event_2145_01");
 });

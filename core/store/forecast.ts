@@ -1,0 +1,74 @@
+import { type Age, subtractAge } from "./age.ts";
+import { periodAt, periodOfSize, type TimeSpan } from "./periods.ts";
+
+/** A period that has events, with its disk space. */
+export interface SizedPeriod extends TimeSpan {
+  readonly bytes: number;
+}
+
+/** The workers' retention, and the periods in PostgreSQL that it will remove, oldest first. */
+export interface RetentionPlan {
+  readonly age: Age;
+  readonly drop: boolean;
+  readonly periods: readonly SizedPeriod[];
+}
+
+/** The database's last and lowest size on one UTC day. */
+export interface DailySize {
+  readonly bytes: number;
+  readonly lowestBytes: number;
+}
+
+const DAY_MS = 86_400_000;
+const FORECAST_DAYS = 14;
+
+/**
+ * The bytes that a usual day adds before retention drops anything, or undefined with fewer than four `days`. The two
+ * largest days count only as much as the third, so that one import is no trend, even if it ran over midnight.
+ */
+export function dailyGrowth(days: readonly DailySize[], retention?: RetentionPlan): number | undefined {
+  // Retention drops periods just after midnight, which is the day's lowest point.
+  const added = days
+    .slice(1)
+    .map(({ bytes, lowestBytes }, index) => bytes - (retention?.drop ? lowestBytes : days[index]!.bytes));
+  const limit = added.toSorted((a, b) => b - a)[2];
+  if (limit === undefined) return undefined;
+  return added.reduce((sum, bytes) => sum + Math.max(0, Math.min(bytes, limit)), 0) / added.length;
+}
+
+/** The midnight at which a period expires. */
+export function expiryTime({ before }: TimeSpan, age: Age): number {
+  const time = subtractAge(new Date(before), { months: -age.months, days: -age.days });
+  // That month may be too short to have the same day.
+  return time.getTime() + (subtractAge(time, age).getTime() < before ? DAY_MS : 0);
+}
+
+/** The input of {@link forecastFullDay}. Sizes are in bytes. */
+export interface Outlook {
+  readonly now: number;
+  readonly bytes: number;
+  readonly capacity: number;
+  readonly bytesPerDay: number;
+  readonly retention?: RetentionPlan | undefined;
+}
+
+/** The start of the day on which the database reaches its capacity, if that is within two weeks. */
+export function forecastFullDay({
+  now,
+  bytes,
+  capacity,
+  bytesPerDay,
+  retention,
+}: Outlook): number | undefined {
+  const { age, periods = [] } = retention?.drop ? retention : {};
+  const expiryOf = (period: TimeSpan): number => (age === undefined ? Infinity : expiryTime(period, age));
+  const changes = periods.map((period) => ({ time: expiryOf(period), bytes: -period.bytes }));
+  for (let day = periodOfSize(now, "day").from; day <= now + FORECAST_DAYS * DAY_MS; day += DAY_MS) {
+    const added = bytesPerDay * Math.min(1, (day + DAY_MS - now) / DAY_MS);
+    const period = periods.find(({ from, before }) => from <= day && day < before) ?? periodAt(day, age, now);
+    changes.push({ time: day, bytes: added }, { time: expiryOf(period), bytes: -added });
+    const size = changes.reduce((sum, change) => (change.time <= day ? sum + change.bytes : sum), bytes);
+    if (size >= capacity) return day;
+  }
+  return undefined;
+}

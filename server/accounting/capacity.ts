@@ -1,0 +1,88 @@
+import { expiryTime, forecastFullDay, type Outlook, type RetentionPlan } from "#core/store/forecast.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { readDatabaseSize } from "#postgres/db/size.ts";
+import { readSizeTrend } from "#postgres/retention/sizes.ts";
+
+import { type Finding } from "../status/finding.ts";
+
+const WARNING_PERCENT = 80;
+
+/**
+ * Warns of a database that nears its capacity, and notes when retention will free space.
+ *
+ * @param ownCapacity this process's setting. Without it, the workers' applies.
+ */
+export async function checkCapacity(
+  database: Database,
+  ownCapacity: number | undefined,
+  signal?: AbortSignal,
+): Promise<Finding[]> {
+  const { retention, bytesPerDay = 0, ...workers } = await readSizeTrend(database, signal);
+  const [capacity, now] = [ownCapacity ?? workers.capacity, Date.now()];
+  const notes = retention === undefined ? [] : noteRemovals(retention, now);
+  if (capacity === undefined) return notes;
+  const bytes = Number(await readDatabaseSize(database, signal));
+  return [...warnOfSize({ now, bytes, capacity, bytesPerDay, retention }), ...notes];
+}
+
+function warnOfSize(outlook: Outlook): Finding[] {
+  const { bytes, capacity, bytesPerDay, retention } = outlook;
+  const percent = Math.floor((100 * bytes) / capacity);
+  const fullDay = bytes < capacity ? forecastFullDay(outlook) : undefined;
+  if (percent < WARNING_PERCENT && fullDay === undefined) return [];
+  const forecast =
+    fullDay === undefined
+      ? ""
+      : ` At ${formatBytes(bytesPerDay)} a day, it will be full around ${dateOf(fullDay)}.`;
+  const remedy = retention?.drop
+    ? "shorten WEIR_RETENTION"
+    : "set WEIR_RETENTION and WEIR_RETENTION_DROP=true";
+  const detail = `The database takes ${formatBytes(bytes)} of ${formatBytes(capacity)} (${percent}%).${forecast} Enlarge the disk and raise WEIR_DATABASE_CAPACITY, or ${remedy} for the workers to delete old events.`;
+  return [
+    {
+      code: "DATABASE_FILLING",
+      severity: "warning",
+      resource: "",
+      title: "The database is filling up",
+      detail,
+    },
+  ];
+}
+
+/** Names the next removal, and the largest if that is a later one. */
+function noteRemovals({ age, drop, periods }: RetentionPlan, now: number): Finding[] {
+  const byTime = Map.groupBy(periods, (period) => Math.max(now, expiryTime(period, age)));
+  const removals = Array.from(byTime, ([time, due]) => ({
+    when: time === now ? "in its next run" : `on ${dateOf(time)}`,
+    bytes: due.reduce((sum, { bytes }) => sum + bytes, 0),
+  }));
+  if (removals.length === 0) return [];
+  const named = new Set([removals[0]!, removals.toSorted((a, b) => b.bytes - a.bytes)[0]!]);
+  const amounts = Array.from(named, ({ bytes, when }) => `${formatBytes(bytes)} ${when}`).join(
+    ", and its largest amount of ",
+  );
+  const detail = drop
+    ? `Retention will free ${amounts}.`
+    : `Retention will detach ${amounts}. That frees no space until you drop the tables, because WEIR_RETENTION_DROP is not set.`;
+  return [
+    {
+      code: "RETENTION_SCHEDULED",
+      severity: "note",
+      resource: "",
+      part: "retention",
+      title: "Old events will expire",
+      detail,
+    },
+  ];
+}
+
+function dateOf(time: number): string {
+  return new Date(time).toISOString().slice(0, "YYYY-MM-DD".length);
+}
+
+/** For example, "1.5 GiB". */
+export function formatBytes(bytes: number | bigint): string {
+  let [amount, unit] = [Number(bytes) / 1024, "KiB"];
+  for (const larger of ["MiB", "GiB", "TiB"]) if (amount >= 1024) [amount, unit] = [amount / 1024, larger];
+  return `${amount.toFixed(1)} ${unit}`;
+}

@@ -1,0 +1,81 @@
+import { beforeEach, expect, test } from "vitest";
+
+import { readDatabaseSize } from "#postgres/db/size.ts";
+import { recordSize } from "#postgres/retention/sizes.ts";
+import { loadConfig } from "#runtime/config.ts";
+
+import { checkCapacity } from "../../server/accounting/capacity.ts";
+import { checkDisk } from "../../server/doctor/disk.ts";
+import { useDatabase } from "../postgres/fixture.ts";
+
+const GIB = 1024 ** 3;
+const suite = useDatabase();
+beforeEach(() => suite.db.pool.query("delete from admin.database_size"));
+
+const details = async (capacity?: number): Promise<string[]> =>
+  (await checkCapacity(suite.db, capacity)).map(({ severity, detail }) => `${severity}: ${detail}`);
+const doctor = (env: Record<string, string> = {}): Promise<unknown> =>
+  checkDisk(loadConfig(["database", "maintenance"], { WEIR_DATABASE_URL: suite.url, ...env }));
+const recordGrowth = (): Promise<unknown> =>
+  suite.db.pool.query(`insert into admin.database_size (day, bytes, lowest_bytes)
+    select date_trunc('day', now(), 'UTC') - n * interval '24 h', (20 - n) * 2 ^ 30, 0 from generate_series(1, 20) as n`);
+
+test("warns at 80% of the capacity, and says what to set", async () => {
+  const bytes = Number(await readDatabaseSize(suite.db));
+  expect(await details()).toEqual([]);
+  expect(await details(bytes / 0.77)).toEqual([]);
+  expect(await details(bytes / 0.81)).toEqual([
+    expect.stringMatching(/^warning: .*\(8\d%\).* WEIR_RETENTION_DROP=true/),
+  ]);
+});
+
+test("warns two weeks before the capacity is reached", async () => {
+  await recordGrowth();
+  expect(await details(16 * GIB)).toEqual([]);
+  expect(await details(13 * GIB)).toEqual([
+    expect.stringContaining("At 1.0 GiB a day, it will be full around 2"),
+  ]);
+});
+
+test("keeps the last and the lowest size of nine days", async () => {
+  await recordGrowth();
+  for (const bytes of [7n, 3n, 5n])
+    await recordSize(suite.db, bytes, { capacity: undefined, retention: undefined });
+  const { rows } = await suite.db.pool.query(
+    "select bytes, lowest_bytes from admin.database_size order by day offset 8",
+  );
+  expect(rows).toEqual([{ bytes: "5", lowest_bytes: "3" }]);
+});
+
+test("says when how much space will return, and that detaching returns none", async () => {
+  const periods = [1, 5, 2].map((size, month) => ({
+    from: Date.UTC(2200, month),
+    before: Date.UTC(2200, month + 1),
+    bytes: size * GIB,
+  }));
+  const record = (drop: boolean): Promise<void> =>
+    recordSize(suite.db, 1n, {
+      capacity: undefined,
+      retention: { age: { months: 0, days: 1 }, drop, periods },
+    });
+  await record(true);
+  expect(await details()).toEqual([
+    "note: Retention will free 1.0 GiB on 2200-02-02, and its largest amount of 5.0 GiB on 2200-03-02.",
+  ]);
+  expect(await doctor()).toMatchObject([{ status: "ok" }]);
+  await record(false);
+  expect(await details()).toEqual([expect.stringContaining("frees no space")]);
+});
+
+test("without a capacity or a retention, the doctor says that events are kept forever, and how fast they grow", async () => {
+  await recordGrowth();
+  expect(await doctor()).toMatchObject([
+    { status: "note", message: expect.stringMatching(/^Events are kept forever\..* 1\.0 GiB a day/) },
+  ]);
+  expect(await doctor({ WEIR_RETENTION: "7d" })).toMatchObject([{ status: "ok" }]);
+  expect(await doctor({ WEIR_DATABASE_CAPACITY: "1TB" })).toMatchObject([{ status: "ok" }]);
+  expect(await doctor({ WEIR_DATABASE_CAPACITY: "10GB" })).toMatchObject([
+    { message: "The database is filling up." },
+  ]);
+  expect(() => doctor({ WEIR_DATABASE_CAPACITY: "10" })).toThrow("such as 10GB");
+});
