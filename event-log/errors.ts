@@ -1,3 +1,5 @@
+import { publicTextOf } from "#core/public-text.ts";
+
 /** A request to the log failed. The message names the request, the log's address and the cause. */
 export class EventLogError extends Error {
   override readonly name: string = "EventLogError";
@@ -20,21 +22,32 @@ export function rootCause(error: unknown): unknown {
 }
 
 /**
- * Formats an error as one line for logs, health reports and results. The text does not depend on the order in which
+ * Formats an error as one line for logs and operators. The text does not depend on the order in which
  * addresses were tried.
  */
-export function errorText(error: unknown): string {
+export function errorText(
+  error: unknown,
+  textOf: (error: Error) => string = ({ message }) => message,
+): string {
   // Retries repeat the same messages.
-  return [...new Set(messagesOf(error))].join(": ");
+  return [...new Set(messagesOf(error, textOf))].join(": ");
 }
 
-function messagesOf(error: unknown): readonly string[] {
+/** Like {@link errorText}, for health reports and the results of publishing, which others than operators read. */
+export function publicErrorText(error: unknown): string {
+  return errorText(error, (each) => ("errors" in each ? each.message : publicTextOf(each)));
+}
+
+function messagesOf(error: unknown, textOf: (error: Error) => string): readonly string[] {
   const cause = rootCause(error);
   if (!(cause instanceof Error)) return [String(cause)];
-  const parts = "errors" in cause && Array.isArray(cause.errors) ? cause.errors.map(messagesOf) : [];
+  const parts =
+    "errors" in cause && Array.isArray(cause.errors)
+      ? cause.errors.map((each) => messagesOf(each, textOf))
+      : [];
   const inOrder = parts.toSorted((a, b) => a.join().localeCompare(b.join()));
   // The Kafka libraries' own message is the generic text of the error code.
   const reason = "serverErrorMessage" in cause ? cause.serverErrorMessage : undefined;
-  const own = typeof reason === "string" && reason !== "" ? [cause.message, reason] : [cause.message];
+  const own = typeof reason === "string" && reason !== "" ? [textOf(cause), reason] : [textOf(cause)];
   return [...own.map((message) => message.trimEnd().replace(/\.$/, "")), ...inOrder.flat()];
 }

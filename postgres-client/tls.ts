@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { type ConnectionOptions, createSecureContext, getCACertificates, type SecureContext } from "node:tls";
 import type pg from "pg";
 
+import { publicTextOf } from "#core/public-text.ts";
 import { isUntrustedCertificate, skipsVerification } from "#core/tls.ts";
 
 /** pg reads these from a URL, and then ignores its option `ssl`. */
@@ -85,8 +86,10 @@ export class TlsError extends Error {
   declare readonly cause: Error;
   /** That of the cause. */
   readonly code: unknown;
+  readonly publicText: string;
   constructor(cause: Error) {
     super(`${cause.message}. ${tlsRemedy(cause)}`, { cause });
+    this.publicText = `${publicTextOf(cause)}. ${tlsRemedy(cause)}`;
     this.code = "code" in cause ? cause.code : undefined;
   }
 }

@@ -2,20 +2,21 @@ import { type TLSSocket } from "node:tls";
 import pg from "pg";
 
 import { Client } from "#postgres-client/client.ts";
-import { TlsError, tlsRemedy } from "#postgres-client/tls.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { silentLogger } from "#runtime/log.ts";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
-import { isOutOfSlots, isPermissionDenied, NO_SLOTS } from "./db/errors.ts";
+import { DISK_REMEDY, testDisk } from "./db/disk.ts";
+import { conditionOf, FULL_DISK, isDiskFull, isOutOfSlots, isPermissionDenied } from "./db/errors.ts";
 import { createDatabase, type Database } from "./db/pool.ts";
 import { type PoolSettings } from "./db/budget/pools.ts";
 import { judgeBudgets } from "./db/budget/diagnose.ts";
 import { READ_ONLY_STATE, readOnlyCause, type ReadOnlyState } from "./db/read-only.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
-import { readSlots, SLOTS_REMEDY } from "./db/budget/slots.ts";
+import { readSlots } from "./db/budget/slots.ts";
 import { describeUnsupportedProcesses, findOlderProcesses, listProcesses } from "./db/version-gate.ts";
+import { connectionRemedy, messageOf } from "./remedies.ts";
 import {
   compareHistory,
   describeTakenSchemas,
@@ -76,6 +77,8 @@ export async function diagnosePostgres(settings: PoolSettings, storeChecks: Chec
       "connection limit": async (client, { pooling }) =>
         judgeBudgets(settings, await readSlots(client, STEP_TIMEOUT_MS), pooling),
       durability: checkDurability,
+      disk: (client) =>
+        testDisk(client).then(() => ok("It is not full. PostgreSQL cannot say how much space is left.")),
       ...storeChecks,
     }),
     search.databaseUrl === undefined
@@ -151,7 +154,7 @@ async function diagnose(subject: string, variable: string, url: string, checks: 
     }
     await client.end();
   } catch (error) {
-    const cause = isOutOfSlots(error) ? `PostgreSQL ${NO_SLOTS}: ` : "";
+    const cause = isOutOfSlots(error) || isDiskFull(error) ? `PostgreSQL ${conditionOf(error)}: ` : "";
     report(current, problem(`${cause}${messageOf(error)}.`, connectionRemedy(error, variable)));
   } finally {
     clearTimeout(timer);
@@ -180,41 +183,12 @@ async function identify(client: pg.Client): Promise<Identity> {
 /** Turns an error that leaves the connection usable into a result, and rethrows any other. */
 function reportRejectedQuery(error: unknown): Result {
   if (!(error instanceof pg.DatabaseError)) throw error;
+  if (isDiskFull(error)) return problem(`PostgreSQL ${FULL_DISK}: ${error.message}.`, DISK_REMEDY);
   return problem(
     `The check failed: ${error.message}.`,
     isPermissionDenied(error)
       ? "Give the role the rights in docs/postgresql.md."
       : "Look for the cause in PostgreSQL's log, then run the check again.",
-  );
-}
-
-function messageOf(error: unknown): string {
-  if (error instanceof TlsError) return error.cause.message;
-  // Connecting to a name with several addresses fails with one error for each, and no message of its own.
-  if (error instanceof AggregateError) return messageOf(error.errors[0]);
-  return error instanceof Error ? error.message : String(error);
-}
-
-/** What to do if PostgreSQL rejects the user or the database in the URL that `variable` holds. Undefined for other errors. */
-export function accessRemedy(error: unknown, variable: string): string | undefined {
-  const code = error instanceof pg.DatabaseError ? error.code : undefined;
-  if (code?.startsWith("28")) return `Check the user, password and sslmode in ${variable}, and pg_hba.conf.`;
-  if (code === "3D000") return `Create the database, or correct its name in ${variable}.`;
-  return isPermissionDenied(error)
-    ? `Make the user in ${variable} the database's owner (docs/postgresql.md).`
-    : undefined;
-}
-
-function connectionRemedy(error: unknown, variable: string): string {
-  if (error instanceof pg.DatabaseError && error.code === "55000")
-    return "The database is closed to connections. Unless it is under maintenance, connect to another one and run `alter database NAME allow_connections true`.";
-  if (isOutOfSlots(error)) return SLOTS_REMEDY;
-  if (messageOf(error).includes("unsupported startup parameter"))
-    return `The pooler rejects this parameter. Remove it from ${variable}, and unset PGOPTIONS.`;
-  return (
-    accessRemedy(error, variable) ??
-    tlsRemedy(error, variable) ??
-    `Check ${variable}, including its TLS parameters, and that this machine can reach the server.`
   );
 }
 

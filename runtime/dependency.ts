@@ -8,22 +8,11 @@ export function dependencyName(dependency: string, log: EventLogKind): string {
   return dependency === "kafka" && log === "postgres" ? "event_log" : dependency;
 }
 
-/** The parts of Weir's, Node.js's and PostgreSQL's English messages that say where a database is, or who logs in to it. */
-const CONNECTION_DETAILS: readonly RegExp[] = [
-  /(?<=PostgreSQL at )\S+?(?=:? )/g,
-  /(?<=\b(?:connect|getaddrinfo) E[A-Z_]+ )\S+?(?: - Local \(\S*\))?(?=[:;,.]?(?: |$))/g,
-  /(?<=certificate's altnames: )[^;]*/g,
-  /(?<=\b(?:user|role|database|host) ")[^"]*/g,
-];
-
-/**
- * Returns a body for /readyz, which needs no token, with "…" for the addresses and login names in the database errors that it
- * quotes. The log has the whole errors.
- */
-export function hideConnectionDetails(report: object): unknown {
-  return JSON.parse(JSON.stringify(report), (_, value: unknown) =>
-    typeof value === "string"
-      ? CONNECTION_DETAILS.reduce((text, detail) => text.replaceAll(detail, "…"), value)
-      : value,
-  );
+/** Why a dependency cannot be used. */
+export interface Outage {
+  readonly cause: "UNAVAILABLE" | "NO_SLOTS" | "DISK_FULL" | "SCHEMA_BEHIND";
+  /** For /readyz, which needs no token. It has no address or login of a database. */
+  readonly text: string;
+  /** For the log, if there is more to say than `text`. */
+  readonly privateText?: string;
 }

@@ -1,3 +1,5 @@
+import { publicTextOf } from "#core/public-text.ts";
+
 import { type Logger } from "./log.ts";
 import { createWakeup, type Wakeup } from "./wakeup.ts";
 
@@ -111,7 +113,7 @@ export function createPeriodicTask(
       return next;
     } catch (error) {
       if (signal.aborted) return;
-      const message = `${name} failed: ${error instanceof Error ? error.message : String(error)}`;
+      const message = `${name} failed: ${publicTextOf(error)}`;
       if (message !== lastError) log.warn(`${name} failed and will be retried`, { error });
       if (lastError === undefined) failingSince = performance.now();
       isLasting = performance.now() - failingSince >= LASTING_MS;

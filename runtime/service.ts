@@ -17,6 +17,6 @@ export class OperatorError extends Error {
 
 /**
  * A health check for /readyz and the health service. Returns undefined if the dependency is healthy, otherwise the
- * reason.
+ * reason, which anyone may read.
  */
 export type Probe = () => Promise<string | undefined> | string | undefined;

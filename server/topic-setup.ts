@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { publicTextOf } from "#core/public-text.ts";
 import { EventLogError, TopicMismatchError } from "#event-log/errors.ts";
 import { type EventLog } from "#event-log/log.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -60,12 +61,12 @@ export function createTopicSetup({ eventLog, isOwnLog, log }: TopicSetupOptions)
         } catch (error) {
           if (error instanceof TopicMismatchError) throw error;
           const message = error instanceof Error ? error.message : String(error);
-          if (message !== unhealthyReason) {
+          if (publicTextOf(error) !== unhealthyReason) {
             const isExpected = error instanceof EventLogError;
             log.warn("Cannot check the topics yet", isExpected ? { reason: message } : { error });
             if (isExpected) log.debug("Topic check failed", { error });
           }
-          unhealthyReason = message;
+          unhealthyReason = publicTextOf(error);
           checked.resolve();
           await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
         }

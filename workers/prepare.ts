@@ -7,9 +7,10 @@ import { type EventLog } from "#event-log/log.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { describeConflict } from "#event-store/log-choice.ts";
 import { migrate, prepareStore, recordLog } from "#event-store/setup.ts";
-import { classify, isOutOfSlots } from "#postgres/db/errors.ts";
+import { DISK_REMEDY } from "#postgres/db/disk.ts";
+import { classify, FULL_DISK, isDiskFull, isOutOfSlots, isStopped } from "#postgres/db/errors.ts";
 import { TlsError } from "#postgres-client/tls.ts";
-import { accessRemedy } from "#postgres/diagnose.ts";
+import { accessRemedy, STOPPED_REMEDY } from "#postgres/remedies.ts";
 import { chosenDatabaseVariable, type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type EventLogKind, eventLogKind } from "#runtime/settings/kafka/connection.ts";
@@ -134,6 +135,12 @@ function isOutage(error: unknown): boolean {
   );
 }
 
+function describeTimeout(service: string, waitMs: number, error: Error): string {
+  if (isDiskFull(error)) return `PostgreSQL ${FULL_DISK}: ${error.message}. ${DISK_REMEDY}`;
+  const advice = isStopped(error) ? `. ${STOPPED_REMEDY}` : "";
+  return `${service} did not become available within ${waitMs / 1000} s: ${error.message}${advice}`;
+}
+
 interface RetryOptions {
   readonly waitMs: number;
   readonly log: Logger;
@@ -162,10 +169,9 @@ async function withRetries(
       }
       const lacksTopics = error instanceof TopicsMissingError;
       if (performance.now() >= deadline)
-        return lacksTopics
-          ? message
-          : `${service} did not become available within ${waitMs / 1000} s: ${message}`;
-      const lacking = isOutOfSlots(error) ? `a free connection slot in ${service}` : service;
+        return lacksTopics ? message : describeTimeout(service, waitMs, error as Error);
+      const resource = isOutOfSlots(error) ? "a free connection slot" : isDiskFull(error) && "disk space";
+      const lacking = resource ? `${resource} in ${service}` : service;
       const subject = lacksTopics ? "the topics to be created" : lacking;
       if (subject !== awaited) log.info(`Waiting for ${subject}`, { reason: message });
       awaited = subject;

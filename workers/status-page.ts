@@ -2,7 +2,8 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo } from "node:net";
 
-import { type Dependency, dependencyName, hideConnectionDetails } from "#runtime/dependency.ts";
+import { publicTextOf } from "#core/public-text.ts";
+import { type Dependency, dependencyName } from "#runtime/dependency.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Probe, type Service } from "#runtime/service.ts";
 import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
@@ -129,14 +130,14 @@ async function readiness(options: StatusPageOptions): Promise<Reply> {
     ),
     notes: [...notes(), ...roles.flatMap(({ note }) => (note === undefined ? [] : [note]))],
   };
-  return json(ready ? 200 : 503, hideConnectionDetails(report));
+  return json(ready ? 200 : 503, report);
 }
 
 async function runProbe(probe: Probe): Promise<string | undefined> {
   try {
     return await probe();
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return publicTextOf(error);
   }
 }
 

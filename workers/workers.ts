@@ -1,6 +1,5 @@
 import { createChoiceWatch } from "#event-store/watch.ts";
-import { probe } from "#postgres/db/pool.ts";
-import { describeReadOnly } from "#postgres/db/read-only.ts";
+import { probe, probeWrites } from "#postgres/db/probe.ts";
 import { listenForActivity } from "#postgres/log/progress-hints.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { type Service } from "#runtime/service.ts";
@@ -61,7 +60,7 @@ export async function createWorkers(worker: WorkerProcess): Promise<Workers> {
     roles,
     dependencies: {
       kafka: () => eventLog.admin.probe(eventLog.topics.map(({ name }) => name)),
-      postgresql: async () => (await probe(db)) ?? (await describeReadOnly(db)),
+      postgresql: async () => (await probe(db))?.text ?? (await probeWrites(db)),
       ...(clusterHealth && { opensearch: async () => (await clusterHealth()).reason }),
     },
     logKind: eventLogKind(config),

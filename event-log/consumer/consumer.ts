@@ -1,6 +1,6 @@
 import { type Logger } from "#runtime/log.ts";
 
-import { errorText, EventLogError } from "../errors.ts";
+import { publicErrorText, EventLogError } from "../errors.ts";
 import { countPartitions, waitForAddedPartitions } from "./added-partitions.ts";
 import { type Committer, createCommitter } from "./committer.ts";
 import { type ConsumerAdmin, type ConsumerBackend, type Member } from "./member.ts";
@@ -155,7 +155,7 @@ export function createGroupConsumer(
         if (signal.aborted) break;
         if (performance.now() - startedAt > STABLE_MS) failures = 0;
         failures += 1;
-        membershipProblem = `group ${group} is not consuming: ${errorText(error)}`;
+        membershipProblem = `group ${group} is not consuming: ${publicErrorText(error)}`;
         log.warn("Consuming was interrupted; retrying", { failures, error });
         await pause(backoff(failures, 500, 10_000), signal);
       }

@@ -1,3 +1,4 @@
+import { publicTextOf } from "#core/public-text.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type ConsumerHandler, type LogRange, type ReceivedRecord, type TopicPartition } from "../log.ts";
@@ -172,7 +173,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
       } catch (error) {
         close();
         failures += 1;
-        unhealthyReason = error instanceof Error ? error.message : String(error);
+        unhealthyReason = publicTextOf(error);
         if (abortHandler.signal.aborted) break;
         const wait = backoff(failures, 1_250, 30_000);
         log.warn("A partition cannot be consumed; retrying", {

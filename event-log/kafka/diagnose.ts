@@ -88,9 +88,11 @@ async function checkConnection(
   { tls, sasl, requestTimeoutMs }: Config["kafka"],
 ): Promise<Finding> {
   const check = "Kafka connection";
+  let remedyFor = sasl?.mechanism === "oauthbearer" ? oauthRemedy : awsRemedy;
   try {
     // First, because an unresponsive token provider would otherwise look like an unresponsive broker.
     if (sasl !== undefined && !("password" in sasl)) await bearerToken(sasl, requestTimeoutMs);
+    remedyFor = connectionRemedy;
     const brokers = await admin.brokerCount();
     const withoutSasl = tls?.clientCertificate ? "a client certificate" : "no login";
     const login = sasl === undefined ? withoutSasl : `SASL ${sasl.mechanism}`;
@@ -105,18 +107,22 @@ async function checkConnection(
       check,
       status: "problem",
       message: `Cannot connect: ${message}.`,
-      remedy: connectionRemedy(message),
+      remedy: remedyFor(message),
     };
   }
 }
 
+function oauthRemedy(message: string): string {
+  return isUntrustedCertificate(message)
+    ? "Set NODE_EXTRA_CA_CERTS=FILE, where FILE has the token provider's certificate authority in PEM."
+    : "Check the WEIR_KAFKA_OAUTH_* settings.";
+}
+
+function awsRemedy(): string {
+  return "Give this process AWS credentials, for example through its IAM role.";
+}
+
 function connectionRemedy(message: string): string {
-  if (message.includes("Cannot get a token"))
-    return isUntrustedCertificate(message)
-      ? "Set NODE_EXTRA_CA_CERTS=FILE, where FILE has the token provider's certificate authority in PEM."
-      : "Check the WEIR_KAFKA_OAUTH_* settings.";
-  if (/AWS credentials|load credentials/.test(message))
-    return "Give this process AWS credentials, for example through its IAM role.";
   if (/authentication|SASL/i.test(message)) return "Check WEIR_KAFKA_SASL_MECHANISM and its credentials.";
   if (/certificate|altnames/i.test(message))
     return "Set WEIR_KAFKA_CA_FILE to the brokers' certificate authority. If they require a client certificate, check WEIR_KAFKA_CERT_FILE.";

@@ -24,7 +24,7 @@ interface ProbeRow {
 
 /** Creates the admin of the log in PostgreSQL. Disposing of it does nothing, because the log owns the connections. */
 export function createPostgresAdmin(connections: Connections): Admin & ConsumerAdmin {
-  const { destination, appends, requests: db } = connections;
+  const { appends, requests: db } = connections;
   const run = <T>(what: string, work: () => Promise<T>): Promise<T> => request(connections, what, work);
 
   const logRanges: Admin["logRanges"] = (topic) =>
@@ -68,7 +68,7 @@ export function createPostgresAdmin(connections: Connections): Admin & ConsumerA
       const statement = { name: "event-log.probe", text: PROBE, values: [topics] };
       const { isReadOnly, missing } = (await client.query<ProbeRow>(statement)).rows[0]!;
       isWritable = !isReadOnly;
-      if (isReadOnly) return `${destination} is read-only, so the event log cannot accept writes`;
+      if (isReadOnly) return "PostgreSQL is read-only, so the event log cannot accept writes";
       return missing === null ? undefined : describeMissing(missing);
     } finally {
       // Without traffic, nothing else would replace a connection to a former primary.
@@ -97,7 +97,7 @@ export function createPostgresAdmin(connections: Connections): Admin & ConsumerA
       run(`Reading ${nameOf(at)} from offset ${offset}`, () => read(at, offset, maxBytes)),
     probe: (topics) =>
       within(PROBE_MS, "Probing", probe(topics)).catch(
-        (error: unknown) => `${destination} ${conditionOf(error)}: ${describeError(error)}`,
+        (error: unknown) => `PostgreSQL ${conditionOf(error)}: ${describeError(error)}`,
       ),
     [Symbol.asyncDispose]: () => Promise.resolve(),
   };

@@ -1,3 +1,4 @@
+import { publicTextOf, withPublicText } from "#core/public-text.ts";
 import { type Budget } from "#postgres/db/budget/budget.ts";
 import { eventLogPools } from "#postgres/db/budget/pools.ts";
 import { isUndefinedObject } from "#postgres/db/errors.ts";
@@ -12,7 +13,7 @@ import { errorText, EventLogError } from "../errors.ts";
 
 /** The log's own connections to Weir's database. */
 export interface Connections extends AsyncDisposable {
-  /** "PostgreSQL at HOST:PORT". */
+  /** "PostgreSQL at HOST:PORT", for operators only. */
   readonly destination: string;
   /** For appends and their notifications. */
   readonly appends: Database;
@@ -71,15 +72,20 @@ export async function request<T>(
   try {
     return await work();
   } catch (error) {
-    throw new EventLogError(`${what} failed at ${destination}: ${describeError(error)}`, { cause: error });
+    throw withPublicText(
+      new EventLogError(`${what} failed at ${destination}: ${describeError(error, errorText)}`, {
+        cause: error,
+      }),
+      `${what} failed at PostgreSQL: ${describeError(error)}`,
+    );
   }
 }
 
 /** An error as one line, with what to do if the schema is missing. */
-export function describeError(error: unknown): string {
+export function describeError(error: unknown, textOf: (error: unknown) => string = publicTextOf): string {
   return isUndefinedObject(error)
     ? `the database has no event log yet. Run \`${weirCommand("migrate")}\``
-    : errorText(error);
+    : textOf(error);
 }
 
 /** Says that a topic, or a partition of it, does not exist. */

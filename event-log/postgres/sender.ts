@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { isRolledBack } from "#postgres/db/errors.ts";
 import { notifying } from "#postgres/db/notifier.ts";
+import { outageOf } from "#postgres/db/probe.ts";
 
 import { type Batch } from "../producer/pending-record.ts";
 import { rejectIfMissingTooLong, type Sender, type SendResult } from "../producer/sender.ts";
@@ -25,7 +26,7 @@ const GIVE_UP_MS = 600_000;
  * published later. So no record is written twice or out of order.
  */
 export function createPostgresSender(connections: Connections, topic: string): Sender {
-  const { destination, appends } = connections;
+  const { appends } = connections;
   const producer = randomBytes(8).readBigInt64BE();
   let sequence = 0;
   let isConnected = false;
@@ -72,7 +73,8 @@ export function createPostgresSender(connections: Connections, topic: string): S
   }
 
   return {
-    destination,
+    destination: "PostgreSQL",
+    describeUnreachable: (error) => outageOf(appends, error).text,
     get isConnected() {
       return isConnected;
     },
@@ -94,8 +96,8 @@ export function createPostgresSender(connections: Connections, topic: string): S
         isInDoubt ||= signal.aborted || (wasSent && !isRolledBack(error));
         isConnected = wasSent;
         if (!isInDoubt) for (const each of fresh) each.sent = false;
-        const detail = `${destination} is not accepting records for ${topic}: ${describeError(error)}`;
-        return { failure: { cause: "BROKER_AWAY", detail }, mustResend: isInDoubt };
+        const detail = `PostgreSQL is not accepting records for ${topic}: ${describeError(error)}`;
+        return { failure: { cause: "BROKER_AWAY", detail, error }, mustResend: isInDoubt };
       }
     },
     disconnect() {

@@ -10,8 +10,10 @@ export interface ProducerBackend {
 
 /** Writes the batches of one topic to the log. Its calls never overlap, and end promptly when their signal is aborted. */
 export interface Sender {
-  /** The log and its address, for messages. */
+  /** What public messages call the log. */
   readonly destination: string;
+  /** The public text for a failure of `connect`, if the sender knows more than the error says. */
+  readonly describeUnreachable?: (error: unknown) => string;
   /** If false, `connect` must succeed before the next `send`. */
   readonly isConnected: boolean;
   /** Why a reachable log is rejecting every record. Records are still sent. */
@@ -38,6 +40,8 @@ export interface SendResult {
 export interface SendFailure {
   readonly cause: "BROKER_AWAY" | "TOPIC_MISSING";
   readonly detail: string;
+  /** For the process's log, because `detail` is public. */
+  readonly error?: unknown;
 }
 
 /** How long a topic may be missing before its records are rejected. */

@@ -1,10 +1,9 @@
 import { setImmediate as turn } from "node:timers/promises";
 
-import { isOutOfSlots, NO_SLOTS } from "#postgres/db/errors.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { errorText } from "../errors.ts";
+import { errorText, publicErrorText } from "../errors.ts";
 import { backoff, pause } from "../waiting.ts";
 import { type Batch, renewed, finishAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
 import { type Sender, type SendFailure } from "./sender.ts";
@@ -62,9 +61,14 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
     failures: 0,
   };
 
-  function fail(cause: SendFailure["cause"], detail: string): void {
+  function fail({ cause, detail, error }: SendFailure): void {
     if (stop.signal.aborted) return;
-    if (reported !== cause) log.warn("Publishing failed; retrying", { topic, reason: detail });
+    if (reported !== cause)
+      log.warn("Publishing failed; retrying", {
+        topic,
+        reason: detail,
+        ...(error !== undefined && { cause: errorText(error) }),
+      });
     reported = cause;
     const isFirst = failure === undefined || failure.failures === 0;
     failure = {
@@ -89,8 +93,10 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       if (failure?.failures === 0) failure = undefined;
     } catch (error) {
       isUnreachable = true;
-      const condition = isOutOfSlots(error) ? NO_SLOTS : "cannot be reached";
-      fail("BROKER_AWAY", `${sender.destination} ${condition}: ${errorText(error)}`);
+      const detail =
+        sender.describeUnreachable?.(error) ??
+        `${sender.destination} cannot be reached: ${publicErrorText(error)}`;
+      fail({ cause: "BROKER_AWAY", detail, error });
     }
   }
 
@@ -132,7 +138,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
     options.telemetry.record("weir.publish.batch.size", { topic }, records.length);
     const result = await sender.send(batch, fresh, stop.signal);
     for (const [partition, base] of result.written ?? []) acknowledge(batch.get(partition)!, partition, base);
-    if (result.failure !== undefined) fail(result.failure.cause, result.failure.detail);
+    if (result.failure !== undefined) fail(result.failure);
     else if (result.written?.size) recover();
     else failure = undefined;
     if (result.mustResend === true) retryBatch = batch;

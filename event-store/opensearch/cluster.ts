@@ -1,5 +1,6 @@
 import type * as Library from "@opensearch-project/opensearch";
 
+import { withPublicText } from "#core/public-text.ts";
 import { StoreTimeoutError } from "#core/store/store.ts";
 import { isUntrustedCertificate } from "#core/tls.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
@@ -81,7 +82,12 @@ export async function openCluster(config: OpenSearchConfig): Promise<Cluster> {
     }
     if (!(error instanceof Error)) return error;
     const remedy = isUntrustedCertificate(error.message) ? " Set WEIR_OPENSEARCH_CA_FILE." : "";
-    return new ClusterUnavailableError(`Cannot connect to OpenSearch: ${error.message}.${remedy}`);
+    // The library keeps only the message of Node.js's error, and not its code.
+    const kind = /\bE[A-Z_]{4,}\b/.exec(error.message)?.[0] ?? `${error.name} (the doctor has the details)`;
+    return withPublicText(
+      new ClusterUnavailableError(`Cannot connect to OpenSearch: ${error.message}.${remedy}`),
+      `Cannot connect to OpenSearch: ${kind}.${remedy}`,
+    );
   }
 
   const running = new Set<() => void>();

@@ -29,7 +29,7 @@ export async function diagnoseOpenSearch(
 ): Promise<readonly Finding[]> {
   await using connection = await openCluster(config);
   const cluster = withTimeout(connection, TIMEOUT_MS);
-  const health = await readHealth(cluster);
+  const health = await readHealth(cluster, (error) => (error as Error).message);
   if (health.status === "unreachable") {
     const remedy = "Check the WEIR_OPENSEARCH_ settings, and that this machine can reach the cluster.";
     return [{ check: "OpenSearch connection", status: "problem", message: health.reason!, remedy }];

@@ -1,3 +1,5 @@
+import { publicTextOf } from "#core/public-text.ts";
+
 import { type Cluster } from "./cluster.ts";
 
 /** The state of the installation's indices. Other indices in the cluster do not count. */
@@ -14,7 +16,10 @@ export interface ClusterHealth {
 const TIMEOUT_MS = 2_000;
 
 /** Never rejects. */
-export async function readHealth(cluster: Cluster): Promise<ClusterHealth> {
+export async function readHealth(
+  cluster: Cluster,
+  textOf: (error: unknown) => string = publicTextOf,
+): Promise<ClusterHealth> {
   try {
     const { status, number_of_data_nodes: dataNodes } = await cluster.request<{
       status: "green" | "yellow" | "red";
@@ -34,6 +39,6 @@ export async function readHealth(cluster: Cluster): Promise<ClusterHealth> {
       }),
     };
   } catch (error) {
-    return { status: "unreachable", reason: error instanceof Error ? error.message : String(error) };
+    return { status: "unreachable", reason: textOf(error) };
   }
 }

@@ -201,8 +201,23 @@ export function isOutOfSlots(error: unknown, depth: number = 0): boolean {
 /** Follows the name of a database that refuses connections for lack of slots. */
 export const NO_SLOTS = "has no free connection slots";
 
+/** Whether PostgreSQL could not write for lack of space (53100, disk_full), in an error or its causes. */
+export function isDiskFull(error: unknown, depth: number = 0): boolean {
+  if (!(error instanceof Error) || depth >= MAX_CAUSES) return false;
+  return codeOf(error) === "53100" || isDiskFull(error.cause, depth + 1);
+}
+
+/** Whether nothing listens at the server's address, or the server is starting, stopping or recovering (57P03). */
+export function isStopped(error: unknown): boolean {
+  return codeOf(error) === "ECONNREFUSED" || codeOf(error) === "57P03";
+}
+
+/** Follows the name of a database that cannot write for lack of space. */
+export const FULL_DISK = "has a full disk";
+
 /** What an error that made a database unusable says about it. It follows the database's name in a sentence. */
 export function conditionOf(error: unknown): string {
+  if (isDiskFull(error)) return FULL_DISK;
   return isOutOfSlots(error) ? NO_SLOTS : "is unavailable";
 }
 

@@ -6,7 +6,7 @@ import { Client } from "#postgres-client/client.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Span, type Tracer } from "#runtime/telemetry/tracing.ts";
 
-import { conditionOf } from "./errors.ts";
+import { watchDisk } from "./disk.ts";
 import { createListener, type Listener } from "./listener.ts";
 import { createNotifiers, type Notifier } from "./notifier.ts";
 import { rejectUnreplicatedCommits } from "./replication.ts";
@@ -20,7 +20,7 @@ export interface Database extends AsyncDisposable {
   /** The main pool. */
   readonly pool: pg.Pool;
   /**
-   * One separate connection for {@link probe}, heartbeats, lease renewals and other short statements that must not queue
+   * One separate connection for health probes, heartbeats, lease renewals and other short statements that must not queue
    * behind the work in the main pool.
    */
   readonly probes: pg.Pool;
@@ -73,7 +73,8 @@ export interface DatabaseOptions {
 /** How much longer than the statement timeout a client waits for the server to enforce it. */
 export const CLIENT_GRACE_MS = 1_000;
 
-const PROBE_TIMEOUT_MS = 1_000;
+/** How long a statement on the probe connection may take. */
+export const PROBE_TIMEOUT_MS = 1_000;
 const CLOSE_TIMEOUT_MS = 5_000;
 /**
  * Without a maximum lifetime, a busy connection would never notice a changed password or DNS record. Reconnecting and
@@ -133,6 +134,7 @@ export function createPool(options: DatabaseOptions): pg.Pool {
   // would crash the process. The client's user gets the error from its next statement.
   pool.on("connect", (client) => client.on("error", () => {}));
   pool.on("connect", rejectUnreplicatedCommits);
+  watchDisk(pool);
   pool.on("error", (error) => logger.warn("An idle connection to PostgreSQL was lost", { error }));
   return pool;
 }
@@ -187,31 +189,4 @@ export function spansOf(tracer: Tracer, url: string): () => Span<"transaction"> 
     },
   } as const;
   return () => tracer.start("transaction", start);
-}
-
-/**
- * Returns a one-line reason if the database is unavailable, otherwise undefined. Takes at most one second.
- *
- * @param asked a statement that is running on the probe connection anyway, and so saves one.
- */
-export async function probe(
-  db: Database,
-  name = "PostgreSQL",
-  asked?: Promise<unknown>,
-): Promise<string | undefined> {
-  const result = Promise.all([asked ?? db.probes.query("select 1"), connectIfNoneIdle(db)]).then(
-    () => undefined,
-    (error: unknown) =>
-      `${name} ${conditionOf(error)}: ${error instanceof Error ? error.message : String(error)}`,
-  );
-  const timeoutMessage = `${name} is unavailable: no response within ${PROBE_TIMEOUT_MS} ms`;
-  return Promise.race([result, delay(PROBE_TIMEOUT_MS, timeoutMessage, { ref: false })]);
-}
-
-/**
- * The next caller would need a new connection, which the server may reject even though the probe connection still
- * works.
- */
-async function connectIfNoneIdle(db: Database): Promise<void> {
-  if (db.wouldConnect()) (await db.pool.connect()).release();
 }

@@ -54,12 +54,3 @@ export async function findReadOnlyCause({ probes }: Database): Promise<ReadOnlyC
     client.release(shouldClose);
   }
 }
-
-/** Like {@link findReadOnlyCause}, as one text. Undefined also if the database is unavailable, which `probe` reports. */
-export async function describeReadOnly(
-  db: Database,
-  asked: Promise<ReadOnlyCause | undefined> = findReadOnlyCause(db),
-): Promise<string | undefined> {
-  const cause = await asked.catch(() => undefined);
-  return cause && `${cause.message} ${cause.remedy}`;
-}

@@ -1,5 +1,6 @@
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { errors, type JWTVerifyGetKey } from "jose";
+import { publicTextOf } from "#core/public-text.ts";
 import { type JwtKeySource } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError, type Probe } from "#runtime/service.ts";
@@ -193,7 +194,8 @@ function createKeySet(
     async probe() {
       if (age() > MAX_AGE_MS && (mayFetch() || fetching !== undefined)) await refresh();
       if (age() <= MAX_AGE_MS) return undefined;
-      return `no token can be verified, because the keys at ${url} cannot be fetched: ${textOf(lastError)}`;
+      const reason = publicTextOf(new Error(textOf(lastError), { cause: lastError }));
+      return `no token can be verified, because the keys at ${url} cannot be fetched: ${reason}`;
     },
   };
 }

@@ -1,6 +1,6 @@
 import { type DeliveryWorker } from "#core/deliveries/misconfiguration.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { describeReadOnly } from "#postgres/db/read-only.ts";
+import { probeWrites } from "#postgres/db/probe.ts";
 import { readOverview, type StateStatistics } from "#postgres/deliveries/statistics.ts";
 import { listDeliveryWorkers } from "#postgres/deliveries/workers.ts";
 import { repeat } from "#runtime/periodic.ts";
@@ -57,8 +57,8 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
       ({ workers, states, hasTenants } = await readOverview(database, signal));
       isWorkerMissing =
         lacksWorker({ workers, states, hasTenants }) &&
-        // Workers cannot announce themselves in a read-only database.
-        (await describeReadOnly(context.adminDatabase)) === undefined;
+        // Workers cannot announce themselves in a database that cannot write.
+        (await probeWrites(context.adminDatabase)) === undefined;
     } catch (error) {
       if (workers !== undefined && !signal.aborted)
         log.warn("Failed to read the delivery statistics", { error });

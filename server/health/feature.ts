@@ -1,6 +1,7 @@
 import { type ConnectRouter } from "@connectrpc/connect";
 import { Health } from "#gen/health/v1/health_pb.ts";
-import { describeReadOnly, findReadOnlyCause } from "#postgres/db/read-only.ts";
+import { probeWrites } from "#postgres/db/probe.ts";
+import { findReadOnlyCause } from "#postgres/db/read-only.ts";
 import { type Dependency, dependencyName } from "#runtime/dependency.ts";
 import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 import { type TokenKeys } from "../auth/token-keys.ts";
@@ -45,8 +46,8 @@ export function createHealth(
   const isUsed = (name: Dependency): boolean => name !== "opensearch" || opensearch !== undefined;
   const logKind = eventLogKind(context.config);
   const nameOf = (dependency: Dependency): string => dependencyName(dependency, logKind);
-  // A read-only database leaves every service ready, because searches and other reads still work.
-  let readOnly: string | undefined;
+  // A database that cannot write leaves every service ready, because searches and other reads still work.
+  let writeProblem: string | undefined;
   // Without these, no token of the operator can be verified. A server that started during an outage has no API keys.
   const hasOnlyApiKeys = keys === undefined && !context.config.tenants.tenantsOnly;
   const tokens = {
@@ -64,7 +65,7 @@ export function createHealth(
       postgresql() {
         const asked = findReadOnlyCause(context.adminDatabase);
         // Not awaited, because reads from a replica must stay ready while the primary does not respond.
-        void describeReadOnly(context.adminDatabase, asked).then((cause) => (readOnly = cause));
+        void probeWrites(context.adminDatabase, asked).then((problem) => (writeProblem = problem));
         return schema.probe(asked);
       },
       ...(opensearch && { opensearch: opensearch.probe }),
@@ -75,7 +76,7 @@ export function createHealth(
       rpcServices.map(({ name, dependencies }) => [name, dependencies.filter(isUsed).map(nameOf)]),
     ),
     notes: { [nameOf("kafka")]: () => topics.note, opensearch: () => opensearch?.note() },
-    problems: { postgresql: () => readOnly },
+    problems: { postgresql: () => writeProblem },
     generalNotes: notes,
     stopping: context.stopping,
     log: context.log.scope("readiness"),

@@ -1,12 +1,17 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { publicTextOf } from "#core/public-text.ts";
+import { type Outage } from "#runtime/dependency.ts";
 import { type Logger } from "#runtime/log.ts";
 import { repeat } from "#runtime/periodic.ts";
 import { type Probe, type Service } from "#runtime/service.ts";
 
+/** A probe that returns only a text means the cause UNAVAILABLE. */
+type DependencyProbe = Probe | (() => Promise<Outage | undefined>);
+
 /** Options of {@link createReadiness}. */
 export interface ReadinessOptions {
   /** The probe of each dependency, by name. */
-  readonly dependencies: Readonly<Record<string, Probe>>;
+  readonly dependencies: Readonly<Record<string, DependencyProbe>>;
   /** The dependencies of each service, by the service's full name. */
   readonly services: Readonly<Record<string, readonly string[]>>;
   /** Dependencies that all services share. */
@@ -58,6 +63,8 @@ export function isServing({ status }: ReadinessReport): boolean {
 export interface Readiness extends Service {
   /** The readiness of one service, or undefined if there is no such service. */
   of(service: string): ServiceReadiness | undefined;
+  /** Why a dependency is unavailable, or undefined. */
+  outageOf(dependency: string): Outage | undefined;
   readonly report: ReadinessReport;
   /** Resolves when the readiness of a service changes or the signal is aborted. */
   changed(signal: AbortSignal): Promise<void>;
@@ -66,13 +73,13 @@ export interface Readiness extends Service {
 /** The time between two probes of a dependency. */
 const INTERVAL_MS = { available: 2_000, unavailable: 1_000 };
 const PROBE_TIMEOUT_MS = 3_000;
-const NOT_CHECKED = "not checked yet";
+const NOT_CHECKED: Outage = { cause: "UNAVAILABLE", text: "not checked yet" };
 const STOPPING = "the process is stopping";
 
 /** Creates the readiness monitor. Its `ready` resolves once every dependency has been probed. */
 export function createReadiness(options: ReadinessOptions): Readiness {
   const { services, stopping, log } = options;
-  const reasonsByName = new Map<string, string | undefined>(
+  const outages = new Map<string, Outage | undefined>(
     Object.keys(options.dependencies).map((name) => [name, NOT_CHECKED]),
   );
   const first = Promise.withResolvers<void>();
@@ -81,19 +88,21 @@ export function createReadiness(options: ReadinessOptions): Readiness {
     for (const wake of waiting) wake();
   };
 
-  const check = async (name: string, probe: Probe): Promise<void> => {
-    const reason = await runProbe(probe);
-    const before = reasonsByName.get(name);
-    reasonsByName.set(name, reason);
-    if (reason === before) return;
-    if (reason === undefined) log.info("Dependency is available", { dependency: name });
-    else if (before === undefined || before === NOT_CHECKED)
-      log.warn("Dependency is unavailable", { dependency: name, reason });
+  const check = async (name: string, probe: DependencyProbe): Promise<void> => {
+    const found = await runProbe(probe);
+    const outage: Outage | undefined =
+      typeof found === "string" ? { cause: "UNAVAILABLE", text: found } : found;
+    const before = outages.get(name);
+    outages.set(name, outage);
+    if (outage?.text === before?.text) return;
+    if (outage === undefined) log.info("Dependency is available", { dependency: name });
+    else if (before === NOT_CHECKED || before?.cause !== outage.cause)
+      log.warn("Dependency is unavailable", { dependency: name, reason: outage.privateText ?? outage.text });
     notify();
   };
 
-  const watch = (name: string, probe: Probe, signal: AbortSignal): Promise<void> => {
-    const waitMs = () => INTERVAL_MS[reasonsByName.get(name) === undefined ? "available" : "unavailable"];
+  const watch = (name: string, probe: DependencyProbe, signal: AbortSignal): Promise<void> => {
+    const waitMs = () => INTERVAL_MS[outages.get(name) === undefined ? "available" : "unavailable"];
     return repeat({ intervalMs: waitMs(), signal, waitsFirst: true }, async () => {
       await check(name, probe);
       return { waitMs: waitMs() };
@@ -103,7 +112,7 @@ export function createReadiness(options: ReadinessOptions): Readiness {
   const readinessOf = (own: readonly string[]): ServiceReadiness => {
     const needed = [...own, ...(options.everywhere ?? [])];
     const missing = needed.flatMap((name) => {
-      const reason = reasonsByName.get(name);
+      const reason = outages.get(name)?.text;
       return reason === undefined ? [] : [`${name}: ${reason}`];
     });
     const reasons = stopping.aborted ? [STOPPING] : missing;
@@ -124,6 +133,7 @@ export function createReadiness(options: ReadinessOptions): Readiness {
       const needed = Object.hasOwn(services, service) ? services[service] : undefined;
       return needed && readinessOf(needed);
     },
+    outageOf: (name) => outages.get(name),
     get report() {
       const each = Object.entries(services).map(([name, needed]) => [name, readinessOf(needed)] as const);
       const readyOnes = each.filter(([, { ready }]) => ready).length;
@@ -132,9 +142,9 @@ export function createReadiness(options: ReadinessOptions): Readiness {
         status: stopping.aborted ? "stopping" : statusOf(readyOnes, each.length),
         services: Object.fromEntries(each),
         dependencies: Object.fromEntries(
-          [...reasonsByName].map(([name, reason]) => [
+          [...outages].map(([name, outage]) => [
             name,
-            stateOf(reason, options.notes?.[name]?.(), options.problems?.[name]?.()),
+            stateOf(outage?.text, options.notes?.[name]?.(), options.problems?.[name]?.()),
           ]),
         ),
         ...(notes.length > 0 && { notes }),
@@ -171,7 +181,7 @@ function stateOf(
   };
 }
 
-async function runProbe(probe: Probe): Promise<string | undefined> {
+async function runProbe(probe: DependencyProbe): Promise<Outage | string | undefined> {
   const late = new AbortController();
   try {
     return await Promise.race([
@@ -182,7 +192,7 @@ async function runProbe(probe: Probe): Promise<string | undefined> {
       }),
     ]);
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return { cause: "UNAVAILABLE", text: publicTextOf(error), privateText: String(error) };
   } finally {
     late.abort();
   }

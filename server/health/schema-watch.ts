@@ -1,12 +1,14 @@
+import { type Outage } from "#runtime/dependency.ts";
 import { weirCommand } from "#runtime/installation.ts";
-import { isPermissionDenied, NO_SLOTS } from "#postgres/db/errors.ts";
+import { isPermissionDenied } from "#postgres/db/errors.ts";
 import { listMigrations, pendingMigrations } from "#postgres/schema/migrate.ts";
-import { type Database, probe } from "#postgres/db/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { probe } from "#postgres/db/probe.ts";
 
 /** Tracks whether the database has all the migrations that this code needs. */
 export interface SchemaWatch {
   /** The readiness probe: reports an unavailable database or pending migrations. `asked` is a statement on the primary's probe connection. */
-  probe(asked: Promise<unknown>): Promise<string | undefined>;
+  probe(asked: Promise<unknown>): Promise<Outage | undefined>;
   /** Describes the migrations that were pending at the last successful probe. undefined if there were none. */
   readonly behind: string | undefined;
   /** What messages call the database. Default "PostgreSQL". */
@@ -31,7 +33,7 @@ export function createSchemaWatch(database: Database, isReplica: boolean): Schem
     name,
     async probe(asked) {
       const unavailable = await probe(database, name, isReplica ? undefined : asked);
-      isOutOfSlots = unavailable?.includes(NO_SLOTS) === true;
+      isOutOfSlots = unavailable?.cause === "NO_SLOTS";
       if (unavailable !== undefined) {
         currentAt = -Infinity;
         return unavailable;
@@ -43,8 +45,9 @@ export function createSchemaWatch(database: Database, isReplica: boolean): Schem
         throw error;
       });
       behind = pending.length === 0 ? undefined : describePending(pending, isReplica);
-      if (behind === undefined) currentAt = performance.now();
-      return behind;
+      if (behind !== undefined) return { cause: "SCHEMA_BEHIND", text: behind };
+      currentAt = performance.now();
+      return undefined;
     },
     get isOutOfSlots() {
       return isOutOfSlots;

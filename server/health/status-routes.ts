@@ -1,6 +1,5 @@
 import { Code } from "@connectrpc/connect";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
-import { hideConnectionDetails } from "#runtime/dependency.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { jsonResponse, textResponse } from "../http/response.ts";
@@ -30,7 +29,7 @@ export function readyzRoute(readiness: Readiness): DocumentedRoute {
     handle({ query }) {
       const { report } = readiness;
       const name = query.get("service");
-      if (name === null) return jsonResponse(isServing(report) ? 200 : 503, hideConnectionDetails(report));
+      if (name === null) return jsonResponse(isServing(report) ? 200 : 503, report);
       const service = readiness.of(name);
       if (service === undefined) {
         throw toConnectError({
@@ -42,8 +41,7 @@ export function readyzRoute(readiness: Readiness): DocumentedRoute {
       const dependencies = Object.fromEntries(
         service.dependencies.map((each) => [each, report.dependencies[each]]),
       );
-      const body = hideConnectionDetails({ service: name, ...service, dependencies });
-      return jsonResponse(service.ready ? 200 : 503, body);
+      return jsonResponse(service.ready ? 200 : 503, { service: name, ...service, dependencies });
     },
   };
 }

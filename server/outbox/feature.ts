@@ -1,3 +1,4 @@
+import { publicTextOf } from "#core/public-text.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
 import { OutboxError } from "#postgres/outbox/database.ts";
@@ -46,7 +47,9 @@ export function outboxFeature({
     note: () =>
       [...outboxes.checks]
         .flatMap(([id, check]) =>
-          check instanceof OutboxError ? [`${formatOutboxName(id)} is unavailable: ${check.message}`] : [],
+          check instanceof OutboxError
+            ? [`${formatOutboxName(id)} is unavailable: ${publicTextOf(check)}`]
+            : [],
         )
         .join("; ") || undefined,
   };

@@ -1,5 +1,8 @@
 import { SLOTS_REMEDY } from "#postgres/db/budget/slots.ts";
-import { conditionOf, NO_SLOTS } from "#postgres/db/errors.ts";
+import { DISK_REMEDY } from "#postgres/db/disk.ts";
+import { FULL_DISK, NO_SLOTS } from "#postgres/db/errors.ts";
+import { outageOf } from "#postgres/db/probe.ts";
+import { type Outage } from "#runtime/dependency.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
 
@@ -28,6 +31,11 @@ const OUTAGES = {
     `Nothing is stored or delivered. ${DIAGNOSE}`,
   ],
   NO_SLOTS: ["DATABASE_NO_SLOTS", `PostgreSQL ${NO_SLOTS}`, SLOTS_REMEDY],
+  DISK_FULL: [
+    "DATABASE_FULL",
+    `PostgreSQL ${FULL_DISK}`,
+    `It has become unavailable. ${DISK_REMEDY} Then start PostgreSQL.`,
+  ],
   SCHEMA_BEHIND: ["SCHEMA_BEHIND", "The database lacks migrations", `Run: ${weirCommand("migrate")}`],
 } as const;
 
@@ -43,18 +51,14 @@ const DEPENDENCIES: Readonly<Record<string, Wording>> = {
 
 /** Whether a finding about the primary means that workers cannot write to it. */
 export function rejectsWrites({ code }: Finding): boolean {
-  return code === "DATABASE_READ_ONLY";
+  return code === "DATABASE_READ_ONLY" || code === "DATABASE_FULL";
 }
 
 /** Judges the primary database within a few seconds, even if it does not respond. */
 export async function checkPrimary(context: ServerContext, readiness: Readiness): Promise<Primary> {
-  const { adminDatabase, config, schema } = context;
-  const reason = readiness.report.dependencies["postgresql"]?.reason;
-  if (reason !== undefined && config.search.databaseUrl === undefined)
-    return describeOutage(
-      schema.isOutOfSlots ? "NO_SLOTS" : reason === schema.behind ? "SCHEMA_BEHIND" : "UNAVAILABLE",
-      reason,
-    );
+  const { adminDatabase, config } = context;
+  const outage = readiness.outageOf("postgresql");
+  if (outage !== undefined && config.search.databaseUrl === undefined) return describeOutage(outage);
   const limit = AbortSignal.timeout(TIMEOUT_MS);
   try {
     return {
@@ -62,10 +66,8 @@ export async function checkPrimary(context: ServerContext, readiness: Readiness)
       isReadable: true,
     };
   } catch (error) {
-    if (limit.aborted) return describeOutage("UNAVAILABLE", `no response within ${TIMEOUT_MS} ms`);
     return describeOutage(
-      conditionOf(error) === NO_SLOTS ? "NO_SLOTS" : "UNAVAILABLE",
-      (error as Error).message,
+      outageOf(adminDatabase, limit.aborted ? `no response within ${TIMEOUT_MS} ms` : error),
     );
   }
 }
@@ -90,8 +92,8 @@ export function checkDependencies(
   });
 }
 
-function describeOutage(cause: keyof typeof OUTAGES, text: string): Primary {
-  return { findings: [toFinding(OUTAGES[cause], text)], isReadable: false };
+function describeOutage({ cause, text, privateText }: Outage): Primary {
+  return { findings: [toFinding(OUTAGES[cause], privateText ?? text)], isReadable: false };
 }
 
 function toFinding([code, title, detail]: Wording, lastError: string): Finding {

@@ -1,5 +1,6 @@
 import { describeShortage, readSlots, SLOTS_REMEDY } from "#postgres/db/budget/slots.ts";
-import { NO_SLOTS } from "#postgres/db/errors.ts";
+import { DISK_REMEDY, hasFullDisk } from "#postgres/db/disk.ts";
+import { FULL_DISK, NO_SLOTS } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findReadOnlyCause } from "#postgres/db/read-only.ts";
 import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
@@ -12,9 +13,13 @@ const SLOTS_TIMEOUT_MS = 2_000;
 export async function checkPostgres(database: Database, logKind: EventLogKind): Promise<Finding[]> {
   const about = { severity: "problem", resource: "" } as const;
   const readOnly = await findReadOnlyCause(database);
+  const ingest = logKind === "postgres" ? " New events are refused." : "";
+  if (await hasFullDisk(database.probes)) {
+    const detail = `Workers can neither store nor deliver.${ingest} ${DISK_REMEDY}`;
+    return [{ ...about, code: "DATABASE_FULL", title: `PostgreSQL ${FULL_DISK}`, detail }];
+  }
   if (readOnly !== undefined) {
     const effect = "Workers can neither store nor deliver, and they are shown as missing.";
-    const ingest = logKind === "postgres" ? " New events are refused." : "";
     const detail = `${readOnly.message}${ingest} ${effect} ${readOnly.remedy}`;
     return [{ ...about, code: "DATABASE_READ_ONLY", title: "PostgreSQL rejects writes", detail }];
   }

@@ -93,10 +93,12 @@ export function describeProducer(harness: LogHarness): void {
       expect(sizes.length).toBeLessThanOrEqual(3);
     });
 
-    test("rejects records while the log is unreachable, and names its address", async ({ expect }) => {
+    test("rejects records while the log is unreachable, and says why", async ({ expect }) => {
       await using unreachable = await harness.openUnreachable();
       await using producer = open("anything", { publishTimeoutMs: 3_000 }, unreachable);
-      expect(producer.unhealthyReason).toMatch(CLOSED_ADDRESS);
+      expect(producer.unhealthyReason).toMatch(
+        new RegExp(`^(PostgreSQL|Kafka at ${CLOSED_ADDRESS}) is not connected yet$`),
+      );
       const waited = await producer.publish(textRecord("anything", 0, "first"));
       expect(waited).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
       await expect.poll(() => producer.unhealthyReason).toMatch(/ECONNREFUSED/);

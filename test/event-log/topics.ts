@@ -4,7 +4,6 @@ import { TopicMismatchError } from "#event-log/errors.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
 
-import { CLOSED_ADDRESS } from "../support/closed-address.ts";
 import { consume } from "./consuming.ts";
 import { type LogHarness, publishAll, textRecord, uniqueName } from "./harness.ts";
 
@@ -52,7 +51,7 @@ export function describeTopics(harness: LogHarness): void {
       expect(await admin.probe([topic, uniqueName("missing")])).toMatch(harness.missingTopic);
       expect(await admin.probe([topic])).toBeUndefined();
       await using unreachable = await harness.openUnreachable();
-      expect(await unreachable.admin.probe([topic])).toMatch(CLOSED_ADDRESS);
+      expect(await unreachable.admin.probe([topic])).toMatch(/ECONNREFUSED$/);
     });
 
     test("have one id, which changes when they are recreated", async ({ expect }) => {

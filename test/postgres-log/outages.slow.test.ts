@@ -37,8 +37,10 @@ test("a server starts while the database is down, and what it acknowledges after
   const ingestStatus = async () =>
     (await fetch(`${weir.baseUrl}/readyz?service=weir.v1.IngestService`)).status;
   expect(await ingestStatus()).toBe(503);
-  expect(await rejectionOf(send(clients))).toMatchObject({ code: Code.Unavailable });
   const address = new URL(database.url).host;
+  const rejection = await rejectionOf(send(clients));
+  expect(rejection).toMatchObject({ code: Code.Unavailable });
+  expect(rejection.message).not.toContain(address);
   for (const path of ["/readyz", "/readyz?service=weir.v1.IngestService"]) {
     const report = await (await fetch(weir.baseUrl + path)).text();
     expect(report).toContain("ECONNREFUSED");

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { publicTextOf } from "#core/public-text.ts";
 import { type DeadLetterIdentity, formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { EventLogError } from "#event-log/errors.ts";
 import { type Producer, type PublishResult } from "#event-log/log.ts";
@@ -175,7 +176,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
           // Nothing announces the death of the worker that runs one.
           else if (!(await hasRunningRedrive(db, owner.group))) return undefined;
         } catch (error) {
-          lastError = error instanceof Error ? error.message : String(error);
+          lastError = publicTextOf(error);
           log.warn("Cannot run redrives; retrying", { error, inMs: pollMs });
         }
         return { waitMs: pollMs };

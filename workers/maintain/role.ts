@@ -1,3 +1,4 @@
+import { publicTextOf } from "#core/public-text.ts";
 import { type Task } from "#core/store/maintenance.ts";
 import { dependentObjectsOf, isLockTimeout } from "#postgres/db/errors.ts";
 import { findHold } from "#postgres/restores/hold.ts";
@@ -61,7 +62,7 @@ export function createMaintain(options: MaintainOptions): Role {
         failing.delete(task);
       } catch (error) {
         const dependents = dependentObjectsOf(error);
-        const failure = `${task.name}: ${error instanceof Error ? error.message : String(error)}`;
+        const failure = `${task.name}: ${publicTextOf(error)}`;
         failures.push(dependents === undefined ? failure : `${failure} (${dependents})`);
         if (failing.has(task) || dependents !== undefined)
           failing.set(task, `${failures.at(-1)!.replace(/\.$/, "")}. ${remedyFor(error)}`);

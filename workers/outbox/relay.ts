@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { publicTextOf } from "#core/public-text.ts";
 import { formatOutboxName } from "#core/outbox/name.ts";
 import { BUCKETS, OUTBOX_CHANNEL } from "#core/outbox/tables-sql.ts";
 import { type Listener } from "#postgres/db/listener.ts";
@@ -47,6 +48,7 @@ export function createRelay(options: RelayOptions): Relay {
   const { db, workerId, pollMs, retentionMs, telemetry, log } = options;
   const name = formatOutboxName(db.id);
   const wakeup = createWakeup();
+  let note: string | undefined;
   let lastError: string | undefined;
   /** Whether the outbox is probably empty, so that a peek can replace the next pass. */
   let shouldPeek = false;
@@ -63,11 +65,13 @@ export function createRelay(options: RelayOptions): Relay {
     async () => (await deleteExpiredEntries(db, retentionMs)) === RETENTION_BATCH,
   );
 
-  function setError(error: string | undefined): void {
+  function setError(failure: Error | string | undefined): void {
+    const error = failure instanceof Error ? failure.message : failure;
     if (error === lastError) return;
     if (error === undefined) log.info("Relaying works again", { outbox: db.id });
     else log.warn("Relaying failed and will be retried", { outbox: db.id, reason: error });
     lastError = error;
+    note = failure && `${name} is not being relayed: ${publicTextOf(failure)}`;
     report.wake();
     if (error === undefined) retention.wake();
   }
@@ -98,9 +102,9 @@ export function createRelay(options: RelayOptions): Relay {
         options,
         { firstBucket, limit, positions },
         giveUp,
-      ).catch(({ message }: Error) => {
+      ).catch((error: Error) => {
         positions.reset();
-        return { claimed: 0, published: 0, outage: message };
+        return { claimed: 0, published: 0, outage: error };
       });
       if (signal.aborted) return false;
       // An empty claim does not show that the log is back: another relay may hold the entries.
@@ -123,8 +127,7 @@ export function createRelay(options: RelayOptions): Relay {
 
   return {
     get note() {
-      if (lastError !== undefined) return `${name} is not being relayed: ${lastError}`;
-      return report.error ?? retention.error;
+      return note ?? report.error ?? retention.error;
     },
     async run(signal) {
       const listener = options.listener?.on(OUTBOX_CHANNEL, () => {

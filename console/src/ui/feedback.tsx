@@ -63,8 +63,8 @@ export function ErrorNotice({
     return () => clearTimeout(timer);
   }, [error, delayMs]);
   if (error === null || error === undefined) return null;
-  // The server's own advice would go out of date.
-  const message = delayMs === undefined ? messageOf(error) : messageOf(error).replace(/ Retry [^.]*\.$/, "");
+  // After the wait, the server's advice on when to retry is out of date.
+  const message = waitedFor === error ? "A limit was reached." : messageOf(error);
   const { code, reason, violations = [] } = weirErrorOf(error) ?? {};
   // It does not count down, because a screen reader would read the alert again every second.
   const wait =

@@ -1,5 +1,7 @@
+import { withPublicText } from "#core/public-text.ts";
+
 import { type Adapter, type AdminSession, type AdminSessionOptions, TopicMissingError } from "../adapter.ts";
-import { errorText } from "../../errors.ts";
+import { errorText, publicErrorText } from "../../errors.ts";
 import { KafkaError } from "../errors.ts";
 import { type Fetched } from "../../consumer/partition-reader.ts";
 import { type ReceivedRecord, type TopicPartition } from "../../log.ts";
@@ -58,7 +60,11 @@ export function createAdmin(
       // The session's cached metadata may be the cause, and a new session is cheap.
       if (open === current) open = undefined;
       const brokers = connection.brokers.join(", ");
-      throw new KafkaError(`${what} failed at Kafka ${brokers}: ${errorText(error)}`, { cause: error });
+      const failed = `${what} failed at Kafka ${brokers}`;
+      throw withPublicText(
+        new KafkaError(`${failed}: ${errorText(error)}`, { cause: error }),
+        `${failed}: ${publicErrorText(error)}`,
+      );
     } finally {
       current.inFlight -= 1;
       if (open !== current && current.inFlight === 0) current.session.destroy();
@@ -117,7 +123,7 @@ export function createAdmin(
       try {
         return await request("Probing", (session) => findUnhealthyReason(session, topics), PROBE_MS);
       } catch (error) {
-        return errorText(error);
+        return publicErrorText(error);
       }
     },
     async [Symbol.asyncDispose]() {

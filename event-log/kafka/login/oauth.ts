@@ -1,7 +1,7 @@
 import { readText } from "#runtime/http.ts";
 import { type OAuthLogin } from "#runtime/settings/kafka/login.ts";
 
-import { errorText } from "../../errors.ts";
+import { publicErrorText } from "../../errors.ts";
 import { type Token } from "./token-cache.ts";
 
 const MAX_RESPONSE_BYTES = 256 * 1024;
@@ -16,7 +16,7 @@ export async function requestOAuthToken(login: OAuthLogin, timeoutMs: number): P
     return await request(login, timeoutMs);
   } catch (error) {
     // Without a cause, because reports show only the innermost error.
-    throw new Error(`Cannot get a token from ${new URL(login.tokenUrl).origin}: ${errorText(error)}`);
+    throw new Error(`Cannot get a token from ${new URL(login.tokenUrl).origin}: ${publicErrorText(error)}`);
   }
 }
 

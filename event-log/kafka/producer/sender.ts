@@ -1,4 +1,4 @@
-import { errorText, EventLogError } from "../../errors.ts";
+import { publicErrorText, EventLogError } from "../../errors.ts";
 import { type Batch, finishAsFailed, type PendingRecord } from "../../producer/pending-record.ts";
 import {
   rejectIfMissingTooLong,
@@ -83,9 +83,9 @@ export function createKafkaSender(
   function handleSendError(records: readonly PendingRecord[], error: unknown): SendResult {
     const missing = error instanceof TopicMissingError ? error : undefined;
     const detail = missing
-      ? `cannot publish to topic ${topic}: ${errorText(error)}`
-      : `Kafka is not accepting records for ${topic}: ${errorText(error)}`;
-    const failure: SendFailure = { cause: missing ? "TOPIC_MISSING" : "BROKER_AWAY", detail };
+      ? `cannot publish to topic ${topic}: ${publicErrorText(error)}`
+      : `Kafka is not accepting records for ${topic}: ${publicErrorText(error)}`;
+    const failure: SendFailure = { cause: missing ? "TOPIC_MISSING" : "BROKER_AWAY", detail, error };
     if (session !== undefined && records.some(({ isFinished }) => !isFinished))
       return { failure, mustResend: true };
     disconnect();

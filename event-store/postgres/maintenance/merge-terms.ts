@@ -1,3 +1,4 @@
+import { publicTextOf } from "#core/public-text.ts";
 import { type Job } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -56,7 +57,7 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 1_000 }: Ind
         } catch (error) {
           pending = undefined;
           pauseMs = intervalMs * FAILED_PAUSE_FACTOR;
-          lastError = error instanceof Error ? error.message : String(error);
+          lastError = publicTextOf(error);
           log.warn("Could not merge the term index's pending lists; will retry", { error, inMs: pauseMs });
         }
         return pending === 0 && pauseMs === intervalMs ? undefined : { waitMs: pauseMs };

@@ -1,3 +1,4 @@
+import { publicTextOf } from "#core/public-text.ts";
 import { type Job } from "#core/store/maintenance.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -47,7 +48,7 @@ export function createRollUp(options: RollUpOptions): Job {
       errors.delete(what);
       return done;
     } catch (error) {
-      errors.set(what, `${what}: ${error instanceof Error ? error.message : String(error)}`);
+      errors.set(what, `${what}: ${publicTextOf(error)}`);
       log.warn("Could not update the rollups or row groups; will retry", { what, error });
       return undefined;
     }

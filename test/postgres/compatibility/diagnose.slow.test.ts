@@ -33,7 +33,7 @@ afterEach(() => void vi.useRealTimers());
 describe("before the first migration", () => {
   it("only notes that, and creates nothing", async () => {
     const findings = Object.values(await diagnose(database.url));
-    expect(findings).toHaveLength(11);
+    expect(findings).toHaveLength(12);
     expect(findings.filter(({ status }) => status !== "ok")).toEqual([
       finding("note", "not been migrated", "weir -- migrate"),
     ]);
@@ -108,6 +108,7 @@ describe("a migrated database", () => {
       "PostgreSQL rights": finding("problem", "belong to", `grant ${database.name} to ${other.name}`),
       "PostgreSQL schema": finding("problem", "permission denied", "rights"),
       "PostgreSQL durability": finding("ok", "durable"),
+      "PostgreSQL disk": finding("ok", "not full"),
       "Read replica rights": finding("problem", "cannot read", "pg_read_all_data"),
     });
   });

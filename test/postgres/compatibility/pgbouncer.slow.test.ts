@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { migrate } from "#event-store/setup.ts";
 import { createListener } from "#postgres/db/listener.ts";
-import { probe } from "#postgres/db/pool.ts";
+import { probe } from "#postgres/db/probe.ts";
 import { read } from "#postgres/db/read.ts";
 import { SEARCH_SETTINGS } from "#event-store/postgres/index.ts";
 
@@ -96,7 +96,7 @@ describe.skipIf(isSkipped)("PgBouncer that shares backends", () => {
     await expect(migrate({ url: pooler.url, logger: silentLogger })).rejects.toThrow(REJECTED);
     await using db = openDatabase(pooler.url, { ...READ_POOL, poolSize: 8, connectTimeoutMs: 10_000 });
     await everyBackend(() => expect(read(db, { name: "one", text: "select 1" })).rejects.toThrow(REJECTED));
-    await expect.poll(() => probe(db)).toMatch(REJECTED);
+    await expect.poll(async () => (await probe(db))?.text).toMatch(REJECTED);
     expect((await diagnose(pooler.url))["PostgreSQL pooler"]).toMatchObject({ status: "problem" });
 
     expect((await everyBackend(() => leftoversIn(pooler.url))).flat()).toEqual([]);

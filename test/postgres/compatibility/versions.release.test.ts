@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 
 import { outboxUninstallSql } from "#core/outbox/install-sql.ts";
 import { migrate } from "#event-store/setup.ts";
-import { probe } from "#postgres/db/pool.ts";
+import { probe } from "#postgres/db/probe.ts";
 
 import { openBroker } from "../../kafka/broker.ts";
 import { createApplication, record } from "../../outbox/application.ts";
@@ -25,7 +25,7 @@ it("rejects PostgreSQL 15 before changing anything", { timeout: SLOW_MS }, async
     message: reason,
   });
   await using db = openDatabase(server.url);
-  await expect.poll(() => probe(db)).toContain(reason);
+  await expect.poll(async () => (await probe(db))?.text).toContain(reason);
   expect((await diagnose(server.url))["PostgreSQL version"]).toMatchObject({ status: "problem" });
   expect(await listSchemas(server.url)).toEqual([]);
 });

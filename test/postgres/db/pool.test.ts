@@ -4,9 +4,10 @@ import { createServer } from "node:net";
 import type pg from "pg";
 import { expect, test, vi } from "vitest";
 
+import { hasFullDisk } from "#postgres/db/disk.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { createListener } from "#postgres/db/listener.ts";
-import { probe } from "#postgres/db/pool.ts";
+import { probe, probeWrites } from "#postgres/db/probe.ts";
 
 import { silentLogger } from "../../support/logger.ts";
 import { createProxy, openDatabase, useDatabase } from "../fixture.ts";
@@ -31,11 +32,27 @@ test("the pool reconnects after an outage, and logs the loss of idle connections
   await proxy.cut();
   await expect.poll(() => warn.mock.calls).toHaveLength(2); // the pool's connection and the probe's
   expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
-  await expect.poll(() => probe(db)).toMatch(/is unavailable: .*ECONNREFUSED/);
+  await expect.poll(async () => (await probe(db))?.text).toMatch(/is unavailable: .*ECONNREFUSED/);
 
   await proxy.restore();
   await expect.poll(() => probe(db)).toBeUndefined();
   await db.pool.query("select 1");
+});
+
+test("a write that is refused for lack of space is reported as a full disk, also once the server has stopped", async () => {
+  await using proxy = await createProxy(suite.url);
+  await using db = openDatabase(proxy.url);
+  expect(await probeWrites(db)).toBeUndefined();
+  await failureOf(db.pool.query("do $$ begin raise disk_full; end $$"));
+  const full = { cause: "DISK_FULL", text: expect.stringContaining("a full disk") as string };
+  await expect.poll(() => probeWrites(db)).toEqual(full.text);
+
+  await proxy.cut();
+  await expect.poll(() => probe(db)).toMatchObject(full);
+
+  await proxy.restore();
+  using _later = vi.spyOn(performance, "now").mockReturnValue(performance.now() + 10_000);
+  await expect.poll(() => hasFullDisk(db.probes)).toBe(false);
 });
 
 test("a checked-out connection that breaks fails its next statement and nothing else", async () => {
@@ -58,9 +75,9 @@ test("the probe fails if the database rejects new connections, even though its o
     const url = Object.assign(new URL(suite.url), { username: role, password: "old" });
     await using db = openDatabase(url.href);
     await expect.poll(() => db.probes.query("select 1")).toBeDefined();
-    await expect.poll(() => probe(db)).toMatch(/too many connections for role/);
+    await expect.poll(async () => (await probe(db))?.text).toMatch(/too many connections for role/);
     await asSuperuser(`alter role ${role} connection limit 2 password 'new'`);
-    await expect.poll(() => probe(db)).toMatch(/password authentication failed/);
+    await expect.poll(async () => (await probe(db))?.text).toMatch(/password authentication failed/);
     await asSuperuser(`alter role ${role} password 'old'`);
     await expect.poll(() => probe(db)).toBeUndefined();
   } finally {
@@ -150,7 +167,7 @@ test.concurrent("the probe times out on a server that accepts connections but ne
   await once(server, "listening");
   const { port } = server.address() as { port: number };
   await using db = openDatabase(`postgres://weir:weir@127.0.0.1:${port}/weir`, { connectTimeoutMs: 300 });
-  expect(await probe(db)).toMatch(/is unavailable: .*(no response within 1000 ms|timeout)/);
+  expect((await probe(db))?.text).toMatch(/is unavailable: .*(no response within 1000 ms|timeout)/);
   expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
   server.close();
 });
