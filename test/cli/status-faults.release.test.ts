@@ -3,10 +3,12 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 
+import { checkVacuum } from "../../server/status/vacuum.ts";
 import { startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { queryOnce } from "../faults/query.ts";
 import { openBroker } from "../kafka/broker.ts";
+import { openDatabase } from "../postgres/fixture.ts";
 import { untilConsuming } from "../sdk/running-consumer.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
@@ -71,4 +73,25 @@ test("missing delivery topics are a problem until they are created", async () =>
     .toEqual({ code: 1, problems: { "deliver role": expect.stringContaining(topic) as string } });
   await broker.topic(1, {}, topic);
   await expect.poll(() => readStatus(weir), soon).toEqual(GREEN);
+});
+
+test("a prepared transaction and a replication slot are named as what holds vacuum back", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { folder, remove } = createServiceFolder("weir-vacuum-");
+  stack.defer(remove);
+  const postgres = await startLocalPostgres(folder, {
+    fsync: "off",
+    wal_level: "logical",
+    max_prepared_transactions: "1",
+  });
+  stack.defer(postgres.stop);
+  const db = stack.use(openDatabase(postgres.urlOf("postgres")));
+  const detail = async () => (await checkVacuum(db, { ageMs: 0, transactions: 0 }))[0]?.detail;
+
+  await db.pool.query("begin; prepare transaction 'forgotten'");
+  expect(await detail()).toMatch(/^The prepared transaction \d+ /);
+  await db.pool.query("rollback prepared 'forgotten'");
+  await db.pool.query("select pg_create_logical_replication_slot('abandoned', 'pgoutput')");
+  expect(await detail()).toMatch(/^The replication slot abandoned /);
+  expect(await checkVacuum(db)).toEqual([]);
 });
