@@ -88,8 +88,8 @@ function showFailure(name: string, error: unknown, { dependencies }: Readiness):
   if (weirError === undefined || hasCode(weirError, Code.Unauthenticated)) throw error;
   // Not "skipped": a script must not take a server that was never checked for a healthy one.
   if (hasCode(weirError, Code.Unimplemented)) return { name, status: "problem", detail: OLDER_SERVER };
-  if (weirError.reason === "DATABASE_UNAVAILABLE" && dependencies["postgresql"]?.ready === false)
-    return needsPostgres(name);
+  const isOutage = weirError.reason === "DATABASE_UNAVAILABLE" || hasCode(weirError, Code.DeadlineExceeded);
+  if (isOutage && dependencies["postgresql"]?.ready === false) return needsPostgres(name);
   const isDenied = hasCode(weirError, Code.PermissionDenied);
   return { name, status: isDenied ? "skipped" : "problem", detail: weirError.message };
 }

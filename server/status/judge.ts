@@ -19,7 +19,8 @@ export type Judge = (signal: AbortSignal, whySkip?: (check: Check) => string | u
 /** Why a check is skipped while a finding about PostgreSQL names the cause. */
 export const NEEDS_POSTGRES = "needs PostgreSQL";
 
-const CHECK_TIMEOUT_MS = 15_000;
+/** Clients wait for ten seconds, and one slow check must not hide the others. */
+const CHECK_TIMEOUT_MS = 8_000;
 
 type Outcome = Report | { readonly skipped: string } | { readonly failure: string };
 
