@@ -14,16 +14,20 @@ const COLOURS: Readonly<Partial<Record<DeliveryState, "green" | "yellow" | "red"
 
 /** Describes a delivery in one line, followed by an indented line for each attempt, and by why it expired if it did. */
 export function describeDelivery(delivery: Delivery): string {
-  const { name, state, failureReason, nextAttemptTime, leased, attempts } = delivery;
-  const outcome = styleText(COLOURS[state] ?? "cyan", nameIn(DeliveryState, state).toLowerCase());
-  const reason = failureReason === "" ? "" : ` (${withoutControls(failureReason)})`;
+  const { name, failureReason, nextAttemptTime, leased, attempts } = delivery;
   const next = nextAttemptTime && `, ${leased ? "leased until" : "due"} ${formatTime(nextAttemptTime)}`;
-  const summary = `${withoutControls(name)}: ${outcome}${reason}${next ?? ""}`;
+  const summary = `${withoutControls(name)}: ${describeState(delivery)}${next ?? ""}`;
   const advice =
     failureReason === "EXPIRED"
       ? [`${WHY_EXPIRED} To send it anyway, run: weir deliveries retry ${withoutControls(name)}`]
       : [];
   return [summary, ...attempts.map(attemptLine), ...advice].join("\n");
+}
+
+/** A delivery's state in its colour, and why it failed or was cancelled. */
+export function describeState({ state, failureReason }: Pick<Delivery, "state" | "failureReason">): string {
+  const outcome = styleText(COLOURS[state] ?? "cyan", nameIn(DeliveryState, state).toLowerCase());
+  return failureReason === "" ? outcome : `${outcome} (${withoutControls(failureReason)})`;
 }
 
 /** A delivery for JSON output, with names for enums and RFC 3339 times. */

@@ -94,9 +94,10 @@ async function askOthers(client: WeirClient, found: Found, isTenant: boolean): P
 }
 
 /** Formats an answer as text. */
-export function describeAnswer({ subscription, delivery, message }: Answer): string {
+export function describeAnswer({ subscription, delivery, reason, message }: Answer): string {
   if (delivery !== undefined) return `${describeDelivery(delivery)}\n`;
-  return `${withoutControls(subscription)}: ${styleText("yellow", "no delivery")}. ${withoutControls(message)}\n`;
+  const label = reason === NoDeliveryReason.DELIVERY_REMOVED ? "delivery no longer kept" : "no delivery";
+  return `${withoutControls(subscription)}: ${styleText("yellow", label)}. ${withoutControls(message)}\n`;
 }
 
 /** Formats an answer as a JSON line. */

@@ -22,6 +22,22 @@ export type FailureReason =
   | "SUBSCRIPTION_DELETED"
   | "TYPE_NOT_PUBLIC";
 
+/** How a delivery ended that did not succeed. */
+export type Outcome = FailureReason | "COALESCED";
+
+/** The state that goes with each outcome. A new one needs a migration that adds it to the type delivery.outcome. */
+export const OUTCOME_STATES: Readonly<Record<Outcome, "FAILED" | "CANCELLED" | "COALESCED">> = {
+  REJECTED: "FAILED",
+  RETRIES_EXHAUSTED: "FAILED",
+  EXPIRED: "FAILED",
+  EVENT_REMOVED: "FAILED",
+  EVENT_ERASED: "CANCELLED",
+  CANCELLED: "CANCELLED",
+  SUBSCRIPTION_DELETED: "CANCELLED",
+  TYPE_NOT_PUBLIC: "CANCELLED",
+  COALESCED: "COALESCED",
+};
+
 /** How a delivery ends when its event is erased. */
 export const EVENT_ERASED = { state: "CANCELLED", failureReason: "EVENT_ERASED" } as const;
 

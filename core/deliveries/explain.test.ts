@@ -149,6 +149,19 @@ it.each<[string, Partial<Circumstances>, string, string]>([
   ["subject:*", { isLater: true }, "LATER_SUBSCRIPTION", "would not send it either. The filter requires"],
   ["", { isLater: true, mayBePurged: true }, "DELIVERY_REMOVED", "retention"],
   ["subject:*", { mayBePurged: true }, "FILTER_MISMATCH", "subject is missing"],
+  [
+    "",
+    { mayBePurged: true, unsuccessful: "NONE", isChanged: true },
+    "DELIVERY_REMOVED",
+    "If it had a delivery",
+  ],
+  [
+    "",
+    { mayBePurged: true, unsuccessful: "NONE", isLater: true },
+    "DELIVERY_REMOVED",
+    "If it had a delivery",
+  ],
+  ["subject:*", { mayBePurged: true, unsuccessful: "EXPIRED" }, "DELIVERY_REMOVED", "failed (EXPIRED)"],
   ["", { isChanged: true }, "MATCHES_NOW", "the filter was different"],
 ])("the filter %j with %j gives %s", (filter, circumstances, reason, text) => {
   expect(explain(filter, stored({}), circumstances)).toEqual({

@@ -8,6 +8,7 @@ import { describeUnmet, quoteValue } from "../subscriptions/mismatch-text.ts";
 import { findUnmet, isOnType, readsPayload } from "../subscriptions/mismatch.ts";
 import { TENANT_EXTENSION, tenantOf } from "../tenants/tenant.ts";
 import { isVisible, type FullVisibility } from "../tenants/visibility.ts";
+import { type Outcome, OUTCOME_STATES } from "./delivery.ts";
 
 /** Why an event has no delivery for a subscription. NoDeliveryReason in proto/weir/v1/delivery.proto describes each reason. */
 export interface Explanation {
@@ -39,6 +40,8 @@ export interface Circumstances {
   readonly isChanged: boolean;
   /** Retention may have removed a delivery of the event. */
   readonly mayBePurged: boolean;
+  /** How a removed delivery ended that did not succeed. "NONE" if there was no such delivery, and absent if that is unknown. */
+  readonly unsuccessful?: Outcome | "NONE" | undefined;
 }
 
 /** The explanation for an event whose content is gone. */
@@ -61,13 +64,30 @@ export function explainNoDelivery(
   reader: string | undefined,
 ): Explanation {
   const obstacle = findObstacle(stored, circumstances, reader);
-  const { reason, message } = withHistory(obstacle, circumstances);
+  const { unsuccessful = "NONE" } = circumstances;
+  const { reason, message } =
+    unsuccessful === "NONE"
+      ? withHistory(obstacle, circumstances)
+      : explainUnsuccessful(unsuccessful, obstacle);
   return { reason, message: `${message} This is judged by today's settings.` };
+}
+
+function explainUnsuccessful(outcome: Outcome, obstacle: Explanation | undefined): Explanation {
+  const ending = {
+    FAILED: `failed (${outcome})`,
+    CANCELLED: `was cancelled (${outcome})`,
+    COALESCED: "was replaced by that of a later event",
+  }[OUTCOME_STATES[outcome]];
+  const outlook = obstacle === undefined ? BACKFILL : `A recovery would not send it. ${obstacle.message}`;
+  return {
+    reason: obstacle === ERASED ? "EVENT_ERASED" : "DELIVERY_REMOVED",
+    message: `The event's last delivery ${ending}, and retention has removed the details. ${outlook}`,
+  };
 }
 
 function withHistory(
   obstacle: Explanation | undefined,
-  { visibility, isLater, isChanged, mayBePurged }: Circumstances,
+  { visibility, isLater, isChanged, mayBePurged, unsuccessful }: Circumstances,
 ): Explanation {
   // A backfill gives even a later subscription a delivery, which retention then removes.
   if (isLater && !mayBePurged) {
@@ -79,6 +99,14 @@ function withHistory(
     };
   }
   if (obstacle !== undefined) return obstacle;
+  if (mayBePurged && unsuccessful === "NONE") {
+    const isCertain = !isLater && !isChanged && visibility.tenant === undefined;
+    const verdict = isCertain ? "It was delivered" : "If it had a delivery, that succeeded";
+    return {
+      reason: "DELIVERY_REMOVED",
+      message: `The event matches. ${verdict}: retention has removed the deliveries of that time, but any other outcome would be on record.`,
+    };
+  }
   if (mayBePurged)
     return {
       reason: "DELIVERY_REMOVED",

@@ -194,6 +194,7 @@ async function drain(
   }
 }
 
+/** A trigger records those that did not succeed in delivery.unsuccessful. */
 async function purge(locked: LockedQueue, isOld?: SQL): Promise<number> {
   const old = await selectBatch(locked, isOld);
   if (old.length === 0) return 0;
@@ -212,6 +213,12 @@ async function purge(locked: LockedQueue, isOld?: SQL): Promise<number> {
 }
 
 async function removeSubscription({ tx, subscription: { key } }: LockedQueue): Promise<number> {
+  const { rowCount } = await tx.query({
+    text: `delete from delivery.unsuccessful where ctid = any(array(
+      select ctid from delivery.unsuccessful where subscription = $1 limit ${BATCH}))`,
+    values: [key],
+  });
+  if (rowCount === BATCH) return BATCH;
   await orm(tx).delete(queues).where(eq(queues.id, key));
   await orm(tx).delete(subscriptions).where(eq(subscriptions.key, key));
   return 1;

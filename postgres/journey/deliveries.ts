@@ -9,6 +9,7 @@ import { type DeliveryView, readAttempts, toView, VIEW_FIELDS } from "../deliver
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { allowedBy, type Restriction } from "../subscriptions/restriction.ts";
 import { MAX_ROWS } from "./facts.ts";
+import { findUnsuccessful, type UnsuccessfulDelivery } from "./unsuccessful.ts";
 
 /** Enough for the default retry schedule. */
 const MAX_ATTEMPTS = 20;
@@ -17,6 +18,8 @@ const MAX_ATTEMPTS = 20;
 export interface DeliveryFacts {
   /** Oldest first, each with its latest attempts. */
   readonly deliveries: readonly (DeliveryView & { readonly attempts: readonly Attempt[] })[];
+  /** Those that did not succeed, and that retention has removed. */
+  readonly unsuccessful: readonly UnsuccessfulDelivery[];
   /** Set if deliveries were created together with the event's row. `count` includes those that are not listed. */
   readonly fanOut: { readonly time: bigint; readonly count: number } | undefined;
   /** Deliveries or attempts were left out. */
@@ -48,8 +51,11 @@ export async function deliveriesOf(
     )
     .orderBy(deliveries.createdAt, deliveries.id)
     .limit(MAX_ROWS + 1);
+  const removed = await findUnsuccessful(db, event, { restriction }, signal);
+  const unsuccessful = removed.slice(0, MAX_ROWS);
+  const truncated = Math.max(rows.length, removed.length) > MAX_ROWS;
   const [first] = rows;
-  if (first === undefined) return { deliveries: [], fanOut: undefined, truncated: false };
+  if (first === undefined) return { deliveries: [], unsuccessful, fanOut: undefined, truncated };
 
   const shown = rows.slice(0, MAX_ROWS);
   const ids = shown.map(({ delivery }) => delivery.id);
@@ -59,7 +65,8 @@ export async function deliveriesOf(
       ...toView(row),
       attempts: attempts.get(row.delivery.id)?.slice(-MAX_ATTEMPTS) ?? [],
     })),
+    unsuccessful,
     fanOut: first.fannedOut === 0 ? undefined : { time: first.delivery.storedAt, count: first.fannedOut },
-    truncated: rows.length > MAX_ROWS || [...attempts.values()].some(({ length }) => length > MAX_ATTEMPTS),
+    truncated: truncated || [...attempts.values()].some(({ length }) => length > MAX_ATTEMPTS),
   };
 }

@@ -82,6 +82,11 @@ with ${BY_EVENT}, purged as (
 ), attempts as (delete from delivery.attempt where delivery = any(array(table purged)))
 table last`;
 
+const PURGE_UNSUCCESSFUL = `
+delete from delivery.unsuccessful where ctid = any(array(
+  select ctid from delivery.unsuccessful where occurred_at >= $1::timestamptz and occurred_at < $2::timestamptz
+  order by occurred_at limit ${PAGE_ROWS} for update skip locked))`;
+
 /** Selects deliveries by their event's time. */
 interface Purge {
   /** Default: from the earliest. */
@@ -93,8 +98,8 @@ interface Purge {
 }
 
 /**
- * Deletes delivered, coalesced and cancelled deliveries. Their events must have been removed, or a recovery would take
- * them for undelivered.
+ * Deletes delivered, coalesced and cancelled deliveries, and the records of unsuccessful ones. Their events must have been
+ * removed, or a recovery would take them for undelivered.
  */
 export async function purgeFinished(
   db: Database,
@@ -107,7 +112,10 @@ export async function purgeFinished(
       encodeTimestamptz(before),
       lastId ?? null,
     ]);
-    if (rows[0] === undefined) return;
+    if (rows[0] === undefined) break;
     key = rows[0].cursor;
   }
+  const range = [from ?? "-infinity", encodeTimestamptz(before)];
+  for (let count = PAGE_ROWS; count === PAGE_ROWS && !signal.aborted;)
+    count = (await db.pool.query(PURGE_UNSUCCESSFUL, range)).rowCount ?? 0;
 }

@@ -1,6 +1,6 @@
 import { type HandlerContext } from "@connectrpc/connect";
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { ERASED, explainNoDelivery, type Explanation } from "#core/deliveries/explain.ts";
+import { type Circumstances, ERASED, explainNoDelivery, type Explanation } from "#core/deliveries/explain.ts";
 import { formatEventName, parseEventName } from "#core/event-name.ts";
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
@@ -16,6 +16,7 @@ import { type DeliveryView, findDeliveryOf } from "#postgres/deliveries/read.ts"
 import { findErasedTime } from "#postgres/erasures/list.ts";
 import { readVisibility } from "#postgres/event-types/public-types.ts";
 import { factsByName } from "#postgres/journey/facts.ts";
+import { findUnsuccessful, wasRecording } from "#postgres/journey/unsuccessful.ts";
 import { readPurges } from "#postgres/recoveries/purges.ts";
 import { findHeld } from "#postgres/retention/held-events.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
@@ -93,13 +94,17 @@ export async function explain(sources: Sources, { ref, key }: Question): Promise
   const filter = parseStoredFilter(subscription.filter);
   if (!filter.ok) throw new Error("This version of Weir cannot parse the subscription's filter. Upgrade it.");
   const mayBePurged = await readPurges(ormRead(database, signal), subscription);
-  const circumstances = {
+  const [record] = await findUnsuccessful(database, exact, ref, signal);
+  // The records of a held event were removed when it expired.
+  const isRecorded = !isHeld && (await wasRecording(database, storedAt, signal));
+  const circumstances: Circumstances = {
     filter: filter.value,
     visibility,
     isOwnerless: reader === undefined && !isHeld && (await isOwnerless(sources, event, visibility)),
     isLater: subscription.createdAt > storedAt,
     isChanged: subscription.updatedAt > storedAt,
     mayBePurged: mayBePurged({ occurredAt: exact.time, storedAt }),
+    unsuccessful: record?.outcome ?? (isRecorded ? "NONE" : undefined),
   };
   const { reason, message } = explainNoDelivery(event, circumstances, reader);
   const sentences = [message];

@@ -1,5 +1,8 @@
-import { type Attempt } from "#core/deliveries/delivery.ts";
+import { type Attempt, OUTCOME_STATES } from "#core/deliveries/delivery.ts";
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type DeliveryFacts } from "#postgres/journey/deliveries.ts";
+import { type UnsuccessfulDelivery } from "#postgres/journey/unsuccessful.ts";
 import { truncateText } from "#postgres/db/encoding/text.ts";
 import { toDeliveryMessage } from "../deliveries/mappers.ts";
 import { fromMicros } from "../rpc/mappers.ts";
@@ -9,11 +12,15 @@ import { type Station } from "./stations.ts";
 const MAX_TEXT_BYTES = 256;
 
 /**
- * The stations that follow storing: the fan-out, then each delivery with its attempts.
+ * The stations that follow storing: the fan-out, the removed deliveries that did not succeed, and each delivery with
+ * its attempts.
  *
  * @param showsText whether the caller may read what endpoints and pull clients said.
  */
-export function deliveryStations({ fanOut, deliveries }: DeliveryFacts, showsText: boolean): Station[] {
+export function deliveryStations(
+  { fanOut, deliveries, unsuccessful }: DeliveryFacts,
+  showsText: boolean,
+): Station[] {
   const shown = (text: string | undefined): string | undefined =>
     showsText && text !== undefined ? truncateText(text, MAX_TEXT_BYTES) : undefined;
   const shorten = (attempt: Attempt): Attempt => ({
@@ -26,7 +33,17 @@ export function deliveryStations({ fanOut, deliveries }: DeliveryFacts, showsTex
     time: fromMicros(delivery.createdAt),
     station: { case: "delivery", value: toDeliveryMessage(delivery, delivery.attempts.map(shorten)) },
   }));
+  stations.unshift(...unsuccessful.map(unsuccessfulStation));
   if (fanOut === undefined) return stations;
   const value = { deliveryCount: fanOut.count };
   return [{ time: fromMicros(fanOut.time), station: { case: "fannedOut", value } }, ...stations];
+}
+
+function unsuccessfulStation({ subscriptionId, outcome, finishedAt }: UnsuccessfulDelivery): Station {
+  const value = {
+    subscription: formatSubscriptionName(subscriptionId),
+    state: DeliveryState[OUTCOME_STATES[outcome]],
+    failureReason: outcome === "COALESCED" ? "" : outcome,
+  };
+  return { time: fromMicros(finishedAt), station: { case: "unsuccessfulDelivery", value } };
 }

@@ -3,9 +3,11 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
+import { eventHash } from "#postgres/schema/keys.ts";
 
 import { type Receiver, type Respond, startReceiver } from "../deliveries/receiver.ts";
 import { type Clients, createClients } from "../server/clients.ts";
+import { sql } from "../server/dead-letters/poison.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { button, confirm, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
 import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
@@ -235,6 +237,15 @@ describe("a subscription that misses events", () => {
     await review(page, "event-not-delivered");
     await panel.getByLabel("Find a subscription").fill("by-type");
     await expect.poll(() => panel.getByRole("listitem").count()).toBe(1);
+
+    await sql(
+      suite.weir,
+      `insert into delivery.unsuccessful select occurred_at, now(), $1, key, 'RETRIES_EXHAUSTED'
+       from events.event, delivery.subscription where event.id = 'missed' and subscription.id = 'by-type'`,
+      [eventHash({ source: "shop", id: "missed" })],
+    );
+    await page.reload();
+    await expectText(page, "Failed to deliver to by-type");
   });
 
   it("gets a warning in its form about a type that is unknown", async () => {

@@ -4,7 +4,7 @@ import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
-import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type WaitForEventRequest, type WaitForEventRequestSchema } from "#gen/weir/v1/search_pb.ts";
 
@@ -192,6 +192,55 @@ describe("the journey", () => {
       state: DeliveryState.CANCELLED,
       failureReason: "SUBSCRIPTION_DELETED",
     });
+  });
+
+  it("tells a removed delivery that failed from one that succeeded, also after a backfill", async () => {
+    const { weir, clients } = fixture;
+    const queue = await fixture.pull();
+    const { name: subscription, source } = queue;
+    const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token() };
+    const where = async () =>
+      (await runWithEnv(env, ["where", source, "1", "--subscription", subscription])).stdout;
+    async function lease() {
+      const { deliveries } = await clients.deliveries.pullDeliveries({ subscription });
+      return { subscription, ackIds: deliveries.map(({ ackId }) => ackId) };
+    }
+    // As the retention of any version does.
+    const purge = () =>
+      sql(
+        weir,
+        `with purged as (delete from delivery.delivery where source = $1 returning subscription, stored_at)
+         update delivery.queue set purged_until = stored_at from purged where queue.subscription = purged.subscription`,
+        [source],
+      );
+
+    await queue.publish("1");
+    await clients.deliveries.rejectDeliveries(await lease());
+    const { event: name, endTime } = await queue.until("1", "FAILED");
+    await purge();
+    const journey = await clients.search.getEventJourney({ name });
+    expect(journey.stations.at(-1)!.time).toEqual(endTime);
+    expect(stripVTControlCharacters(describeJourney(journey))).toContain(
+      `${subscription}: failed (REJECTED)`,
+    );
+    const failed = await where();
+    expect(failed).toContain(JSON.stringify({ subscription, state: "FAILED", failureReason: "REJECTED" }));
+    expect(failed).toContain("last delivery failed (REJECTED)");
+
+    await clients.deliveries.startRecovery({
+      subscription,
+      since: { seconds: 1n },
+      mode: RecoveryMode.MISSING,
+      dryRun: false,
+    });
+    await expect.poll(() => queue.deliveries(), { timeout: 30_000 }).toHaveLength(1);
+    await clients.deliveries.ackDeliveries(await lease());
+    expect(await where()).not.toContain("REJECTED");
+    await purge();
+    expect(await where()).toContain("It was delivered");
+
+    await sql(weir, "update migration.applied set applied_at = now() where name ~ 'unsuccessful'");
+    expect(await where()).toContain("probably had a delivery");
   });
 
   it("shows at most the latest 20 attempts, and says so", async () => {

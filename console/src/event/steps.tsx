@@ -119,6 +119,11 @@ export function stepOf({ station, position }: Station): Step {
       const link = <Link href={href("/subscriptions", { name })}>{subscriptionLabel(name)}</Link>;
       return deliveryStep(station.value, link);
     }
+    case "unsuccessfulDelivery": {
+      const { subscription: name } = station.value;
+      const link = <Link href={href("/subscriptions", { name })}>{subscriptionLabel(name)}</Link>;
+      return deliveryStep(station.value, link);
+    }
     default:
       return {
         icon: Clock,
@@ -172,7 +177,10 @@ const DELIVERY_STATES = new Map<DeliveryState, readonly [string, Pick<Step, "ico
 ]);
 
 /** Describes a delivery to a receiver. */
-export function deliveryStep({ state, failureReason, nextAttemptTime }: Delivery, receiver: ReactNode): Step {
+export function deliveryStep(
+  { state, failureReason, nextAttemptTime }: Pick<Delivery, "state" | "failureReason" | "nextAttemptTime">,
+  receiver: ReactNode,
+): Step {
   const [verb, look] = DELIVERY_STATES.get(state) ?? ["Delivery to", WAITING];
   const title = (
     <>

@@ -1,11 +1,17 @@
 import { type Circuit } from "#core/deliveries/circuit.ts";
-import { type AttemptOutcome, type DeliveryState, type FailureReason } from "#core/deliveries/delivery.ts";
+import {
+  type AttemptOutcome,
+  type DeliveryState,
+  type FailureReason,
+  type Outcome,
+} from "#core/deliveries/delivery.ts";
 import { type Suspicion } from "#core/deliveries/isolation.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 import { type SubscriptionSpec, type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
 import {
   boolean,
+  customType,
   doublePrecision,
   integer,
   jsonb,
@@ -99,6 +105,21 @@ export const deliveries = schema.table("delivery", {
   ageFrom: timestampMicros("age_from"),
   suspicion: text().$type<Suspicion>(),
 });
+
+const outcome = customType<{ data: Outcome }>({ dataType: () => "delivery.outcome" });
+
+/** How removed deliveries ended that did not succeed. A trigger writes it. */
+export const unsuccessful = schema.table(
+  "unsuccessful",
+  {
+    occurredAt: timestampMicros("occurred_at").notNull(),
+    finishedAt: timestampMicros("finished_at").notNull(),
+    eventHash: uuid("event_hash").notNull(),
+    subscription: integer().notNull(),
+    outcome: outcome().notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.occurredAt, table.eventHash, table.subscription] })],
+);
 
 export const attempts = schema.table(
   "attempt",

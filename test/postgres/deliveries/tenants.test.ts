@@ -1,12 +1,15 @@
 import { randomUUID } from "node:crypto";
 import { expect, it } from "vitest";
 
+import { OUTCOME_STATES } from "#core/deliveries/delivery.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { applyRetention, cancelPrivate } from "#postgres/deliveries/cleanup.ts";
 import { readDue } from "#postgres/deliveries/due.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
 import { changeRecipients } from "#postgres/subscriptions/recipients.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
+import { findUnsuccessful } from "#postgres/journey/unsuccessful.ts";
+import { purgeFinished } from "#postgres/retention/deliveries.ts";
 import { findHeld, holdEvents } from "#postgres/retention/held-events.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
@@ -70,6 +73,39 @@ async function storeAs(source: string, timeMs: number, ...sketches: Sketch[]) {
 const waitingSessions = async () =>
   (await query("select from pg_stat_activity where datname = current_database() and wait_event = 'advisory'"))
     .length;
+
+it("records each unsuccessful outcome for its owner, for as long as the event and the subscription", async () => {
+  const [source, timeMs] = ["/unsuccessful", Date.now()];
+  const time = BigInt(timeMs) * 1_000n;
+  const outcomes = Object.keys(OUTCOME_STATES);
+  await setPublic("ended", true);
+  const operator = await subscribe("own", `source = "${source}"`);
+  await subscribe("unlucky/hook");
+  await storeAs(source, timeMs, ...[...outcomes, "fine"].map((id): Sketch => [id, "unlucky", "ended"]));
+  await query(
+    `update delivery.delivery set finished_at = now(), due_at = null, state = coalesce($1::jsonb ->> event_id, 'DELIVERED'),
+      failure_reason = case when event_id not in ('fine', 'COALESCED') then event_id end`,
+    OUTCOME_STATES,
+  );
+  const retain = () =>
+    applyRetention(suite.db, createEventStore(suite.db), { expiryMs: 0, deliveredMs: 0, failedMs: 0 }, NEVER);
+  const seen = async (id: string, tenant?: string) =>
+    (await findUnsuccessful(suite.db, { source, id, time }, { restriction: { tenant } }, NEVER)).map(
+      ({ subscriptionId, outcome }) => `${subscriptionId} ${outcome}`,
+    );
+  await retain();
+  for (const id of outcomes) expect(await seen(id)).toEqual([`own ${id}`, `unlucky/hook ${id}`]);
+  expect(await seen("fine")).toEqual([]);
+  expect(await seen("EXPIRED", "unlucky")).toEqual(["unlucky/hook EXPIRED"]);
+  expect(await seen("EXPIRED", "another")).toEqual([]);
+
+  await query("update delivery.subscription set deleted_at = now() where key = $1", operator);
+  await retain();
+  await purgeFinished(suite.db, { before: time }, NEVER);
+  expect(await query("select from delivery.unsuccessful")).toHaveLength(outcomes.length);
+  await purgeFinished(suite.db, { before: time + 1n }, NEVER);
+  expect(await query("select from delivery.unsuccessful")).toEqual([]);
+});
 
 it("a tenant's subscription matches only its own events of public types, and the operator's all", async () => {
   await Promise.all([setPublic("open", true), setPublic("also", true), setPublic("closed", false)]);

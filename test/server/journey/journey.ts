@@ -40,6 +40,8 @@ export function lineOf({ position, station }: Station): string {
       return `skipped ${where} ${station.value.kind}`;
     case "expired":
       return `expired ${where}`;
+    case "unsuccessfulDelivery":
+      return `unsuccessful for ${station.value.subscription}`;
     case "fannedOut":
       return `fanned out to ${station.value.deliveryCount}`;
     case "delivery":

@@ -43,6 +43,9 @@ export function Whereabouts({ event, time, canSend }: WhereaboutsProps) {
   const [target, setTarget] = useState<Subscription>();
   const stations = journey.data?.stations ?? [];
   const deliveries = stations.flatMap(({ station }) => (station.case === "delivery" ? [station.value] : []));
+  const removed = stations.flatMap(({ station }) =>
+    station.case === "unsuccessfulDelivery" ? [station.value] : [],
+  );
   const isComplete = journey.data?.truncated === false && journey.data.unknown.length === 0;
   const reached = new Set(deliveries.map(({ name }) => subscriptionOf(name)));
   const steps = (all: readonly Subscription[]) => (
@@ -69,7 +72,13 @@ export function Whereabouts({ event, time, canSend }: WhereaboutsProps) {
       {all
         .filter(({ name }) => isComplete && !reached.has(name))
         .map((endpoint) => (
-          <NotSent key={endpoint.name} event={event} time={time} endpoint={endpoint}>
+          <NotSent
+            key={endpoint.name}
+            event={event}
+            time={time}
+            endpoint={endpoint}
+            unsuccessful={removed.find(({ subscription }) => subscription === endpoint.name)}
+          >
             <IfWritable>
               {canSend && destinationOf(endpoint).isPush && (
                 <Button
@@ -137,16 +146,21 @@ const REASONS: Readonly<Partial<Record<NoDeliveryReason, string>>> = {
 
 interface NotSentProps extends Pick<WhereaboutsProps, "event" | "time"> {
   readonly endpoint: Subscription;
+  readonly unsuccessful: Pick<Delivery, "state" | "failureReason"> | undefined;
   readonly children: ReactNode;
 }
 
-function NotSent({ event, time, endpoint, children }: NotSentProps) {
+function NotSent({ event, time, endpoint, unsuccessful, children }: NotSentProps) {
   const { data, error } = useQuery(DeliveryService.method.explainDelivery, {
     subscription: endpoint.name,
     event: event.name,
     time,
   });
   if (data?.delivery) return <StepItem step={sentStep(data.delivery, endpoint)} />;
+  if (unsuccessful) {
+    const notes = ["Its attempts are too old to be on record."];
+    return <StepItem step={{ ...deliveryStep(unsuccessful, linkTo(endpoint)), notes }}>{children}</StepItem>;
+  }
   const title = <>No delivery to {linkTo(endpoint)}</>;
   const why = error ? messageOf(error) : data && (REASONS[data.reason] ?? data.message);
   return <StepItem step={{ icon: Minus, tone: "neutral", title, notes: [why] }}>{children}</StepItem>;

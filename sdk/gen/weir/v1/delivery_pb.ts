@@ -1744,7 +1744,8 @@ export const NoDeliveryReason = {
   DEAD_LETTERED: 9,
 
   /**
-   * The event matches, and retention has removed the subscription's deliveries of that time.
+   * Retention has removed the subscription's deliveries of that time. The message says what is known of the outcome, and
+   * the event's journey lists a delivery that did not succeed.
    *
    * @generated from enum value: NO_DELIVERY_REASON_DELIVERY_REMOVED = 10;
    */
