@@ -7,6 +7,7 @@ import {
   isBeforeLogStart,
   isLogGone,
   type LogStarts,
+  readCopy,
   readDeadLetter,
   type DeadLetterLookup,
 } from "./reader.ts";
@@ -16,8 +17,8 @@ import { type Topic } from "../topics.ts";
 /** Reads many dead letters, each once. It needs few fetches if they are read roughly in the order they were written. */
 export interface DeadLetterBulkReader {
   /**
-   * Reads a dead letter, or returns undefined if the topic no longer has it. If the known position has been deleted, no
-   * other copy is searched for, because the index holds the latest position. Rejects with an EventLogError if the log
+   * Reads a dead letter, or returns undefined if the log no longer keeps it. If the known position has been deleted, the
+   * topic is not searched, because the index holds the latest position. Rejects with an EventLogError if the log
    * does not respond.
    */
   read(lookup: DeadLetterLookup): Promise<Result<DeadLetter> | undefined>;
@@ -37,7 +38,7 @@ const FETCH_BYTES = 1_048_576;
  * larger.
  */
 export function createDeadLetterBulkReader(
-  admin: Pick<Admin, "readFrom" | "readAt" | "findByKey" | "logRanges" | "hasTopic">,
+  admin: Pick<Admin, "readFrom" | "readAt" | "readCopies" | "findByKey" | "logRanges" | "hasTopic">,
   topic: Pick<Topic, "name" | "partitions">,
 ): DeadLetterBulkReader {
   const cache = new Map<number, CachedFetch>();
@@ -47,7 +48,7 @@ export function createDeadLetterBulkReader(
       const { letterPosition: position } = lookup;
       if (position === undefined || position.topic !== topic.name)
         return readDeadLetter(admin, topic, lookup, starts);
-      if (isBeforeLogStart(position, starts)) return undefined;
+      if (isBeforeLogStart(position, starts)) return readCopy(admin, position);
       let cached = cache.get(position.partition);
       if (cached === undefined || position.offset < cached.from || position.offset >= cached.next) {
         let fetched: FetchedRecords | undefined;
@@ -61,7 +62,7 @@ export function createDeadLetterBulkReader(
           // Rejects if the record still exists but is blocked by an open transaction.
           await admin.readAt(position, position.offset);
           await isOutOfRange(admin, position, starts);
-          return undefined;
+          return readCopy(admin, position);
         }
         const records = new Map(fetched.records.map((record) => [record.offset, record]));
         cached = { from: position.offset, next: fetched.next, records };

@@ -12,7 +12,7 @@ import { type ProducerBackend } from "../producer/sender.ts";
 import { createPostgresAdmin } from "./admin.ts";
 import { openConnections, request } from "./connections.ts";
 import { openMember } from "./member.ts";
-import { deleteExpired } from "./retention.ts";
+import { applyRetention } from "./retention.ts";
 import { createPostgresSender } from "./sender.ts";
 import { createTopic, ensureTopic } from "./topics.ts";
 
@@ -60,16 +60,10 @@ export function openPostgresLog(
       return counts;
     },
     async applyRetention(group, signal) {
-      for (const { name: topic, holds, skippedRetentionMs = 0 } of topics) {
-        const stored = holds === "events" ? await admin.committedOffsets(group, topic) : undefined;
-        for (const [partition, { end }] of await admin.logRanges(topic)) {
-          const keepFrom = stored === undefined ? end : (stored.get(partition) ?? 0n);
-          const kept = { keepFrom, group, skippedRetentionMs };
-          await request(connections, `Deleting the expired records of topic ${topic}`, () =>
-            deleteExpired(connections.requests, { topic, partition }, kept, signal),
-          );
-        }
-      }
+      for (const topic of topics)
+        await request(connections, `Deleting the expired records of topic ${topic.name}`, () =>
+          applyRetention(connections.requests, topic, group, signal),
+        );
     },
     [Symbol.asyncDispose]: () => connections[Symbol.asyncDispose](),
   };

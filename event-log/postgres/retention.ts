@@ -1,6 +1,10 @@
 import { type Database } from "#postgres/db/pool.ts";
 
-import { type Admin, type TopicPartition } from "../log.ts";
+import { type Admin } from "../log.ts";
+import { type Topic } from "../topics.ts";
+import { copyUnresolved, deleteExpiredCopies } from "./dead-letter-copies.ts";
+import { readCommitted } from "./groups.ts";
+import { readRanges } from "./read.ts";
 import { readRetention } from "./topics.ts";
 
 /** How many rows one statement deletes. A row can have megabytes. */
@@ -43,27 +47,30 @@ from (select partition_id, max(end_offset) as end_offset, count(*)::int4 as coun
   set_config('synchronous_commit', 'off', true)
 where id = gone.partition_id returning gone.count`;
 
-/** What stays in a partition although it is older than the topic's retention. */
-export interface Kept {
-  /** Every batch that reaches this offset. */
-  readonly keepFrom: bigint;
-  /** Every batch with a record that this group has not stored, until it is `skippedRetentionMs` old. */
-  readonly group: string;
-  readonly skippedRetentionMs: number;
-}
-
-/** Deletes a partition's batches that are older than the topic's retention, up to the first that must be kept. */
-export async function deleteExpired(
+/**
+ * Deletes each partition's batches that are older than the topic's retention, up to the first that must be kept. That is one
+ * with an event that the group has not passed, with one that it has skipped until `skippedRetentionMs` is over, or with an
+ * unresolved dead letter that is still to be copied.
+ */
+export async function applyRetention(
   db: Database,
-  { topic, partition }: TopicPartition,
-  { keepFrom, group, skippedRetentionMs }: Kept,
+  layout: Topic,
+  group: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const values = [topic, partition, keepFrom, group, skippedRetentionMs];
-  for (let count = CHUNK; count === CHUNK && !signal.aborted;) {
-    const { rows } = await db.pool.query<{ count: number }>(DELETE_EXPIRED, values);
-    count = rows[0]?.count ?? 0;
+  const { name: topic, holds, keepsUnresolved, skippedRetentionMs = 0 } = layout;
+  const stored = holds === "events" ? await readCommitted(db, group, topic) : undefined;
+  for (const [partition, { start, end }] of await readRanges(db, topic)) {
+    let keepFrom = end;
+    if (stored !== undefined) keepFrom = stored.get(partition) ?? 0n;
+    else if (keepsUnresolved) keepFrom = await copyUnresolved(db, { topic, partition }, start, signal);
+    const values = [topic, partition, keepFrom, group, skippedRetentionMs];
+    for (let count = CHUNK; count === CHUNK && !signal.aborted;) {
+      const { rows } = await db.pool.query<{ count: number }>(DELETE_EXPIRED, values);
+      count = rows[0]?.count ?? 0;
+    }
   }
+  if (holds === "dead letters" && !keepsUnresolved) await deleteExpiredCopies(db, layout, signal);
 }
 
 /** See `Admin.longestRetention`. A skipped record also keeps those behind it, so its retention counts while the topic has one. */

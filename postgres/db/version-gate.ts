@@ -19,6 +19,7 @@ const FEATURES = [
   "an undo that keeps places and ages", // level 16
   "prefetching", // level 17
   "viewer tokens", // level 18
+  "copies of dead letters", // level 19
 ] as const;
 
 /** A feature that needs every process to know it. */

@@ -3,6 +3,7 @@ import { ownEventsTopics } from "#core/postgres-topics.ts";
 import { and, eq, inArray, isNull, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
 import { deadLetters, foreignRecords } from "../schema/tables/dead-letters.ts";
 import { IS_UNRESOLVED } from "./resolution.ts";
 
@@ -44,4 +45,26 @@ export async function countDeadLetters(
     ormRead(db).select({ count }).from(foreignRecords).where(eq(foreignRecords.topic, of.letterTopic)),
   ]);
   return { partitions, foreign: foreign!.count };
+}
+
+// The condition on `time` changes nothing, but lets the index serve.
+const OLD_UNRESOLVED = `
+select count(*)::int as count, floor(extract(epoch from min(coalesce(rewritten_at, time))) * 1000)::float8 as oldest
+from consumer.dead_letter where group_id = $1 and time < $2 and coalesce(rewritten_at, time) < $2 and ${IS_UNRESOLVED}
+having count(*) > 0`;
+
+/** Some dead letters, and when the first was written to the log, in milliseconds since 1970. */
+interface OldDeadLetters {
+  readonly count: number;
+  readonly oldest: number;
+}
+
+/** Counts a group's unresolved dead letters that were last written to the log before a time. Undefined if there are none. */
+export async function countOldUnresolved(
+  db: Database,
+  group: string,
+  before: Date,
+  signal: AbortSignal,
+): Promise<OldDeadLetters | undefined> {
+  return (await read<OldDeadLetters>(db, { text: OLD_UNRESOLVED, values: [group, before] }, signal))[0];
 }

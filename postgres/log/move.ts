@@ -33,7 +33,8 @@ export interface CopiedDeadLetter {
 }
 
 const POINT_AT_COPIES = `
-update consumer.dead_letter set (letter_topic, letter_partition, letter_offset) = (to_topic, to_partition, to_offset)
+update consumer.dead_letter
+set (letter_topic, letter_partition, letter_offset, rewritten_at) = (to_topic, to_partition, to_offset, now())
 from unnest($1::text[], $2::text[], $3::int4[], $4::int8[], $5::text[], $6::int4[], $7::int8[])
   as copied (g, t, p, o, to_topic, to_partition, to_offset)
 where (group_id, topic, partition, "offset") = (g, t, p, o)`;
@@ -53,7 +54,7 @@ export async function pointAtCopies(tx: Tx, copied: readonly CopiedDeadLetter[])
 // partitions, because the time of the restore tells which tail cursors have offsets that were reused.
 const SWITCH = `
 update admin.event_log set kind = 'kafka', is_used = true;
-truncate event_log.batch;
+truncate event_log.batch, event_log.dead_letter_copy;
 delete from event_log.partition;
 delete from event_log.topic where restored_at is null;
 delete from event_log.member;

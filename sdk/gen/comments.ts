@@ -333,6 +333,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.admin.v1.DeadLetter.id": "The record's id attribute.",
   "weir.admin.v1.DeadLetter.type": "The record's type attribute.",
   "weir.admin.v1.DeadLetter.subject": "The record's subject attribute.",
+  "weir.admin.v1.DeadLetter.expire_time": "From when the event log may delete the record of this unresolved dead letter, which then cannot be read or replayed.\nAbsent if it is resolved, or is kept until then. Set only by GetDeadLetter and ListDeadLetters.",
   "weir.admin.v1.Dismissal": "An operator's decision to resolve a dead letter without a replay.",
   "weir.admin.v1.Dismissal.time": "When it was dismissed.",
   "weir.admin.v1.Dismissal.principal": "The subject of the operator's token.",

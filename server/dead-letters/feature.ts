@@ -1,6 +1,7 @@
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
+import { createReadRetention } from "./expiry.ts";
 import { createDeadLetterAdmin } from "./service.ts";
 
 /** Lets operators inspect and replay dead letters. */
@@ -14,6 +15,7 @@ export function deadLettersFeature(context: ServerContext): FeatureParts {
     owner: { ...context.persist, partitions, maxMessageBytes },
     retentionMs,
     letters: context.deadLettersTopic,
+    readRetention: createReadRetention(context.eventLog),
     scanMs: context.config.admin.deadLetterScanMs,
     withPermit: context.adminLimiter,
     log: context.log.scope("dead letters"),

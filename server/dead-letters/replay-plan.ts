@@ -25,7 +25,7 @@ import { type Selection } from "./selection.ts";
 /** Options for planning a replay. */
 export interface PlanOptions {
   readonly database: Database;
-  readonly admin: Pick<Admin, "readAt" | "findByKey" | "logRanges" | "hasTopic">;
+  readonly admin: Pick<Admin, "readAt" | "readCopies" | "findByKey" | "logRanges" | "hasTopic">;
   /** The only group and topic whose dead letters can be replayed. */
   readonly owner: ReplayOwner;
   /** The dead-letter topic. */

@@ -15,6 +15,7 @@ import {
 } from "#postgres/dead-letters/dead-letters.ts";
 
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { type ReadRetention } from "./expiry.ts";
 import { readSelection, rejectViolations } from "./selection.ts";
 import { type RecordParts, toDeadLetterMessage } from "./mappers.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
@@ -25,8 +26,9 @@ import { createResolve } from "./resolve.ts";
 
 /** Options for {@link createDeadLetterAdmin}. */
 export interface DeadLetterAdminOptions extends ReplayOptions {
-  readonly admin: Pick<Admin, "logRanges" | "readAt" | "findByKey" | "hasTopic">;
+  readonly admin: Pick<Admin, "logRanges" | "readAt" | "readCopies" | "findByKey" | "hasTopic">;
   readonly withPermit: AdminLimiter;
+  readonly readRetention: ReadRetention;
 }
 
 /**
@@ -55,8 +57,9 @@ export function createDeadLetterAdmin(
           limit: size.value,
           until,
         });
+        const retentionMs = await options.readRetention();
         return {
-          deadLetters: page.deadLetters.map((letter) => toDeadLetterMessage(letter)),
+          deadLetters: page.deadLetters.map((letter) => toDeadLetterMessage(letter, retentionMs)),
           scanned: BigInt(page.scanned),
           truncated: page.truncated,
           nextPageToken: selection.tokenAfter(page.next),
@@ -72,7 +75,7 @@ export function createDeadLetterAdmin(
         if (letter === undefined) throw notFound(name);
         const record = await recordOf(admin, letters, letter);
         if (typeof record === "string") throw goneFromTopic(letter, record);
-        return { deadLetter: toDeadLetterMessage(letter, record) };
+        return { deadLetter: toDeadLetterMessage(letter, await options.readRetention(), record) };
       });
     },
 

@@ -2,6 +2,7 @@ import { checkCapacity } from "../accounting/capacity.ts";
 import { checkConsumers } from "../consumers/check.ts";
 import { type ServerContext } from "../context.ts";
 import { checkDeadLetters } from "../dead-letters/check.ts";
+import { checkDeadLetterExpiry, createReadRetention } from "../dead-letters/expiry.ts";
 import { checkDeliverRole } from "../deliveries/monitor.ts";
 import { checkKeys } from "../keys/check.ts";
 import { checkOutboxes } from "../outbox/check.ts";
@@ -37,6 +38,7 @@ export function listChecks(context: ServerContext, checkpointAges: CheckpointAge
     clientId: eventLog.clientId,
     checkpointAges,
   };
+  const readRetention = createReadRetention(eventLog);
   return [
     { name: "restore", isProgress: true, run: () => checkHold(database) },
     { name: "storing", isProgress: true, run: (signal) => checkStoring(storing, signal) },
@@ -59,5 +61,9 @@ export function listChecks(context: ServerContext, checkpointAges: CheckpointAge
     { name: "key expiry", run: () => checkKeys(database) },
     { name: "vacuum", run: () => checkVacuum(database) },
     { name: "capacity", run: (signal) => checkCapacity(database, context.config.database.capacity, signal) },
+    {
+      name: "dead-letter expiry",
+      run: (signal) => checkDeadLetterExpiry(database, persist.group, readRetention, signal),
+    },
   ];
 }

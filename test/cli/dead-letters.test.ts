@@ -34,7 +34,7 @@ test("an event with one invalid attribute is found by name and by source", async
   const where = await weir("where", "/poison", "p1");
   expect(where).toMatchObject({ code: 0, stdout: expect.stringContaining(suite.nameOf(0)) as string });
   expect((await run("list", "--filter", "source = /poison")).stdout).toMatch(
-    /^DEAD LETTER +STATE .*\ndeadLetters\/\S+ +unresolved +\S+ +1 +INVALID_ATTRIBUTES +\/poison +p1\n$/,
+    /^DEAD LETTER +STATE .*\ndeadLetters\/\S+ +unresolved +\S+ +1 +INVALID_ATTRIBUTES +\/poison +p1( +\d{4}-\S+)?\n$/,
   );
   expect(await json("list", "--reason", "unpersistable", "--limit", "2")).toHaveLength(2);
   expect(await weir("status")).toMatchObject({

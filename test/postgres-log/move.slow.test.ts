@@ -1,7 +1,7 @@
 /** @module-tag kafka */
 import { randomBytes } from "node:crypto";
 import { tmpdir } from "node:os";
-import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { expect, test } from "vitest";
 
@@ -113,8 +113,10 @@ test("an installation moves from PostgreSQL to Kafka, and stays whole", { timeou
   }
   for (const id of OLD_IDS) await pulled.publish({ id, subject: id });
   await record("relayed");
-  for (const id of ["replayed", "erased-before", "erased-after"]) await appendPoison(oldLog, id);
-  await expect.poll(() => column("select id from consumer.dead_letter")).toHaveLength(3);
+  for (const id of ["replayed", "erased-before", "erased-after"]) {
+    await appendPoison(oldLog, id);
+    await expect.poll(() => column("select id from consumer.dead_letter")).toContain(id);
+  }
   await expect.poll(() => column("select id from events.event")).toContain("relayed");
 
   // Every obstacle is listed with its remedy.
@@ -150,6 +152,13 @@ test("an installation moves from PostgreSQL to Kafka, and stays whole", { timeou
     )
     .toEqual([]);
   await record("pending");
+
+  // The two oldest have left the log, which has kept a copy of the one that is unresolved.
+  await db.pool.query(`update consumer.dead_letter set time = time - interval '31 days';
+    update event_log.batch set appended_at = now() - interval '31 days' from event_log.partition
+    where id = partition_id and topic = '${POSTGRES_TOPICS.deadLetters}' and end_offset <= 2`);
+  await oldLog.applyRetention!(group, NEVER);
+  expect(await column('select "offset" from event_log.dead_letter_copy')).toEqual(["0"]);
 
   await db.pool.query(`create table public.lost as select * from consumer.dead_letter where id = 'late';
     delete from consumer.dead_letter where id = 'late'`);
@@ -218,6 +227,10 @@ test("an installation moves from PostgreSQL to Kafka, and stays whole", { timeou
     env: onKafka,
   });
   const { clients } = after;
+  const daysLeft = (await clients.deadLetters.listDeadLetters({})).deadLetters.map(({ expireTime }) =>
+    Math.round((timestampMs(expireTime!) - Date.now()) / DAY_MS),
+  );
+  expect(daysLeft).toEqual([30, 30, 30]);
   expect((await cli(after, "consumers", "show", group)).stdout).toMatch(/paused/i);
   expect(await cli(after, "consumers", "resume", group)).toMatchObject({ code: 0 });
   await using fresh = await openTail(clients, { filter });

@@ -30,7 +30,7 @@ export interface ChunkOptions {
   readonly db: Database;
   /** Shows which event has the idempotency key of a conflict. */
   readonly store: Pick<EventWriter<Tx>, "fetch">;
-  readonly admin: Pick<Admin, "readFrom" | "readAt" | "findByKey" | "logRanges" | "hasTopic">;
+  readonly admin: Pick<Admin, "readFrom" | "readAt" | "readCopies" | "findByKey" | "logRanges" | "hasTopic">;
   /** The dead-letter topic. */
   readonly letters: Pick<Topic, "name" | "partitions">;
   /** The only group and topic whose dead letters can be replayed. */

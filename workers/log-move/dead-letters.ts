@@ -27,11 +27,17 @@ interface Indexed {
 const FETCH_BYTES = 1_048_576;
 const CONNECT_MS = 30_000;
 
-/** Reads a log's dead-letter topic, one fetch at a time. */
+/** Reads a log's dead-letter topic, and the copies of what it has deleted, one fetch at a time. */
 async function* readIndexed(db: Database, { admin, topics }: EventLog): AsyncGenerator<readonly Indexed[]> {
   const topic = topics[1].name;
   if (!(await admin.hasTopic(topic))) return;
   for (const [partition, { start, end }] of await admin.logRanges(topic)) {
+    for (let offset = 0n; offset < start;) {
+      const copies = (await admin.readCopies?.({ topic, partition }, offset, start)) ?? [];
+      if (copies.length === 0) break;
+      yield await lookUp(db, copies);
+      offset = copies.at(-1)!.offset + 1n;
+    }
     for (let offset = start; offset < end;) {
       const fetched = await admin.readFrom({ topic, partition }, offset, FETCH_BYTES);
       if (fetched === undefined)

@@ -73,7 +73,7 @@ function describePlan({ to }: MoveContext, { records, skipped, deadLetters }: Co
   const [events, letters] = to.topics;
   return [
     `1. Create the Kafka topics ${events.name} (${countOf(events.partitions, "partition")}) and ${letters.name}, unless they exist.`,
-    `2. Copy ${countOf(deadLetters, "dead letter")} to ${letters.name}.`,
+    `2. Copy ${countOf(deadLetters, "dead letter")} to ${letters.name}, where unresolved ones expire too.`,
     `3. Switch to Kafka, and delete the log in PostgreSQL with its ${countOf(records, "record")}. This cannot be undone.`,
     "   Stored events and deliveries stay as they are. Tail cursors expire.",
     ...(skipped === 0n

@@ -45,6 +45,12 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
   },
 ];
 
+const EXPIRES: Column<DeadLetter> = {
+  header: "Expires",
+  width: 110,
+  cell: ({ expireTime }) => (expireTime ? <Time value={expireTime} relative /> : <Dash />),
+};
+
 /** The dead letters that match the filter in the URL, with bulk actions. */
 export function DeadLetterList() {
   const [[filter], [reason]] = [useUrlState("filter"), useUrlState("reason")];
@@ -111,7 +117,11 @@ export function DeadLetterList() {
             )}
             <Table
               label="Dead letters"
-              columns={[selection.column, ...COLUMNS]}
+              columns={[
+                selection.column,
+                ...COLUMNS,
+                ...(deadLetters.some((each) => each.expireTime) ? [EXPIRES] : []),
+              ]}
               rows={deadLetters}
               rowKey={({ name }) => name}
               rowHref={({ name }) => hrefWith({ name })}

@@ -58,3 +58,16 @@ export const logAssignments = eventLog.table("assignment", {
   committedOffset: int8("committed_offset"),
   ...leaseColumns(),
 });
+
+/** The records of unresolved dead letters, by their position in the dead-letter topic. */
+export const deadLetterCopies = eventLog.table(
+  "dead_letter_copy",
+  {
+    topic: text().notNull(),
+    partition: integer().notNull(),
+    offset: int8().notNull(),
+    writtenAt: timestampMicros("written_at").notNull(),
+    record: bytea().notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.topic, table.partition, table.offset] })],
+);

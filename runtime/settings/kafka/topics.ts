@@ -92,7 +92,7 @@ export const TOPICS: Group<TopicsConfig> = {
       schema: duration("1m", "3650d"),
       unit: "duration",
       description:
-        "How long a dead letter is kept. If unset, it is 30d, and a topic with a longer retention keeps that. If set, it also shortens the retention of an existing topic, which deletes older dead letters.",
+        "How long a dead letter is kept. If unset, it is 30d, a topic with a longer retention keeps that, and the log in PostgreSQL keeps an unresolved one until it is resolved. If set, it also shortens the retention of an existing topic, which deletes older dead letters.",
     },
     deadLettersMaxBytes: {
       name: "WEIR_TOPIC_DEAD_LETTERS_MAX_SIZE",
