@@ -38,11 +38,14 @@ function diskOf({ options: { connectionString: url } }: pg.Pool): Disk {
 
 /** Notes every statement of a pool that fails for lack of disk space. */
 export function watchDisk(pool: pg.Pool): void {
-  pool.on("connect", (client) =>
+  const disk = diskOf(pool);
+  pool.on("connect", (client) => {
+    // Nothing tests a replica's disk, for example, and an old refusal must not be blamed for a later outage.
+    if (performance.now() - (disk.refusedAt ?? 0) > TEST_INTERVAL_MS) disk.refusedAt = undefined;
     client.connection.on("errorMessage", (error: unknown) => {
-      if (isDiskFull(error)) diskOf(pool).refusedAt = performance.now();
-    }),
-  );
+      if (isDiskFull(error)) disk.refusedAt = performance.now();
+    });
+  });
 }
 
 /** Whether the disk was full when this process last knew. It explains a server that has stopped since. */

@@ -55,6 +55,16 @@ test("a write that is refused for lack of space is reported as a full disk, also
   await expect.poll(() => hasFullDisk(db.probes)).toBe(false);
 });
 
+test("a disk that was full long ago is not blamed for an outage", async () => {
+  await using proxy = await createProxy(suite.url);
+  await using db = openDatabase(proxy.url);
+  await failureOf(db.pool.query("do $$ begin raise disk_full; end $$"));
+  using _later = vi.spyOn(performance, "now").mockReturnValue(performance.now() + 600_000);
+  await expect.poll(() => probe(db)).toBeUndefined();
+  await proxy.cut();
+  expect(await probe(db)).toMatchObject({ cause: "UNAVAILABLE" });
+});
+
 test("a checked-out connection that breaks fails its next statement and nothing else", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1 });
   const client = await db.pool.connect();
@@ -77,7 +87,7 @@ test("the probe fails if the database rejects new connections, even though its o
     await expect.poll(() => db.probes.query("select 1")).toBeDefined();
     await expect.poll(async () => (await probe(db))?.text).toMatch(/too many connections for role/);
     await asSuperuser(`alter role ${role} connection limit 2 password 'new'`);
-    await expect.poll(async () => (await probe(db))?.text).toMatch(/password authentication failed/);
+    await expect.poll(async () => (await probe(db))?.text).toMatch(/password authentication failed$/);
     await asSuperuser(`alter role ${role} password 'old'`);
     await expect.poll(() => probe(db)).toBeUndefined();
   } finally {
