@@ -1,4 +1,4 @@
-import { publicTextOf, withPublicText } from "#core/public-text.ts";
+import { withPublicText } from "#core/public-text.ts";
 import { type Budget } from "#postgres/db/budget/budget.ts";
 import { eventLogPools } from "#postgres/db/budget/pools.ts";
 import { isUndefinedObject } from "#postgres/db/errors.ts";
@@ -9,7 +9,7 @@ import { type Config } from "#runtime/config.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
-import { errorText, EventLogError } from "../errors.ts";
+import { errorText, EventLogError, publicErrorText } from "../errors.ts";
 
 /** The log's own connections to Weir's database. */
 export interface Connections extends AsyncDisposable {
@@ -82,7 +82,7 @@ export async function request<T>(
 }
 
 /** An error as one line, with what to do if the schema is missing. */
-export function describeError(error: unknown, textOf: (error: unknown) => string = publicTextOf): string {
+export function describeError(error: unknown, textOf: (error: unknown) => string = publicErrorText): string {
   return isUndefinedObject(error)
     ? `the database has no event log yet. Run \`${weirCommand("migrate")}\``
     : textOf(error);
