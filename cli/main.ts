@@ -30,6 +30,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   ["tenants", "Give your customers tokens and portal links", () => import("./tenants/tenants.ts")],
   ["import", "Import endpoints from Svix", () => import("./import/import.ts")],
   ["status", "Check whether anything needs attention", () => import("./status/status.ts")],
+  ["alerts", "Send Weir's problems to a chat or a webhook", () => import("./alerts/alerts.ts")],
   ["audit", "Check that every event is accounted for", () => import("./accounting/audit.ts")],
   ["consumers", "Show and control consumer groups", () => import("./consumers/consumers.ts")],
   [

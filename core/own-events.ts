@@ -1,4 +1,9 @@
-import { type AcceptedEvent } from "./event.ts";
+import { timestampFrom } from "./encoding/timestamp.ts";
+import { encodeUtf8 } from "./encoding/utf8.ts";
+import { type AcceptedEvent, type CloudEvent } from "./event.ts";
+
+/** The source of the events that Weir publishes itself. */
+export const WEIR_SOURCE = "/weir";
 
 /**
  * The principal of the events that Weir publishes itself. No sender can choose it: a token with this subject is
@@ -9,4 +14,21 @@ export const WEIR_PRINCIPAL = "weir:system";
 /** Whether Weir published the event itself. Its type and source prove nothing, because anyone may send those. */
 export function isOwnEvent({ principal }: Pick<AcceptedEvent, "principal">): boolean {
   return principal === WEIR_PRINCIPAL;
+}
+
+/** One of Weir's own events, about something that happened at `timeMs`, in milliseconds since 1970. */
+export function ownEvent(
+  attributes: Pick<CloudEvent, "id" | "type" | "subject">,
+  timeMs: number,
+  data: object,
+): CloudEvent {
+  return {
+    ...attributes,
+    source: WEIR_SOURCE,
+    time: timestampFrom(Math.floor(timeMs / 1_000), (timeMs % 1_000) * 1_000_000),
+    datacontenttype: "application/json",
+    dataschema: undefined,
+    extensions: new Map(),
+    data: { bytes: encodeUtf8(JSON.stringify(data)), protoType: undefined },
+  };
 }

@@ -98,7 +98,7 @@ export function createPeriodicTask(
   intervalMs: number,
   log: Logger,
   step: (signal: AbortSignal) => Promise<NextStep>,
-  options: Pick<RepeatOptions, "wakeOn" | "backOff"> = {},
+  options: Pick<RepeatOptions, "wakeOn" | "backOff" | "waitsFirst"> = {},
 ): PeriodicTask {
   const wakeup = createWakeup();
   let lastError: string | undefined;

@@ -1,16 +1,12 @@
-import { timestampFrom } from "../encoding/timestamp.ts";
-import { encodeUtf8 } from "../encoding/utf8.ts";
 import { formatEventName } from "../event-name.ts";
 import { type CloudEvent } from "../event.ts";
+import { ownEvent } from "../own-events.ts";
 import { formatChildName, formatSubscriptionName, ownerOf } from "../subscriptions/name.ts";
 import { SUBSCRIPTION_EVENT_PREFIX } from "../subscriptions/subscription.ts";
 import { type DeliveryChange, type SubscriptionEvent } from "./change.ts";
 
 // docs/delivery-topics.md describes these events. They depend only on what was committed, so one that is published twice
 // is the same both times.
-
-/** The source of the events that Weir itself publishes. */
-export const WEIR_SOURCE = "/weir";
 
 export const DELIVERY_TOPICS = ["results", "deadLetters", "state"] as const;
 
@@ -57,7 +53,7 @@ export function messagesOf(
   };
   const messages: ChangeMessage[] = [];
   const add = (topic: DeliveryTopic): void => {
-    const event = toEvent({ id: `${topic}-${changeId}`, type: TYPES[topic], subject: key }, timeMs, data);
+    const event = ownEvent({ id: `${topic}-${changeId}`, type: TYPES[topic], subject: key }, timeMs, data);
     messages.push({ topic, key, event });
   };
   if (attempt !== undefined) add("results");
@@ -73,27 +69,11 @@ export function toSubscriptionEvent(
   timeMs: number,
 ): CloudEvent {
   const subject = formatSubscriptionName(subscription);
-  return toEvent({ id, type: SUBSCRIPTION_EVENT_PREFIX + kind, subject }, timeMs, {
+  return ownEvent({ id, type: SUBSCRIPTION_EVENT_PREFIX + kind, subject }, timeMs, {
     subscription: subject,
     // Not in the extension, which would make the event the tenant's.
     tenant: ownerOf(subscription),
     reason,
     count,
   });
-}
-
-function toEvent(
-  attributes: Pick<CloudEvent, "id" | "type" | "subject">,
-  timeMs: number,
-  data: object,
-): CloudEvent {
-  return {
-    ...attributes,
-    source: WEIR_SOURCE,
-    time: timestampFrom(Math.floor(timeMs / 1_000), (timeMs % 1_000) * 1_000_000),
-    datacontenttype: "application/json",
-    dataschema: undefined,
-    extensions: new Map(),
-    data: { bytes: encodeUtf8(JSON.stringify(data)), protoType: undefined },
-  };
 }

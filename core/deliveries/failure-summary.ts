@@ -1,4 +1,4 @@
-import { WEIR_SOURCE } from "./change-events.ts";
+import { WEIR_SOURCE } from "../own-events.ts";
 import {
   type Attempt,
   describeFailure,

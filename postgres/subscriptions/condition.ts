@@ -1,4 +1,4 @@
-import { WEIR_SOURCE } from "#core/deliveries/change-events.ts";
+import { WEIR_SOURCE } from "#core/own-events.ts";
 import { type ConditionCode, CONDITIONS, NOT_PULLED_MINUTES } from "#core/subscriptions/condition.ts";
 
 import { and, type SQL, sql } from "../db/drizzle.ts";

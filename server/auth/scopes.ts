@@ -33,6 +33,7 @@ const OPEN_SERVICES: ReadonlySet<string> = new Set([
 ]);
 const OPEN_PATHS: ReadonlySet<string> = new Set([
   "/healthz",
+  "/statusz",
   "/readyz",
   "/openapi.json",
   "/",

@@ -24,6 +24,19 @@ export const healthzDoc: RouteDoc = () => ({
   responses: { 200: json("The process is alive.", onlyStatus("ok")) },
 });
 
+/** Describes GET /statusz. */
+export const statuszDoc: RouteDoc = () => ({
+  operationId: "CheckAlerting",
+  tag: SERVER_TAG,
+  summary: "Check that Weir could send an alert",
+  description:
+    "For an uptime monitor. It also fails while events are not stored or delivered, so it is not for load balancers.",
+  responses: {
+    200: json("It could.", onlyStatus("ok")),
+    503: json("An alert might not arrive. StatusService.GetStatus says why.", onlyStatus("failing")),
+  },
+});
+
 const READINESS = {
   operationId: "CheckReadiness",
   tag: SERVER_TAG,

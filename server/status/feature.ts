@@ -1,6 +1,8 @@
 import { StatusService } from "#gen/weir/admin/v1/status_pb.ts";
-import { repeat } from "#runtime/periodic.ts";
+import { createPeriodicTask } from "#runtime/periodic.ts";
 
+import { statuszRoute } from "../alerts/route.ts";
+import { createAlertWatch } from "../alerts/watch.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { type Readiness } from "../health/readiness.ts";
@@ -9,7 +11,7 @@ import { listChecks } from "./checks.ts";
 import { createJudge } from "./judge.ts";
 import { createStatusService } from "./service.ts";
 
-const WATCH_INTERVAL_MS = 20_000;
+const WATCH_INTERVAL_MS = 30_000;
 
 /** Tells operators what needs their attention. It runs in the server, because it must work with no worker. */
 export function statusFeature(context: ServerContext, readiness: () => Readiness): FeatureParts {
@@ -19,14 +21,20 @@ export function statusFeature(context: ServerContext, readiness: () => Readiness
   const judge = createJudge(context, readiness, checks);
   const service = createStatusService(context, judge, checks);
 
-  const run = (signal: AbortSignal): Promise<void> =>
-    repeat({ intervalMs: WATCH_INTERVAL_MS, signal, waitsFirst: true }, async () => {
-      // The readiness probe reports an unavailable database.
-      await checkpointAges(signal).catch(() => undefined);
-    });
+  const watch = createAlertWatch(database, judge);
+  const task = createPeriodicTask(
+    "Looking for problems",
+    WATCH_INTERVAL_MS,
+    context.log.scope("alerts"),
+    watch.step,
+    { waitsFirst: true },
+  );
+  const run = (signal: AbortSignal): Promise<void> => task.run(signal);
 
   return {
     rpcServices: [rpcService(StatusService, ["postgresql"], service)],
-    tasks: [{ name: "checkpoint watch", ready: Promise.resolve(), run }],
+    httpRoutes: [statuszRoute(() => watch.canAlert && readiness().report.status === "ready")],
+    // A server for tenants may lack the settings that the checks need.
+    tasks: context.config.tenants.tenantsOnly ? [] : [{ name: "alerts", ready: Promise.resolve(), run }],
   };
 }

@@ -107,6 +107,14 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /X-Acme-Signature: t=\$\{timestamp\}/,
     },
   ],
+  "docs/alerts.md": [
+    {
+      has: "alerts add",
+      replace: { "https://hooks.slack.com": "$RECEIVER" },
+      after: "weir subscriptions delete alerts --yes",
+      prints: /weir:system/,
+    },
+  ],
   "docs/webhooks.md": [
     ...runBy("test/cli/webhooks.slow.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
     {

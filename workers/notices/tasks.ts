@@ -1,9 +1,12 @@
+import { type ProblemNotice, toProblemEvent } from "#core/alerts/event.ts";
 import { toSubscriptionEvent } from "#core/deliveries/change-events.ts";
 import { type SubscriptionEvent } from "#core/deliveries/change.ts";
+import { type CloudEvent } from "#core/event.ts";
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { encodeRecord } from "#event-log/record.ts";
+import { PROBLEMS_CHANNEL } from "#postgres/alerts/tracking.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { dropOldNotices } from "#postgres/deliveries/publishing.ts";
+import { dropOldNotices, type Notice } from "#postgres/deliveries/publishing.ts";
 import { deleteOldAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type BackOff, createPeriodicTask, type PeriodicTask } from "#runtime/periodic.ts";
@@ -15,6 +18,8 @@ import { createPublisher, type Destination } from "./publisher.ts";
 
 /** Each round costs several statements and a request to the log, however few notices it publishes. */
 const POLL_MS = 2_000;
+/** A notification usually comes first. */
+const PROBLEMS_POLL_MS = 20_000;
 const DROP_INTERVAL_MS = 60_000;
 
 /** The tasks that empty delivery.notice into the log. They use the log only when there is something to publish. */
@@ -43,7 +48,18 @@ export function createNoticeTasks(
   }
 
   const publishChanges = createPublisher(db, "changes", workerId, createDeliveryTopics(context));
-  const publishEvents = createPublisher(db, "event", workerId, eventsTopic(context));
+  const publishEvents = createPublisher(
+    db,
+    "event",
+    workerId,
+    eventsTopic(context, ({ body, timeMs }) => toSubscriptionEvent(body as SubscriptionEvent, timeMs)),
+  );
+  const publishProblems = createPublisher(
+    db,
+    "problem",
+    workerId,
+    eventsTopic(context, ({ body, timeMs }) => toProblemEvent(body as ProblemNotice, timeMs)),
+  );
 
   async function announceAndPublish(signal: AbortSignal): Promise<boolean> {
     const hasMoreDue = await announceDue(db);
@@ -53,6 +69,9 @@ export function createNoticeTasks(
   return [
     createPeriodicTask("Publishing delivery changes", POLL_MS, log, publishChanges, { backOff }),
     createPeriodicTask("Publishing subscription events", POLL_MS, log, announceAndPublish, { backOff }),
+    createPeriodicTask("Publishing alerts", PROBLEMS_POLL_MS, log, publishProblems, {
+      wakeOn: { listener: db.listener, channel: PROBLEMS_CHANNEL },
+    }),
     createPeriodicTask("Deleting old attempt counts", DROP_INTERVAL_MS, log, () =>
       deleteOldAttemptCounts(db),
     ),
@@ -60,14 +79,16 @@ export function createNoticeTasks(
   ];
 }
 
-function eventsTopic({ eventLog, producer }: WorkerContext): Destination {
+function eventsTopic(
+  { eventLog, producer }: WorkerContext,
+  eventOf: (notice: Notice) => CloudEvent,
+): Destination {
   const [events] = eventLog.topics;
   return {
     connect: () => Promise.resolve(producer()),
-    recordsOf({ body, timeMs }) {
-      const event = toSubscriptionEvent(body as SubscriptionEvent, timeMs);
+    recordsOf(notice) {
       const accepted = {
-        event,
+        event: eventOf(notice),
         acceptTime: Date.now(),
         principal: WEIR_PRINCIPAL,
         traceParent: undefined,

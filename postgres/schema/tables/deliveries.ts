@@ -170,7 +170,7 @@ export const attemptCounts = schema.table(
 export const notices = schema.table(
   "notice",
   {
-    kind: text().$type<"changes" | "event">().notNull(),
+    kind: text().$type<"changes" | "event" | "problem">().notNull(),
     id: int8().notNull().generatedAlwaysAsIdentity(),
     createdAt: defaultNow("created_at"),
     body: text().notNull(),

@@ -1,5 +1,7 @@
+import { type TrackedFinding } from "#core/alerts/tracking.ts";
+
 import { timestampMicros } from "../../db/encoding/columns.ts";
-import { jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
+import { boolean, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
 
 /** A background task that keeps failing. */
 export interface Fault {
@@ -15,6 +17,12 @@ export const workerFaults = pgSchema("admin").table("worker_fault", {
   reportedAt: timestampMicros("reported_at")
     .notNull()
     .default(sql`now()`),
+});
+
+/** What the servers remember in order to announce each finding once. It has one row. */
+export const alertState = pgSchema("admin").table("alert_state", {
+  onlyRow: boolean("only_row").primaryKey().default(true),
+  tracked: jsonb().$type<readonly TrackedFinding[]>().notNull(),
 });
 
 /** The time before which every record of a topic has been processed. */

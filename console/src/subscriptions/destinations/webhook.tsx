@@ -1,6 +1,7 @@
 import { type ComponentProps } from "react";
 
 import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { chatTemplate } from "#sdk/deliveries/chat-templates.ts";
 import { labelOf } from "../../admin/values.tsx";
 import { Button, CopyButton } from "../../ui/button.tsx";
 import { CodeBlock } from "../../ui/details.tsx";
@@ -41,20 +42,13 @@ const SIGNATURES = [
   { value: String(Signature.ED25519), label: "Ed25519 (public key)" },
 ];
 
-/** Discord rejects a message of more than 2,000 characters. */
 const TEXT = "${type:cut=200}: ${subject:cut=1700}";
-const CARD = { type: "AdaptiveCard", version: "1.4", body: [{ type: "TextBlock", text: TEXT, wrap: true }] };
-
-const json = (value: object): string => JSON.stringify(value, undefined, 2);
 
 /** A template to start from for each chat tool. */
 export const STARTERS = {
-  Slack: json({ text: "${type:slack}: ${subject:slack}" }),
-  Discord: json({ content: TEXT, allowed_mentions: { parse: [] } }),
-  Teams: json({
-    type: "message",
-    attachments: [{ contentType: "application/vnd.microsoft.card.adaptive", content: CARD }],
-  }),
+  Slack: chatTemplate("slack", TEXT),
+  Discord: chatTemplate("discord", TEXT),
+  Teams: chatTemplate("teams", TEXT),
 };
 
 function read(draft: Draft, parser: Parser) {

@@ -1,0 +1,14 @@
+import { expect, test } from "vitest";
+
+import { formatFor } from "./alerts.ts";
+
+test.for([
+  ["https://hooks.slack.com/services/T0/B0/X", "slack"],
+  ["https://discord.com/api/webhooks/1/x", "discord"],
+  ["https://default1.2.environment.api.powerplatform.com:443/powerautomate/x", "teams"],
+  ["https://chat.googleapis.com/v1/spaces/x/messages?key=k", "text"],
+  ["https://hooks.slack.com.example.com/discord.com", "json"],
+  ["no URL", "json"],
+] as const)("%s gets the format %s", ([url, format]) => {
+  expect(formatFor(url)).toBe(format);
+});

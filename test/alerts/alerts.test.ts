@@ -1,0 +1,81 @@
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { createDatabase } from "#postgres/db/pool.ts";
+
+import { createAlertWatch } from "../../server/alerts/watch.ts";
+import { type Finding } from "../../server/status/finding.ts";
+import { runCli } from "../cli/status.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { startReceiver } from "../deliveries/receiver.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { silentLogger } from "../support/logger.ts";
+
+const FINDING = { code: "TEST", resource: "outboxes/shop", title: "It is <b>", detail: "Do this." };
+const { signal } = new AbortController();
+
+let fixture: DeliveryFixture;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture();
+});
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+const add = (...args: string[]) => runCli(fixture.weir, "alerts", "add", ...args);
+
+test("a webhook and a chat get a test, and each event once however many servers run, and no forgery or note", async () => {
+  await using hook = await startReceiver();
+  await using chat = await startReceiver();
+  await using database = createDatabase({
+    url: fixture.weir.databaseUrl,
+    poolSize: 4,
+    applicationName: "weir test",
+    statementTimeoutMs: 10_000,
+    connectTimeoutMs: 10_000,
+    logger: silentLogger,
+  });
+  const added = await add(`${hook.url}/private`);
+  expect(added).toMatchObject({ code: 0, stdout: expect.stringContaining("whsec_") });
+  expect(added.stdout).not.toContain("private");
+  expect(await add(chat.url, "--id", "chat", "--format", "slack")).toMatchObject({ code: 0 });
+  const forgery = sketch({ source: "/weir", type: "weir.problem.opened", subject: FINDING.resource });
+  await fixture.clients.ingest.createEvent({ event: toMessage(forgery) });
+
+  let found: Finding[] = [
+    { ...FINDING, severity: "warning", lastError: "connect ECONNREFUSED 10.0.0.7" },
+    { ...FINDING, code: "NOTE", severity: "note" },
+  ];
+  const judge = async () => ({ findings: new Map([["test", found]]) });
+  const servers = Array.from({ length: 4 }, () => createAlertWatch(database, judge));
+  async function watchForAMinute(): Promise<void> {
+    await Promise.all(servers.map(({ step }) => step(signal)));
+    await database.pool.query(`update admin.alert_state set tracked = (
+      select jsonb_agg(jsonb_set(each, '{since}', to_jsonb((each -> 'since')::bigint - 60000))) from jsonb_array_elements(tracked) each)`);
+    await Promise.all(servers.map(({ step }) => step(signal)));
+  }
+  await watchForAMinute();
+  found = [];
+  await watchForAMinute();
+
+  for (const { requests } of [hook, chat])
+    await expect.poll(() => String(requests.at(-1)!.body)).toContain("resolved");
+  const events = hook.requests.map(({ body }) => JSON.parse(String(body)));
+  expect(events.map(({ type }) => type)).toEqual([
+    "weir.subscription.test",
+    "weir.problem.opened",
+    "weir.problem.resolved",
+  ]);
+  expect(events[1].data).toEqual({ ...FINDING, severity: "SEVERITY_WARNING" });
+  expect(events[1]).not.toHaveProperty("tenant");
+  expect(chat.requests.map(({ body }) => JSON.parse(String(body)).text.trim())).toEqual([
+    "weir.subscription.test: subscriptions/chat",
+    "weir.problem.opened: outboxes/shop\n\nIt is &lt;b&gt;\n\nDo this.",
+    "weir.problem.resolved: outboxes/shop\n\nIt is &lt;b&gt;\n\nWeir no longer finds this problem.",
+  ]);
+});
+
+test("a test that fails gives exit code 1, and says what to do", async () => {
+  await using hook = await startReceiver(() => 404);
+  expect(await add(hook.url, "--id", "gone")).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/404.*weir subscriptions delete gone/s),
+  });
+});
