@@ -1,4 +1,4 @@
-# Keeps the event log in PostgreSQL, and starts no broker. See docs/deploy.md.
+# Keeps the event log in PostgreSQL, and starts no broker. See docs/operating/deploy.md.
 x-weir: &weir
   environment:
     WEIR_KAFKA_BROKERS: ""

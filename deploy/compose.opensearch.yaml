@@ -1,4 +1,4 @@
-# Keeps the events in one OpenSearch node, which has no login and is reachable only inside the stack. See docs/deploy.md.
+# Keeps the events in one OpenSearch node, which has no login and is reachable only inside the stack. See docs/operating/deploy.md.
 x-weir: &weir
   environment:
     WEIR_OPENSEARCH_URL: http://opensearch:9200

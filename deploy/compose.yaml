@@ -1,4 +1,4 @@
-# Weir on one machine, with one Kafka broker unless compose.no-kafka.yaml is added. The secrets come from .env: see docs/deploy.md.
+# Weir on one machine, with one Kafka broker unless compose.no-kafka.yaml is added. The secrets come from .env: see docs/operating/deploy.md.
 name: weir
 
 x-weir: &weir
@@ -11,12 +11,12 @@ x-weir: &weir
     WEIR_METRICS_PORT: "9100"
     WEIR_WORKERS_PORT: "9101"
     WEIR_KAFKA_BROKERS: kafka:9092
-    WEIR_DATABASE_URL: postgres://weir:${POSTGRES_PASSWORD:?see docs/deploy.md}@postgres/weir
+    WEIR_DATABASE_URL: postgres://weir:${POSTGRES_PASSWORD:?see docs/operating/deploy.md}@postgres/weir
     # With a secret, Weir accepts the tokens that `weir token` signs. API keys need none of these.
     WEIR_JWT_SECRET: ${WEIR_JWT_SECRET:-}
     WEIR_JWT_ALGORITHM: ${WEIR_JWT_SECRET:+HS256}
     WEIR_JWT_ISSUER: ${WEIR_JWT_SECRET:+weir-dev}
-    WEIR_SECRET_KEYS: ${WEIR_SECRET_KEYS:?see docs/deploy.md}
+    WEIR_SECRET_KEYS: ${WEIR_SECRET_KEYS:?see docs/operating/deploy.md}
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -73,12 +73,12 @@ services:
   postgres:
     image: postgres:18
     restart: unless-stopped
-    # The default of 100 connections is too few once workers are added: see docs/scaling.md.
+    # The default of 100 connections is too few once workers are added: see docs/operating/scaling.md.
     command: [postgres, -c, max_connections=200]
     shm_size: 256mb
     environment:
       POSTGRES_USER: weir
-      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?see docs/deploy.md}
+      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?see docs/operating/deploy.md}
     volumes: [postgres:/var/lib/postgresql]
     healthcheck:
       # Over TCP, because the image initializes a database with a temporary server that has only a Unix socket.
@@ -99,7 +99,7 @@ services:
     image: grafana/grafana:12.1.0
     restart: unless-stopped
     environment:
-      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:?see docs/deploy.md}
+      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:?see docs/operating/deploy.md}
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/weir.json
       GF_ANALYTICS_REPORTING_ENABLED: "false"
     ports: ["127.0.0.1:3000:3000"]

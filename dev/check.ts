@@ -60,10 +60,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     return await tool("buf", "format", "proto/vendor", "--diff", "--exit-code");
   },
   "contract-breaking": checkBreaking,
-  settings: () => checkPage("docs/settings.md", settingsPage(), "runtime/settings"),
+  settings: () => checkPage("docs/reference/settings.md", settingsPage(), "runtime/settings"),
   telemetry: () =>
     checkPage(
-      "docs/telemetry.md",
+      "docs/reference/telemetry.md",
       telemetryPage(),
       "runtime/telemetry/instruments.ts and runtime/telemetry/spans.ts",
     ),

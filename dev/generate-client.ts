@@ -10,7 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join, relative, resolve } from "node:path";
 
-// Generates an API client from proto/ for another language. See docs/clients.md.
+// Generates an API client from proto/ for another language. See docs/getting-started/clients.md.
 
 const ROOT = join(import.meta.dirname, "..");
 const USAGE = "Usage: npm run client -- python|go FOLDER";

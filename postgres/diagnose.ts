@@ -187,7 +187,7 @@ function reportRejectedQuery(error: unknown): Result {
   return problem(
     `The check failed: ${error.message}.`,
     isPermissionDenied(error)
-      ? "Give the role the rights in docs/postgresql.md."
+      ? "Give the role the rights in docs/operating/postgresql.md."
       : "Look for the cause in PostgreSQL's log, then run the check again.",
   );
 }
@@ -308,7 +308,10 @@ async function checkSchema(client: pg.Client): Promise<Result> {
 async function checkProcesses(client: pg.Client): Promise<Result> {
   const unsupported = await describeUnsupportedProcesses(client);
   if (unsupported !== undefined)
-    return problem(unsupported, "Stop it, because it cannot run beside this version. See docs/upgrading.md.");
+    return problem(
+      unsupported,
+      "Stop it, because it cannot run beside this version. See docs/operating/upgrading.md.",
+    );
   const older = await findOlderProcesses(client);
   if (older.length === 0) return ok("No older server or worker is connected.");
   return note(

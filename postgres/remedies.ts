@@ -24,7 +24,7 @@ export function accessRemedy(error: unknown, variable: string): string | undefin
   if (code?.startsWith("28")) return `Check the user, password and sslmode in ${variable}, and pg_hba.conf.`;
   if (code === "3D000") return `Create the database, or correct its name in ${variable}.`;
   return isPermissionDenied(error)
-    ? `Make the user in ${variable} the database's owner (docs/postgresql.md).`
+    ? `Make the user in ${variable} the database's owner (docs/operating/postgresql.md).`
     : undefined;
 }
 

@@ -176,7 +176,7 @@ const PREFIX = "WEIR_";
 
 /**
  * Variables that child processes inherit but that are not settings: those of the launcher, the tests, the CLI, the SDK
- * examples and docs/operations.md.
+ * examples and docs/operating/runbook.md.
  */
 const NOT_SETTINGS = /^WEIR_(DEV_|TEST_|URL$|WORKERS_URL$|OUTBOX_URL$|TOKEN$)/;
 

@@ -4,11 +4,11 @@ import { settingsJson, settingsProblems, settingsList, settingsPage } from "./se
 import { telemetryPage } from "./telemetry/telemetry-page.ts";
 
 // `npm run config` lists every setting with its current value, and prints problems to standard error. It exits with 1
-// if a process would not start. With --markdown it writes docs/settings.md and docs/telemetry.md instead.
+// if a process would not start. With --markdown it writes docs/reference/settings.md and docs/reference/telemetry.md instead.
 
 if (process.argv.includes("--markdown")) {
-  writeFileSync(new URL("../docs/settings.md", import.meta.url), settingsPage());
-  writeFileSync(new URL("../docs/telemetry.md", import.meta.url), telemetryPage());
+  writeFileSync(new URL("../docs/reference/settings.md", import.meta.url), settingsPage());
+  writeFileSync(new URL("../docs/reference/telemetry.md", import.meta.url), telemetryPage());
 } else {
   const problems = settingsProblems();
   process.stdout.write(process.argv.includes("--json") ? settingsJson() : settingsList());

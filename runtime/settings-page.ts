@@ -61,7 +61,7 @@ export function settingsProblems(): readonly string[] {
   }
 }
 
-/** docs/settings.md. */
+/** docs/reference/settings.md. */
 export function settingsPage(): string {
   const tables = GROUPS.flatMap((group) => table(group.title, Object.values(group.settings)));
   return `${[HEAD, ...table("The settings that most installations need", commonSettings()), ...tables].join("\n")}\n`;

@@ -27,7 +27,7 @@ const NOT_DONE = { 1: "the test failed, or the id is taken" };
 /** Defines `weir alerts`. */
 export function define(command: WeirCommand): void {
   command
-    .description("Be told when Weir needs a person. See docs/alerts.md.")
+    .description("Be told when Weir needs a person. See docs/operating/alerts.md.")
     .helpCommand(false)
     .exitCodes({ ...EXIT_CODES, ...NOT_DONE });
   handle(

@@ -9,7 +9,7 @@ import { parseTimestamp, type Timestamp } from "./time.ts";
 export function filterArgument(example: string): Argument {
   return new Argument(
     "[filter]",
-    `one quoted filter, such as '${example}' (see docs/filter.md; default: all events)`,
+    `one quoted filter, such as '${example}' (see docs/reference/filter.md; default: all events)`,
   );
 }
 

@@ -23,7 +23,7 @@ const NOT_CONFIRMED = { 1: "not found, not possible in the current state, or not
 export function define(command: WeirCommand): void {
   const add = defineGroup(
     command,
-    "Inspect, replay and resolve records that could not be stored. See docs/dead-letters.md.",
+    "Inspect, replay and resolve records that could not be stored. See docs/operating/dead-letters.md.",
   );
   const addSelecting = (name: string, description: string): WeirCommand =>
     add(name, description)

@@ -46,7 +46,7 @@ const SUBSCRIPTION_HELP = "the subscription's id (default: all subscriptions)";
 export function define(command: WeirCommand): void {
   const add = defineGroup(
     command,
-    "Show, repair and pull deliveries. A delivery is one event on its way to one subscription. See docs/deliveries.md.",
+    "Show, repair and pull deliveries. A delivery is one event on its way to one subscription. See docs/guides/deliveries.md.",
   );
 
   handle(

@@ -31,7 +31,7 @@ export function define(command: WeirCommand): void {
   command
     .description(
       "Permanently erase the data, subject and extensions of the events that match a filter or contain a text. " +
-        "Without --yes, it only shows what would be erased. See docs/erasure.md.",
+        "Without --yes, it only shows what would be erased. See docs/operating/erasure.md.",
     )
     .argument(
       "[filter]",

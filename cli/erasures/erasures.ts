@@ -21,7 +21,7 @@ const ITEMS_PER_CALL = 1_000;
 export function define(command: WeirCommand): void {
   const add = defineGroup(
     command,
-    "Follow erasures, and keep the list of what was erased. `weir erase` starts one. See docs/erasure.md.",
+    "Follow erasures, and keep the list of what was erased. `weir erase` starts one. See docs/operating/erasure.md.",
   );
   const nameOf = (id: string): string => (/^\d+$/.test(id) ? `erasures/${id}` : id);
 

@@ -43,7 +43,7 @@ const handle = createHandle(createWeirEventTypeClient, toApiJson);
 export function define(command: WeirCommand): void {
   const add = defineGroup(
     command,
-    "List event types, keep their schemas in files, and generate code from them. See docs/event-types.md.",
+    "List event types, keep their schemas in files, and generate code from them. See docs/guides/event-types.md.",
   );
 
   handle(

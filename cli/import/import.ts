@@ -49,7 +49,9 @@ const handle = createHandle<ImportClient>(
 /** Defines `weir import` and its subcommand. */
 export function define(command: WeirCommand): void {
   command
-    .description("Import your customers' endpoints from another webhook sender. See docs/importing.md.")
+    .description(
+      "Import your customers' endpoints from another webhook sender. See docs/guides/importing.md.",
+    )
     .helpCommand(false)
     .exitCodes(EXIT_CODES);
   const svix = command

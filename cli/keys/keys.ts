@@ -41,7 +41,7 @@ const LOCAL_EXIT_CODES: Readonly<Record<number, number>> = {
 /** Defines `weir keys` and its subcommands. */
 export function define(keys: WeirCommand): void {
   keys
-    .description("Manage the API keys of your own services and people. See docs/authentication.md.")
+    .description("Manage the API keys of your own services and people. See docs/operating/authentication.md.")
     .defaultSubcommand("list")
     .exitCodes(EXIT_CODES);
   handle(

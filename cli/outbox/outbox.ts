@@ -51,7 +51,7 @@ const OUTBOX_HELP = "the outbox's id or name";
 export function define(command: WeirCommand): void {
   const add = defineGroup(
     command,
-    "Install transactional outboxes, inspect them, publish snapshots of tables, and requeue or discard poisoned entries. See docs/outbox.md.",
+    "Install transactional outboxes, inspect them, publish snapshots of tables, and requeue or discard poisoned entries. See docs/guides/outbox.md.",
   );
 
   handle(

@@ -56,7 +56,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
       command
         .description(
           "Run this on a restored database, before servers and workers use it. It holds tenants' access, webhooks, pulls and " +
-            "retention, lets the backup's API keys only publish, and lists what to review. Ingest and storing go on. It is safe to run again. See docs/backup.md. " +
+            "retention, lets the backup's API keys only publish, and lists what to review. Ingest and storing go on. It is safe to run again. See docs/operating/backup.md. " +
             SETTINGS,
         )
         .option(

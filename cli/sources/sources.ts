@@ -34,7 +34,7 @@ const ADMIT_SCOPES = "the scopes sources.write and events.write";
 export function define(command: WeirCommand): void {
   defineGroup(
     command,
-    "Manage sources, which receive the webhooks of Stripe, GitHub and others. See docs/receiving-webhooks.md.",
+    "Manage sources, which receive the webhooks of Stripe, GitHub and others. See docs/guides/receiving-webhooks.md.",
   );
   const add = (name: string, description: string): WeirCommand =>
     command

@@ -62,7 +62,7 @@ export const SETTINGS: readonly Setting[] = [
   },
   setting(
     "sqs.queue_url",
-    flag("--sqs <queue-url>", "send each event to this Amazon SQS queue (see docs/sqs.md)").conflicts([
+    flag("--sqs <queue-url>", "send each event to this Amazon SQS queue (see docs/guides/sqs.md)").conflicts([
       "webhook",
       "webhookEnv",
     ]),
@@ -76,7 +76,7 @@ export const SETTINGS: readonly Setting[] = [
   ),
   setting(
     "filter",
-    flag("--filter <filter>", "the events to deliver (see docs/filter.md; empty: all events)"),
+    flag("--filter <filter>", "the events to deliver (see docs/reference/filter.md; empty: all events)"),
   ),
   setting("description", flag("--description <text>", "a note for people")),
   setting(

@@ -39,7 +39,7 @@ export interface FilterOptions {
 export const SOURCE_OPTION: Option = new Option(
   "--source <id>",
   "forward only this source's events, as its provider sends them, signed with the handler's secret in --secret-env " +
-    "(needs the scope sources.read; see docs/receiving-webhooks.md)",
+    "(needs the scope sources.read; see docs/guides/receiving-webhooks.md)",
 ).conflicts([
   ...Object.keys({ ...FORMAT_OPTIONS, ...SCHEME_OPTIONS }),
   "extraSignature",

@@ -68,7 +68,7 @@ const ACTIONS = [
 export function define(command: WeirCommand): void {
   defineGroup(
     command,
-    "Manage subscriptions, which deliver matching events to a webhook, an SQS queue or pull clients. See docs/webhooks.md.",
+    "Manage subscriptions, which deliver matching events to a webhook, an SQS queue or pull clients. See docs/guides/webhooks.md.",
   );
   const add = (name: string, description: string): WeirCommand =>
     addTenantOption(command.command(name))

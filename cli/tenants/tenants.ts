@@ -51,7 +51,7 @@ const CREATORS = [
 export function define(command: WeirCommand): void {
   const add = defineGroup(
     command,
-    "Give your customers tokens and portal links, and set their limits. See docs/tenants.md.",
+    "Give your customers tokens and portal links, and set their limits. See docs/guides/tenants.md.",
   );
   const addForTenant = (name: string, description: string): WeirCommand =>
     add(name, description).argument("<tenant>", "the value of the events' tenant extension, or tenants/{id}");

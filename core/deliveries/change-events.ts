@@ -5,7 +5,7 @@ import { formatChildName, formatSubscriptionName, ownerOf } from "../subscriptio
 import { SUBSCRIPTION_EVENT_PREFIX } from "../subscriptions/subscription.ts";
 import { type DeliveryChange, type SubscriptionEvent } from "./change.ts";
 
-// docs/delivery-topics.md describes these events. They depend only on what was committed, so one that is published twice
+// docs/reference/delivery-topics.md describes these events. They depend only on what was committed, so one that is published twice
 // is the same both times.
 
 export const DELIVERY_TOPICS = ["results", "deadLetters", "state"] as const;

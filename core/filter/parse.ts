@@ -26,7 +26,7 @@ export const MAX_DEPTH = 16;
 export const MAX_CONDITIONS = 64;
 
 /**
- * Parses a filter (see docs/filter.md). The value is undefined if the text is blank. Never throws, and takes linear
+ * Parses a filter (see docs/reference/filter.md). The value is undefined if the text is blank. Never throws, and takes linear
  * time.
  *
  * On failure, returns every error found. Each has `position` in its metadata (an offset in UTF-16 units) and, if

@@ -4,7 +4,7 @@ import { type ANY_ELEMENT } from "../search/terms.ts";
 // The logic is two-valued: a comparison with a missing value or a value of another type is false, and `not` inverts
 // that. `a != b` is `not (a = b)`.
 
-/** A filter; see docs/filter.md for the language. If a filter is optional, undefined matches all events. */
+/** A filter; see docs/reference/filter.md for the language. If a filter is optional, undefined matches all events. */
 export type Filter =
   | {
       readonly kind: "and" | "or";

@@ -46,7 +46,7 @@ const REQUIRE_PERMIT = `
       using errcode = 'insufficient_privilege', hint = 'Call weir.watch_table for the partitioned table, or drop the trigger.';
   end if;`;
 
-/** Creates the trigger functions of watched tables. docs/decisions/outbox.md explains how they divide the work. */
+/** Creates the trigger functions of watched tables. docs/internals/decisions/outbox.md explains how they divide the work. */
 export const CHANGE_FUNCTIONS_SQL: string = `
 -- Converts a row with the rights of whoever wrote it, because that can call user-defined casts.
 create or replace function weir.convert_change() returns trigger language plpgsql ${FIXED_FORMATS}

@@ -15,7 +15,7 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: "No Weir server is running, so no event is accepted."
-              runbook_url: docs/operations.md#no-server-is-running
+              runbook_url: docs/operating/runbook.md#no-server-is-running
 
   - name: the database is filling from 80% of its capacity, however many workers measure it
     interval: 1m
@@ -31,7 +31,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "The database takes 80% of its capacity."
-              runbook_url: docs/operations.md#the-database-is-filling-up
+              runbook_url: docs/operating/runbook.md#the-database-is-filling-up
 
   - name: failures to publish count, and invalid events do not
     interval: 1m
@@ -47,7 +47,7 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: "25% of events cannot be published to the event log."
-              runbook_url: docs/operations.md#events-are-not-accepted
+              runbook_url: docs/operating/runbook.md#events-are-not-accepted
 
   - name: a dependency is unavailable only when no server can use it, and no event needs to arrive
     interval: 1m
@@ -64,14 +64,14 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: "No server can use PostgreSQL."
-              runbook_url: docs/operations.md#postgresql-is-unavailable
+              runbook_url: docs/operating/runbook.md#postgresql-is-unavailable
       - alertname: WeirEventLogUnavailable
         eval_time: 17m
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: "No server can use the event log, so no event is accepted."
-              runbook_url: docs/operations.md#events-are-not-accepted
+              runbook_url: docs/operating/runbook.md#events-are-not-accepted
 
   - name: one slow partition is lag, and a short spike is not
     interval: 1m
@@ -87,7 +87,7 @@ tests:
           - exp_labels: { severity: critical, group: g }
             exp_annotations:
               summary: "An event has waited 10m 0s to be stored."
-              runbook_url: docs/operations.md#events-are-not-stored
+              runbook_url: docs/operating/runbook.md#events-are-not-stored
 
   - name: failed partitions are summed across workers
     interval: 1m
@@ -103,7 +103,7 @@ tests:
           - exp_labels: { severity: critical, group: g }
             exp_annotations:
               summary: "Failed partitions of the event log: 3. Their events are not being stored."
-              runbook_url: docs/operations.md#a-partition-has-failed
+              runbook_url: docs/operating/runbook.md#a-partition-has-failed
 
   - name: a gap alerts for an hour
     interval: 1m
@@ -117,7 +117,7 @@ tests:
           - exp_labels: { severity: critical, topic: t }
             exp_annotations:
               summary: "Records of t were skipped without being stored."
-              runbook_url: docs/operations.md#there-is-a-gap
+              runbook_url: docs/operating/runbook.md#there-is-a-gap
       - { alertname: WeirGapDetected, eval_time: 155m, exp_alerts: [] }
 
   - name: a gap found before the worker's first scrape alerts too
@@ -131,7 +131,7 @@ tests:
           - exp_labels: { severity: critical, topic: t }
             exp_annotations:
               summary: "Records of t were skipped without being stored."
-              runbook_url: docs/operations.md#there-is-a-gap
+              runbook_url: docs/operating/runbook.md#there-is-a-gap
       - { alertname: WeirGapDetected, eval_time: 155m, exp_alerts: [] }
 
   - name: dead letters alert until they are resolved, and are not counted once per process
@@ -147,7 +147,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "Unresolved dead letters: 2."
-              runbook_url: docs/operations.md#there-are-dead-letters
+              runbook_url: docs/operating/runbook.md#there-are-dead-letters
       - { alertname: WeirDeadLetters, eval_time: 35m, exp_alerts: [] }
 
   - name: rows in the default partition alert
@@ -162,7 +162,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "Rows in the default table partition: 4."
-              runbook_url: docs/operations.md#rows-are-in-the-default-partition
+              runbook_url: docs/operating/runbook.md#rows-are-in-the-default-partition
 
   - name: two table partitions ahead are enough, and one is not
     interval: 1m
@@ -176,7 +176,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "Table partitions for future events are not being created."
-              runbook_url: docs/operations.md#rows-are-in-the-default-partition
+              runbook_url: docs/operating/runbook.md#rows-are-in-the-default-partition
 
   - name: each role alerts when the last worker has gone
     interval: 1m
@@ -195,23 +195,23 @@ tests:
           - exp_labels: { severity: critical, role: persist }
             exp_annotations:
               summary: "No worker is storing events."
-              runbook_url: docs/operations.md#a-worker-is-missing
+              runbook_url: docs/operating/runbook.md#a-worker-is-missing
           - exp_labels: { severity: critical, role: deliver }
             exp_annotations:
               summary: "No worker is sending webhooks."
-              runbook_url: docs/operations.md#a-worker-is-missing
+              runbook_url: docs/operating/runbook.md#a-worker-is-missing
           - exp_labels: { severity: critical, role: relay, outbox: shop }
             exp_annotations:
               summary: "No worker is relaying the outbox shop."
-              runbook_url: docs/operations.md#a-worker-is-missing
+              runbook_url: docs/operating/runbook.md#a-worker-is-missing
           - exp_labels: { severity: warning, role: index }
             exp_annotations:
               summary: "No worker is merging search terms, so searches slow down."
-              runbook_url: docs/operations.md#a-worker-is-missing
+              runbook_url: docs/operating/runbook.md#a-worker-is-missing
           - exp_labels: { severity: warning, role: maintain }
             exp_annotations:
               summary: "No worker is maintaining the database."
-              runbook_url: docs/operations.md#a-worker-is-missing
+              runbook_url: docs/operating/runbook.md#a-worker-is-missing
 
   - name: without subscriptions or outboxes, no worker needs to deliver or relay
     interval: 1m
@@ -240,14 +240,14 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "A replica in OpenSearch is missing."
-              runbook_url: docs/operations.md#opensearch-is-unavailable
+              runbook_url: docs/operating/runbook.md#opensearch-is-unavailable
       - alertname: WeirOpenSearchUnavailable
         eval_time: 30m
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: "OpenSearch is unreachable or has lost a primary shard, so storing, delivering or searching waits."
-              runbook_url: docs/operations.md#opensearch-is-unavailable
+              runbook_url: docs/operating/runbook.md#opensearch-is-unavailable
 
   - name: an outbox is unavailable only if no server can read it
     interval: 1m
@@ -262,7 +262,7 @@ tests:
           - exp_labels: { severity: critical, outbox: shop }
             exp_annotations:
               summary: "No server can read the outbox shop."
-              runbook_url: docs/operations.md#an-outbox-has-a-backlog
+              runbook_url: docs/operating/runbook.md#an-outbox-has-a-backlog
 
   - name: outbox alerts name the outbox
     interval: 1m
@@ -279,14 +279,14 @@ tests:
           - exp_labels: { severity: critical, outbox: shop }
             exp_annotations:
               summary: "An entry of the outbox shop has waited 15m 0s."
-              runbook_url: docs/operations.md#an-outbox-has-a-backlog
+              runbook_url: docs/operating/runbook.md#an-outbox-has-a-backlog
       - alertname: WeirOutboxPoisoned
         eval_time: 15m
         exp_alerts:
           - exp_labels: { severity: warning, outbox: billing }
             exp_annotations:
               summary: "Poisoned entries in the outbox billing: 3."
-              runbook_url: docs/operations.md#an-outbox-has-poisoned-entries
+              runbook_url: docs/operating/runbook.md#an-outbox-has-poisoned-entries
 
   - name: failing subscriptions alert, unless they are paused
     interval: 1m
@@ -307,7 +307,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "Deliveries that failed in the last 24 hours and were not retried: 10."
-              runbook_url: docs/operations.md#a-subscription-is-failing
+              runbook_url: docs/operating/runbook.md#a-subscription-is-failing
       - { alertname: WeirSubscriptionFailing, eval_time: 19m, exp_alerts: [] }
       - { alertname: WeirSubscriptionDisabled, eval_time: 19m, exp_alerts: [] }
       - { alertname: WeirDeliveriesDelayed, eval_time: 19m, exp_alerts: [] }
@@ -317,21 +317,21 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "Subscriptions with an open circuit: 1."
-              runbook_url: docs/operations.md#a-subscription-is-failing
+              runbook_url: docs/operating/runbook.md#a-subscription-is-failing
       - alertname: WeirSubscriptionDisabled
         eval_time: 40m
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "Disabled subscriptions: 2."
-              runbook_url: docs/operations.md#a-subscription-is-failing
+              runbook_url: docs/operating/runbook.md#a-subscription-is-failing
       - alertname: WeirDeliveriesDelayed
         eval_time: 40m
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: "A delivery has waited 7h 0m 0s."
-              runbook_url: docs/operations.md#a-subscription-is-failing
+              runbook_url: docs/operating/runbook.md#a-subscription-is-failing
 
   - name: each kind of misconfigured worker has its own alert
     interval: 1m
@@ -346,4 +346,4 @@ tests:
           - exp_labels: { severity: critical, cause: clock }
             exp_annotations:
               summary: "Workers that cannot sign webhooks correctly: 2. Cause: clock."
-              runbook_url: docs/operations.md#a-worker-is-misconfigured
+              runbook_url: docs/operating/runbook.md#a-worker-is-misconfigured

@@ -220,7 +220,7 @@ async function checkCreation(
   layout: TopicLayout,
 ): Promise<Finding> {
   const { name, partitions } = layout;
-  const create = `Create it with ${partitions} partitions and the settings in docs/kafka.md`;
+  const create = `Create it with ${partitions} partitions and the settings in docs/operating/kafka.md`;
   if (topics.management === "verify") {
     const message = "It does not exist, and WEIR_TOPIC_MANAGEMENT is verify.";
     return { check, status: "problem", message, remedy: `${create}.` };
@@ -269,7 +269,7 @@ function judgeRights(
     check,
     status: "problem",
     message: `This login lacks ${lacking.join(" and ")}.`,
-    remedy: `Run \`${script("kafka-acls.sh", kafka)} --add --allow-principal User:NAME ${operations} ${resource}\`. If the server has a login of its own, it needs less: see docs/kafka.md.`,
+    remedy: `Run \`${script("kafka-acls.sh", kafka)} --add --allow-principal User:NAME ${operations} ${resource}\`. If the server has a login of its own, it needs less: see docs/operating/kafka.md.`,
   };
 }
 
@@ -295,7 +295,8 @@ async function checkSettings(
     findings.push({ check, status: "problem", message, remedy });
   }
   if (configRefusal !== undefined) {
-    const remedy = "Grant DescribeConfigs on it, or compare its settings with docs/kafka.md yourself.";
+    const remedy =
+      "Grant DescribeConfigs on it, or compare its settings with docs/operating/kafka.md yourself.";
     findings.push({ check, status: "note", message: `They cannot be verified: ${configRefusal}.`, remedy });
   }
   const rights = await inspector.topicRights(name);

@@ -16,7 +16,7 @@ export type IndexProblem = Readonly<Record<"message" | "remedy", string>>;
 
 const SUPPORTED_VERSION = 3;
 const TIMEOUT_MS = 5_000;
-const RUNBOOK = "See docs/operations.md#opensearch-is-unavailable.";
+const RUNBOOK = "See docs/operating/runbook.md#opensearch-is-unavailable.";
 
 /**
  * Checks the cluster. It changes nothing.
@@ -74,7 +74,7 @@ async function attempt(
   } catch (error) {
     const message = `The check failed: ${error instanceof Error ? error.message : String(error)}`;
     const remedy =
-      "Fix the cause and check again. docs/opensearch.md#permissions lists what Weir's user needs.";
+      "Fix the cause and check again. docs/operating/opensearch.md#permissions lists what Weir's user needs.";
     return [{ check, status: "problem", message, remedy }];
   }
 }
@@ -121,7 +121,7 @@ async function checkIndices(cluster: Cluster, db: Database): Promise<Finding> {
   const others = describeOthers(found);
   if (others !== undefined) return { check, status: "problem", ...others };
   if (lost.length > 0) {
-    const remedy = `Check WEIR_OPENSEARCH_URL, restore them from a snapshot, or run \`${weirCommand("migrate --accept-loss")}\`. See docs/opensearch.md#repair.`;
+    const remedy = `Check WEIR_OPENSEARCH_URL, restore them from a snapshot, or run \`${weirCommand("migrate --accept-loss")}\`. See docs/operating/opensearch.md#repair.`;
     return { check, status: "problem", message: `These are lost: ${listNames(lost)}.`, remedy };
   }
   const blocks = await cluster.request<Record<string, { settings: Record<string, string> }>>({

@@ -32,7 +32,9 @@ export class MissingIndexError extends ClusterUnavailableError {
   override readonly clientMessage = `OpenSearch lacks an index that this request needs. Events are still being accepted. If this persists, \`${weirCommand("doctor")}\` names the index and says how to repair it.`;
 
   constructor(index: string) {
-    super(`OpenSearch has no index ${index}. Check WEIR_OPENSEARCH_URL, or see docs/opensearch.md#repair.`);
+    super(
+      `OpenSearch has no index ${index}. Check WEIR_OPENSEARCH_URL, or see docs/operating/opensearch.md#repair.`,
+    );
   }
 }
 

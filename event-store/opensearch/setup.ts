@@ -64,7 +64,7 @@ export async function setUpOpenSearch(
   if (lost.length > 0 && !acceptLoss) {
     throw new OperatorError(
       `OpenSearch lacks indices of this installation: ${listNames(lost)}. Check WEIR_OPENSEARCH_URL, or restore them from a snapshot, with their aliases. ` +
-        `To create them again without their events, run \`${weirCommand("migrate --accept-loss")}\`. See docs/opensearch.md#repair.`,
+        `To create them again without their events, run \`${weirCommand("migrate --accept-loss")}\`. See docs/operating/opensearch.md#repair.`,
     );
   }
   await markIndices(

@@ -4,7 +4,7 @@ import { isDiskFull } from "./errors.ts";
 
 /** What to do about a full disk, as a sentence. */
 export const DISK_REMEDY =
-  "Enlarge the disk or free space on it, but delete nothing in pg_wal (docs/operations.md).";
+  "Enlarge the disk or free space on it, but delete nothing in pg_wal (docs/operating/runbook.md).";
 
 /**
  * PostgreSQL cannot report its free space, so this makes it write a temporary file of 1 MB beside the tables. That needs no

@@ -3,7 +3,7 @@ import pg from "pg";
 import { StoreTimeoutError } from "#core/store/store.ts";
 
 /**
- * What a database error means for the records being written (invariant 7 in docs/architecture.md):
+ * What a database error means for the records being written (invariant 7 in docs/internals/architecture.md):
  * - "data": the record itself cannot be stored, and retrying will not help.
  * - "unavailable": the database is down or out of resources. The record is not at fault.
  * - "operations": needs a retry or an operator, such as a deadlock, a missing partition or a bug.

@@ -43,7 +43,7 @@ export interface FanOut {
 const MAX_HANDOVER = 500;
 
 /**
- * Prepares the deliveries of new events, in the transaction that inserts them (invariant 14 in docs/architecture.md).
+ * Prepares the deliveries of new events, in the transaction that inserts them (invariant 14 in docs/internals/architecture.md).
  *
  * @param locked the result of `lockRecipients`. Changes to the subscriptions wait from that statement until the commit.
  */

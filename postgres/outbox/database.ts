@@ -105,5 +105,5 @@ function describe(error: unknown): string {
   // Connecting to a name with several addresses fails with one error for each, and no message of its own.
   const first: unknown = error instanceof AggregateError ? error.errors[0] : error;
   const message = first instanceof Error ? first.message : String(first);
-  return isPermissionDenied(error) ? `${message}: see the relay's grants in docs/outbox.md` : message;
+  return isPermissionDenied(error) ? `${message}: see the relay's grants in docs/guides/outbox.md` : message;
 }

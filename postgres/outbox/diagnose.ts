@@ -14,7 +14,7 @@ import { listWatchedTables } from "./watches.ts";
 
 const TIMEOUT_MS = 5_000;
 
-/** The relay's grants in docs/outbox.md. */
+/** The relay's grants in docs/guides/outbox.md. */
 const PRIVILEGES: Readonly<Record<string, readonly string[]>> = {
   outbox: ["select", "insert", "update", "delete"],
   relays: ["select", "insert", "update", "delete"],

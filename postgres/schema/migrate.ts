@@ -254,7 +254,7 @@ async function checkObstacles(client: pg.Client, pending: readonly Migration[]):
   const running = await describeUnsupportedProcesses(client);
   if (running !== undefined)
     throw new MigrationError(
-      `${running} Nothing was changed. Stop it, then migrate again. See docs/upgrading.md.`,
+      `${running} Nothing was changed. Stop it, then migrate again. See docs/operating/upgrading.md.`,
     );
 }
 

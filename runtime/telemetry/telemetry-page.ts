@@ -4,7 +4,7 @@ import { type SpanKindOf, SPANS } from "./spans.ts";
 
 type AnyInstrument = Instrument<Readonly<Record<string, string | number>>>;
 
-/** docs/telemetry.md. */
+/** docs/reference/telemetry.md. */
 export function telemetryPage(): string {
   return [
     HEAD,
@@ -92,13 +92,13 @@ Every process serves its metrics at \`GET /metrics\` in the Prometheus text form
 or its main port if that is unset. The workers use \`WEIR_WORKERS_PORT\`, if it is set. In Prometheus names, dots become
 underscores and counters end in \`_total\`: \`weir_ingest_events_total\`. Label values come from fixed sets or from names
 that Weir controls, never from request data. Durations are in seconds and sizes in bytes.
-[deploy.md](deploy.md#alerts-and-the-dashboard) has alert rules and a dashboard.`;
+[deploy.md](../operating/deploy.md#alerts-and-the-dashboard) has alert rules and a dashboard.`;
 
 const TRACES = `
 ## Traces
 
 If an endpoint is set, every process sends spans to it over OTLP. One trace leads from the producer's span to the receiver's
-answer. A request names that span in its W3C \`traceparent\` and \`tracestate\` headers, and an [outbox](outbox.md) entry in the
+answer. A request names that span in its W3C \`traceparent\` and \`tracestate\` headers, and an [outbox](../guides/outbox.md) entry in the
 extensions of the same names.
 
     request ─────→ rpc or http ─┐            ┌→ consume → transaction

@@ -15,7 +15,7 @@ import { isUnsent } from "../rpc/unsent.ts";
 import { type Entry, type PendingEvents } from "./pending-events.ts";
 import { callFor, type TraceContext } from "./trace-context.ts";
 
-/** Maximum concurrent calls. They never share a key (docs/decisions/publisher.md). */
+/** Maximum concurrent calls. They never share a key (docs/internals/decisions/publisher.md). */
 const CONCURRENCY = 4;
 /** Applies even if the client has no timeout, because a few hanging calls would block all sending. */
 const MAX_CALL_MS = 60_000;

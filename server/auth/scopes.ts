@@ -25,7 +25,7 @@ const TENANT_ACCESS: Readonly<Record<string, TenantAccess>> = {
 /** What a method or route requires: a token with this scope, or no token ("open"). */
 export type Access = Scope | "open";
 
-/** The only services that need no token (invariant 1 in docs/architecture.md). */
+/** The only services that need no token (invariant 1 in docs/internals/architecture.md). */
 const OPEN_SERVICES: ReadonlySet<string> = new Set([
   "grpc.health.v1.Health",
   "grpc.reflection.v1.ServerReflection",

@@ -44,7 +44,7 @@ export async function checkSampleToken(
     message: `It is valid, but has none of Weir's scopes in ${jwt.scopeClaims.names.join(" or ")}.`,
     remedy:
       suggestScopeSettings(decodeJwt(token), []) ??
-      "Have the issuer grant scopes such as events.write: see docs/authentication.md.",
+      "Have the issuer grant scopes such as events.write: see docs/operating/authentication.md.",
   };
 }
 
@@ -62,7 +62,7 @@ function remedyFor({ reason, metadata }: Failure, token: string, { algorithm }: 
   const signedWith = algorithmOf(token);
   return signedWith !== undefined && signedWith !== algorithm
     ? `It is signed with ${signedWith}, and WEIR_JWT_ALGORITHM is ${algorithm}. Make them match.`
-    : "Use a signed JWT access token from the configured issuer: see docs/authentication.md.";
+    : "Use a signed JWT access token from the configured issuer: see docs/operating/authentication.md.";
 }
 
 function algorithmOf(token: string): string | undefined {

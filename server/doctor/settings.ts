@@ -36,7 +36,7 @@ export function checkSettings(): Finding[] {
       check,
       status: "problem",
       message: `${name} ${problem}`,
-      remedy: `Set ${name} as docs/settings.md describes. Checks that need it were skipped.`,
+      remedy: `Set ${name} as docs/reference/settings.md describes. Checks that need it were skipped.`,
     }));
     return [...invalid, ...suggestLocalSettings(error), ...unknown];
   }

@@ -63,7 +63,7 @@ export async function holdRestored(db: Database, erased: readonly ErasedItem[] |
   1. Start the servers and workers. If you use an API key, get one that is not on hold:
      ${weirCommand("keys create ID --local")}
   2. Repeat ${changes}. The servers' logs have them, as
-     "Audited change". docs/backup.md says how.
+     "Audited change". docs/operating/backup.md says how.
   3. Run ${command("restore --release")}.`,
   ].join("\n\n");
 }

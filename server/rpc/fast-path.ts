@@ -32,7 +32,7 @@ import { type Exceptions, type Scope } from "../auth/scopes.ts";
 
 // The fast path for ingest. A simple unary Connect call is just a POST with a message or a JSON error as its response.
 // connect-node spends more CPU on such a call (Headers, URLs, async iterators, abort signals) than ingest itself does;
-// see docs/decisions/ingest-speed.md. All other calls go through connect-node, and
+// see docs/internals/decisions/ingest-speed.md. All other calls go through connect-node, and
 // test/server/rpc/fast-path.unit.test.ts checks that both respond alike.
 
 /** Requests that declare a larger body go through connect-node. */

@@ -28,7 +28,7 @@ export interface Check {
   readonly needsWrites?: boolean;
 }
 
-/** Every check. docs/status.md lists the codes of their findings. */
+/** Every check. docs/operating/status.md lists the codes of their findings. */
 export function listChecks(context: ServerContext, checkpointAges: CheckpointAges): Check[] {
   const { adminDatabase: database, eventLog, persist } = context;
   const storing = {

@@ -157,7 +157,7 @@ test("the guide's handler gets a replayed event that arrived before it ran, and 
   await expect.poll(async () => (await weir("get /sources/payments evt_1")).code).toBe(0);
 
   const port = String(await freePort());
-  const { text } = blocksOf("docs/receiving-webhooks.md").find(({ language }) => language === "js")!;
+  const { text } = blocksOf("docs/guides/receiving-webhooks.md").find(({ language }) => language === "js")!;
   const handler = spawn(process.execPath, ["--input-type=module", "--eval", text.replace("3000", port)], {
     cwd: ROOT,
     env: { STRIPE_WEBHOOK_SECRET: PROVIDER_SECRET },

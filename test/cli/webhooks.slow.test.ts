@@ -348,8 +348,8 @@ describe("weir publish, get, search and status", () => {
   });
 });
 
-describe("docs/webhooks.md", () => {
-  const page = readFileSync(join(ROOT, "docs/webhooks.md"), "utf8");
+describe("docs/guides/webhooks.md", () => {
+  const page = readFileSync(join(ROOT, "docs/guides/webhooks.md"), "utf8");
   const receivers = [...page.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
 
   /** Runs the page's first command that starts with these words. */

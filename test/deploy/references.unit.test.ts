@@ -11,7 +11,7 @@ import { DEPLOY } from "./programs.ts";
 
 type Labels = Readonly<Record<string, string | readonly unknown[]>>;
 
-const RUNBOOK = read("../docs/operations.md");
+const RUNBOOK = read("../docs/operating/runbook.md");
 const ANCHORS = Array.from(RUNBOOK.matchAll(/^#+ (.+)$/gm), ([, title]) =>
   title!.toLowerCase().replaceAll(" ", "-"),
 );
@@ -59,7 +59,7 @@ test("alerts and panels select only labels and values that exist", () => {
 test("every alert links to a runbook section, and the runbook's index leads to the same one", () => {
   for (const { alert, annotations } of RULES) {
     const [page, anchor] = annotations.runbook_url.split("#");
-    expect(page).toBe("docs/operations.md");
+    expect(page).toBe("docs/operating/runbook.md");
     expect(ANCHORS).toContain(anchor);
     expect(RUNBOOK).toMatch(new RegExp(`^\\|.*\`${alert}\`.*\\(#${anchor}\\) \\|$`, "m"));
   }

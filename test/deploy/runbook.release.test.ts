@@ -4,7 +4,7 @@ import { sql } from "../server/dead-letters/poison.ts";
 import { startDemo } from "./demo.ts";
 import { read } from "./files.ts";
 
-const BLOCKS = [...read("../docs/operations.md").matchAll(/^```(sh|sql)\n([^]*?)^```/gm)];
+const BLOCKS = [...read("../docs/operating/runbook.md").matchAll(/^```(sh|sql)\n([^]*?)^```/gm)];
 /** The commands that ask for confirmation on a terminal. */
 const ASKS = /^weir (consumers restart|outbox requeue) (?!.*--plan)/;
 

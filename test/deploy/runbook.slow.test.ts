@@ -5,7 +5,7 @@ import { sql } from "../server/dead-letters/poison.ts";
 import { startDemo } from "./demo.ts";
 import { read } from "./files.ts";
 
-const BUF_CURL = read("../docs/operations.md").match(/(?<=^```sh\n)buf curl [^]*?(?=^```)/gm)!;
+const BUF_CURL = read("../docs/operating/runbook.md").match(/(?<=^```sh\n)buf curl [^]*?(?=^```)/gm)!;
 const BIN = join(import.meta.dirname, "../../node_modules/.bin");
 
 test("the five buf curl calls pause the group, find a dead letter, resume, and get its event stored", async () => {

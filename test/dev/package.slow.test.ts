@@ -55,7 +55,9 @@ describe("the package, installed from a tarball without install scripts", () => 
   });
 
   it("has the manual, which its messages refer to", () => {
-    expect(globSync("node_modules/@weir/platform/docs/settings.md", { cwd: project })).toHaveLength(1);
+    expect(globSync("node_modules/@weir/platform/docs/reference/settings.md", { cwd: project })).toHaveLength(
+      1,
+    );
   });
 
   it("has the licences of the console's fonts", () => {

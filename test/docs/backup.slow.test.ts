@@ -40,7 +40,7 @@ const env = {
 };
 
 function block(has: string): string {
-  const { text } = blocksOf("docs/backup.md").find((each) => each.text.includes(has))!;
+  const { text } = blocksOf("docs/operating/backup.md").find((each) => each.text.includes(has))!;
   return text.replaceAll("weir.persist.v1", env.WEIR_PERSIST_GROUP);
 }
 
@@ -72,7 +72,7 @@ async function setUp(stack: AsyncDisposableStack) {
 const SLOWLY = { timeout: 60_000 };
 
 test.skipIf(findPgDump() === undefined)(
-  "following docs/backup.md brings back every event, and undoes no revocation",
+  "following docs/operating/backup.md brings back every event, and undoes no revocation",
   async () => {
     await using stack = new AsyncDisposableStack();
     const { restored, sh, restore } = await setUp(stack);

@@ -32,17 +32,17 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { has: "record_event", after: stored("id = shipment-1"), prints: /COMMIT[^]*com\.acme\.order\.shipped/ },
   ],
-  "docs/ingest.md": [{ has: "ce-specversion", prints: /"receipt".*reading-7/ }],
-  "docs/sources.md": [{ has: "create builds", prints: /v1\/inbound\/builds[^]*v1\/inbound\/alerts/ }],
-  "docs/api.md": [
+  "docs/guides/ingest.md": [{ has: "ce-specversion", prints: /"receipt".*reading-7/ }],
+  "docs/guides/sources.md": [{ has: "create builds", prints: /v1\/inbound\/builds[^]*v1\/inbound\/alerts/ }],
+  "docs/reference/api.md": [
     { has: "-o openapi.json", after: "head -c 100 openapi.json", prints: /"openapi":"3\.1/ },
     { has: "SearchEvents", prints: /"events":.*events\/%2Fshop:order-1/ },
   ],
-  "docs/cli.md": [
+  "docs/getting-started/cli.md": [
     { has: "weir publish", prints: /^events\/%2Fshop:[^]*order-1/ },
     { has: "weir completion", after: "complete -p weir", prints: /^complete .* weir$/m },
   ],
-  "docs/files.md": [
+  "docs/guides/files.md": [
     {
       has: "weir send",
       before: `
@@ -54,7 +54,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /"id":"csv"[^]*"id":"json"[^]*"id":"order-1"/,
     },
   ],
-  "docs/search.md": [
+  "docs/guides/search.md": [
     {
       has: "weir search",
       before: "weir publish --source /shop --type com.acme.failed --ext severitytext=ERROR --wait",
@@ -70,7 +70,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "/ExportEvents",
     ),
   ],
-  "docs/event-types.md": [
+  "docs/guides/event-types.md": [
     { has: "types infer", after: "cat event-types/*", prints: /com\.acme\.invoice\.paid +1[^]*"required"/ },
     { has: "types push", prints: /Saved com\.acme\.invoice\.paid[^]*0 files written/ },
     { has: "types check", prints: /checked 1 event, all valid/ },
@@ -78,7 +78,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy("test/event-types/typed-sdk.unit.test.ts", "createWeirClient<Events>"),
     { has: "types export", after: "cat asyncapi.json", prints: /"asyncapi": "3\.0\.0"/ },
   ],
-  "docs/tail.md": [
+  "docs/guides/tail.md": [
     {
       has: "weir tail",
       before:
@@ -88,7 +88,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     ...runBy("test/server/pages.test.ts", "/TailEvents"),
   ],
-  "docs/sqs.md": [
+  "docs/guides/sqs.md": [
     {
       has: "create queue",
       before: "export QUEUE_SECRET=example",
@@ -99,7 +99,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /SQS queue +http\S+orders/,
     },
   ],
-  "docs/signatures.md": [
+  "docs/reference/signatures.md": [
     { has: "create legacy", prints: /Extra signature +github, with its own secret/ },
     {
       has: "update legacy",
@@ -107,7 +107,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /X-Acme-Signature: t=\$\{timestamp\}/,
     },
   ],
-  "docs/alerts.md": [
+  "docs/operating/alerts.md": [
     {
       has: "alerts add",
       replace: { "https://hooks.slack.com": "$RECEIVER" },
@@ -115,7 +115,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /weir:system/,
     },
   ],
-  "docs/webhooks.md": [
+  "docs/guides/webhooks.md": [
     ...runBy("test/cli/webhooks.slow.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
     {
       has: "create chat",
@@ -142,7 +142,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /com\.acme\.order\.heard/,
     },
   ],
-  "docs/receiving-webhooks.md": [
+  "docs/guides/receiving-webhooks.md": [
     { has: "create payments", prints: /^URL +http:.*\/v1\/inbound\/payments$/m },
     {
       has: "openssl dgst",
@@ -163,21 +163,24 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "weir listen", before: STRIPE_SECRET, isEndless: true, prints: /Ready/ },
     { has: "openssl ecparam", prints: /sendgrid[^]*^MFkw/m },
   ],
-  "docs/subscription-files.md": [
+  "docs/guides/subscription-files.md": [
     {
       has: "subscriptions export",
       after: "cat subscriptions.yaml",
       prints: /subscriptions\.yaml written[^]*Nothing to change[^]*env: SUBSCRIPTION_ORDERS_SECRET/,
     },
   ],
-  "docs/importing.md": notRun("It needs a Svix account. test/import/ uses a stand-in.", "weir import svix"),
-  "docs/deliveries.md": [
+  "docs/guides/importing.md": notRun(
+    "It needs a Svix account. test/import/ uses a stand-in.",
+    "weir import svix",
+  ),
+  "docs/guides/deliveries.md": [
     { has: "--failing", prints: /No deliveries|DELIVERY/ },
     { has: "--mode missing", prints: /--yes/ },
     { has: "deliveries cancel", prints: /^To cancel +\d/m },
     { has: "--mode undo-cancel", prints: /^Cancelled since /m },
   ],
-  "docs/tenants.md": [
+  "docs/guides/tenants.md": [
     { has: "types push", prints: /Saved com\.acme\.invoice\.sent/ },
     { has: "weir publish", prints: /events\/%2Fbilling:/ },
     { has: "tenants portal", prints: /^http:.*\/portal\/#token=weir_tt_\w+$/m },
@@ -193,7 +196,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "tenants update", prints: /Globex Ltd[^]*subscriptions +100/ },
     { has: "tenants delete", prints: /Deleted tenants\/globex with \d tokens/ },
   ],
-  "docs/outbox.md": [
+  "docs/guides/outbox.md": [
     {
       has: "insert into orders (id, total) values (17",
       before: ORDERS_TABLE,
@@ -215,7 +218,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /com\.acme\.poisoned[^]*discarded/i,
     },
   ],
-  "docs/watching-tables.md": [
+  "docs/guides/watching-tables.md": [
     { has: "weir.watch_table", before: ORDERS_TABLE, prints: /watch_table/ },
     { has: "weir.extensions", after: stored("type = com.acme.order.created"), prints: /"actor":"user-7"/ },
     {
@@ -225,7 +228,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { has: "weir.unwatch_table", prints: /unwatch_table/ },
   ],
-  "docs/erasure.md": [
+  "docs/operating/erasure.md": [
     {
       has: "weir erase 'data",
       before: `weir publish --source /people --type signed-up --id p1 --data '{"customer": {"email": "a@example.com"}}'
@@ -241,7 +244,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "erasures export", after: "cat erased.jsonl", prints: /events\/%2Fpeople:p1/ },
     { has: "erasures apply", prints: /state +running/ },
   ],
-  "docs/dead-letters.md": [
+  "docs/operating/dead-letters.md": [
     { has: "dead-letters list", prints: /invoice-42[^]*invoice-42/ },
     {
       has: "dead-letters resolve",
@@ -263,10 +266,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { has: "letter_scan", prints: /^DELETE/ },
   ],
-  "docs/postgresql.md": [
+  "docs/operating/postgresql.md": [
     { has: "create role", replace: { " weir": " another" }, prints: /CREATE ROLE\nCREATE DATABASE/ },
   ],
-  "docs/retention.md": [
+  "docs/operating/retention.md": [
     {
       has: "pg_class",
       before: `psql "$DATABASE_URL" -c 'create table events.event_2020_01 (like events.event_default)'`,
@@ -274,8 +277,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /event_2020_01[^]*DROP TABLE/,
     },
   ],
-  "docs/upgrading.md": [{ has: "weir migrate", before: SETTINGS, prints: /^ok +Settings/m }],
-  "docs/local.md": [
+  "docs/operating/upgrading.md": [{ has: "weir migrate", before: SETTINGS, prints: /^ok +Settings/m }],
+  "docs/getting-started/local.md": [
     ...notRun("test/dev/package.release.test.ts runs weir start.", "weir start "),
     {
       has: "weir workers",
@@ -285,7 +288,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /Listening/,
     },
   ],
-  "docs/running.md": [
+  "docs/operating/running.md": [
     ...notRun("It installs globally. test/dev/package.release.test.ts installs into a folder.", "npm pack"),
     ...notRun("It has placeholders. test/dev/package.slow.test.ts does the same.", "WEIR_SECRET_KEYS"),
     ...runBy("test/dev/package.slow.test.ts", "subscriptions create first"),
@@ -294,12 +297,12 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "doctor --json", before: SETTINGS, replace: { "…": "$WEIR_TOKEN" }, prints: /"ok": ?true/ },
     { has: "/readyz", prints: /"status":"ready"/ },
   ],
-  "docs/opensearch-move.md": [
+  "docs/operating/opensearch-move.md": [
     { notRun: "It needs a cluster. test/event-store/opensearch/move.slow.test.ts runs the same commands." },
   ],
-  "docs/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
-  "docs/operations.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
-  "docs/testing.md": runBy(
+  "docs/operating/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
+  "docs/operating/runbook.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
+  "docs/guides/testing.md": runBy(
     "test/sdk/package.slow.test.ts",
     "weir start",
     "remindLater",
@@ -320,7 +323,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "verifyWebhook",
     ),
   ],
-  "docs/deploy.md": [
+  "docs/operating/deploy.md": [
     ...notRun(
       "It needs a container engine or a cluster.",
       "docker build",
@@ -335,7 +338,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /runbook_url: https:\S+\/main\/docs\/operations/,
     },
   ],
-  "docs/kafka.md": [
+  "docs/operating/kafka.md": [
     ...notRun("It needs Kafka's own scripts.", "kafka-topics.sh", "kafka-acls.sh"),
     ...notRun(
       "It only sets variables.",
@@ -347,7 +350,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "aws-msk-iam",
     ),
   ],
-  "docs/authentication.md": [
+  "docs/operating/authentication.md": [
     { has: "create admin --local", before: SETTINGS, after: "weir keys list", prints: /^apiKeys\/admin /m },
     { has: "keys create billing", prints: /weir_ak_[^]*The billing service[^]*Deleted apiKeys\/billing/ },
     ...notRun(
@@ -360,8 +363,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "amazonaws.com",
     ),
   ],
-  "docs/telemetry.md": notRun("It only sets variables.", "OTEL_METRICS_EXPORTER"),
-  "docs/clients.md": [
+  "docs/reference/telemetry.md": notRun("It only sets variables.", "OTEL_METRICS_EXPORTER"),
+  "docs/getting-started/clients.md": [
     ...notRun(
       "test/interop/generated-clients.release.test.ts generates both clients, and runs a program with each.",
       "client -- python",
@@ -385,7 +388,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ),
     { runBy: "test/sdk/python.slow.test.ts" },
   ],
-  "docs/viewer-tokens.md": notRun("The shop's test runs the same calls.", "createViewerToken", "weir.tail"),
+  "docs/guides/viewer-tokens.md": notRun(
+    "The shop's test runs the same calls.",
+    "createViewerToken",
+    "weir.tail",
+  ),
   "examples/shop/README.md": notRun(
     "test/examples/shop.release.test.ts runs the same script and request on other ports.",
     "npm run shop",

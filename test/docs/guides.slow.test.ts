@@ -1,6 +1,12 @@
 import { describeGuides } from "./guides.ts";
-import { read } from "./markdown.ts";
 
-const [, readFirst] = /^Read these first[^\n]*\n\n([^]+?)\n\n/m.exec(read("README.md"))!;
-
-describeGuides(["README.md", ...readFirst!.match(/docs\/[\w-]+\.md/g)!]);
+// The pages that most readers need. The release tier runs them all.
+describeGuides([
+  "README.md",
+  "docs/guides/ingest.md",
+  "docs/guides/webhooks.md",
+  "docs/guides/deliveries.md",
+  "docs/guides/tenants.md",
+  "docs/operating/running.md",
+  "docs/operating/authentication.md",
+]);

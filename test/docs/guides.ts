@@ -128,8 +128,8 @@ function declareTests(pages: readonly string[]): void {
     };
     env["WEIR_TOKEN"] = (await bash("weir token")).output.trim();
 
-    if (!pages.includes("docs/dead-letters.md")) return;
-    // The dead letter that docs/dead-letters.md names: the first record of partition 1.
+    if (!pages.includes("docs/operating/dead-letters.md")) return;
+    // The dead letter that docs/operating/dead-letters.md names: the first record of partition 1.
     const event = '{"source": "/billing", "id": "invoice-42", "type": ';
     await publish({ brokers: settings["WEIR_KAFKA_BROKERS"]!, topic: "weir.events.v1" }, [
       {

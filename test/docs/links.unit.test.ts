@@ -3,6 +3,7 @@ import { dirname, join, matchesGlob } from "node:path";
 import { expect, test } from "vitest";
 
 import { FILES, PAGES, proseOf, read, ROOT } from "./markdown.ts";
+import { RELEASED_LINKS } from "./released-links.ts";
 
 /** The anchors that GitHub gives a page's headings. */
 function anchorsOf(page: string): readonly string[] {
@@ -55,9 +56,16 @@ test("every page that a file cites by its path exists, with the cited section", 
   expect(citations.filter(({ target }) => !resolves(target))).toEqual([]);
 });
 
+test("what earlier releases cite still leads somewhere, and no page links to those forwarding pages", () => {
+  expect(RELEASED_LINKS.filter((target) => !resolves(target))).toEqual([]);
+  expect(PAGES.flatMap(linksOf).filter((target) => /^docs\/[a-z-]+\.md/.test(target))).toEqual([]);
+});
+
 test.each([
-  ["README.md", "docs"],
-  ["docs/decisions/README.md", "docs/decisions"],
+  ...["getting-started", "guides", "operating", "reference", "internals"].map(
+    (part) => ["docs/README.md", `docs/${part}`] as const,
+  ),
+  ["docs/internals/decisions/README.md", "docs/internals/decisions"] as const,
 ])("%s links to every page in %s", (index, folder) => {
   const linked = [index, ...linksOf(index)];
   expect(PAGES.filter((page) => dirname(page) === folder && !linked.includes(page))).toEqual([]);

@@ -7,7 +7,7 @@ import { runInProcess } from "../cli/command.ts";
 import { compileErrors, expectAsyncApi, folderWith } from "./tools.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
-const GUIDE = readFileSync(join(ROOT, "docs/event-types.md"), "utf8");
+const GUIDE = readFileSync(join(ROOT, "docs/guides/event-types.md"), "utf8");
 const blockOf = (language: string): string =>
   new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, "s").exec(GUIDE)![1]!;
 

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPython, need, offer, run } from "./program.ts";
 
-// Follows docs/clients.md: generates each client, and runs a program with it against a server.
+// Follows docs/getting-started/clients.md: generates each client, and runs a program with it against a server.
 
 const ROOT = join(import.meta.dirname, "../..");
 /** With an empty cache, Go compiles its standard library and both generators. */

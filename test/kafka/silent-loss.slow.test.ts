@@ -5,7 +5,7 @@ import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts"
 import { type OwnBroker, startOwnBroker } from "./own-broker.ts";
 import { judge, openPublisher, type Publisher, type PublisherName, type Verdict } from "./publishers.ts";
 
-// Reproduces the ways in which a Kafka client silently loses records (docs/decisions/kafka-client.md), on a real broker
+// Reproduces the ways in which a Kafka client silently loses records (docs/internals/decisions/kafka-client.md), on a real broker
 // behind a proxy. Plain kafkajs is the control: it must lose records in every scenario, or the scenario proves nothing.
 
 const resources = new AsyncDisposableStack();

@@ -11,11 +11,11 @@ export interface Application extends AsyncDisposable {
   /** Owns the database and has installed the outbox. */
   readonly owner: pg.Pool;
   readonly ownerUrl: string;
-  /** Has exactly the application's grants from docs/outbox.md. */
+  /** Has exactly the application's grants from docs/guides/outbox.md. */
   readonly app: pg.Pool;
   readonly appRole: string;
   readonly appUrl: string;
-  /** Has exactly the relay's grants from docs/outbox.md. */
+  /** Has exactly the relay's grants from docs/guides/outbox.md. */
   readonly relayUrl: string;
   /** May create tables, and has no grants on the outbox. */
   readonly other: pg.Pool;
@@ -46,9 +46,10 @@ const TAKE_ENTRIES = `with taken as (delete from weir.outbox returning *)
   select type, subject, convert_from(data, 'UTF8')::jsonb as data, extensions, extract(epoch from occurred_at) as micros
   from taken order by seq`;
 
-const DOCUMENTED_GRANTS = readFileSync(join(import.meta.dirname, "../../docs/outbox.md"), "utf8").match(
-  /^grant [^;]+;/gm,
-)!;
+const DOCUMENTED_GRANTS = readFileSync(
+  join(import.meta.dirname, "../../docs/guides/outbox.md"),
+  "utf8",
+).match(/^grant [^;]+;/gm)!;
 
 /** Creates the database and its roles, which are dropped on disposal. `admin` is a superuser URL. */
 export async function createApplication(

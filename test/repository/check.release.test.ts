@@ -139,8 +139,8 @@ describe("npm run check", () => {
   });
 
   it("rejects outdated settings and telemetry pages", () => {
-    edit("docs/settings.md", (text) => text.replace("`8080`", "`8081`"));
-    edit("docs/telemetry.md", (text) => text.replace("dead_lettered", "lost"));
+    edit("docs/reference/settings.md", (text) => text.replace("`8080`", "`8081`"));
+    edit("docs/reference/telemetry.md", (text) => text.replace("dead_lettered", "lost"));
     const { failed, output } = check(["settings", "telemetry"]);
     expect(failed.toSorted()).toEqual(["settings", "telemetry"]);
     expect(output).toContain("npm run config -- --markdown");

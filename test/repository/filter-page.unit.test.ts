@@ -8,9 +8,9 @@ import { type ExaminedEvent, examine } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 
-// Runs the examples in docs/filter.md, so that the page stays correct.
+// Runs the examples in docs/reference/filter.md, so that the page stays correct.
 
-const page = readFileSync(fileURLToPath(new URL("../../docs/filter.md", import.meta.url)), "utf8");
+const page = readFileSync(fileURLToPath(new URL("../../docs/reference/filter.md", import.meta.url)), "utf8");
 const NOON = Date.UTC(2026, 10, 30, 12);
 
 const events: readonly ExaminedEvent[] = readEvents(/```json\n([^]*?)```/.exec(page)?.[1] ?? "");
@@ -49,7 +49,7 @@ function rowsOf(...headings: readonly string[]): string[][] {
 const examples = rowsOf("filter", "matches", "because");
 const rejections = rowsOf("refused", "because");
 
-describe("docs/filter.md", () => {
+describe("docs/reference/filter.md", () => {
   it("has its sample events and at least twenty examples that match some of them", () => {
     expect(events.map(({ stored }) => stored.event.id)).toEqual([
       "paid",

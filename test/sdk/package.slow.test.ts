@@ -15,7 +15,7 @@ import { untilConsuming } from "./running-consumer.ts";
 const BROWSER_BUDGET = 53_000;
 
 const guideBlocks = (language: string): string[] =>
-  blocksOf("docs/testing.md").flatMap((block) => (block.language === language ? [block.text] : []));
+  blocksOf("docs/guides/testing.md").flatMap((block) => (block.language === language ? [block.text] : []));
 
 const NODE_20 = "node_modules/node20/bin/node";
 

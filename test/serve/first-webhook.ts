@@ -12,7 +12,7 @@ import { ROOT, shell, USER_ENV } from "../dev/package.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { WEBHOOK_SETTINGS } from "./webhook.ts";
 
-const MANUAL = readFileSync(join(ROOT, "docs/running.md"), "utf8");
+const MANUAL = readFileSync(join(ROOT, "docs/operating/running.md"), "utf8");
 const STEPS = /^weir subscriptions create first .*\nweir publish .*/m.exec(MANUAL)![0];
 
 /** An installed Weir. */

@@ -10,7 +10,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
-// Runs the SearchService commands in docs/search.md and the command in docs/tail.md, changing only the port.
+// Runs the SearchService commands in docs/guides/search.md and the command in docs/guides/tail.md, changing only the port.
 
 const ROOT = join(import.meta.dirname, "../..");
 const commandsOf = (page: string, service: string): readonly string[] =>
@@ -18,8 +18,8 @@ const commandsOf = (page: string, service: string): readonly string[] =>
     readFileSync(join(ROOT, page), "utf8").matchAll(/^(?:buf )?curl .*?(?=^```)/gms),
     ([command]) => command,
   ).filter((command) => command.includes(`weir.v1.${service}/`));
-const SEARCHES = commandsOf("docs/search.md", "SearchService");
-const TAILS = commandsOf("docs/tail.md", "TailService");
+const SEARCHES = commandsOf("docs/guides/search.md", "SearchService");
+const TAILS = commandsOf("docs/guides/tail.md", "TailService");
 
 let weir: Weir;
 beforeAll(async () => {

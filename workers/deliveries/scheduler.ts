@@ -33,7 +33,7 @@ export interface SchedulerOptions extends SenderOptions, Claimant {
 
 /**
  * Runs a dispatcher for each of this worker's webhooks that has due deliveries, and nothing for the others. See
- * docs/decisions/delivery.md. It is quiet while the notifications are and its sweeps find no work, not even a later retry.
+ * docs/internals/decisions/delivery.md. It is quiet while the notifications are and its sweeps find no work, not even a later retry.
  */
 export interface Scheduler extends LocalScheduler, Activity {
   /** Runs until the signal is aborted. Then it lets requests in flight finish, and gives up every lease. */

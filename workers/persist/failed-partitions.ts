@@ -28,7 +28,7 @@ export function describeFailed(failed: readonly FailedPartition[]): string {
   const statements = [...starts].map(([start, partitions]) => rewindSql(start, partitions));
   return (
     `FAILED: ${found.join("; ")}. The log was recreated or replaced by an older copy, so it will not be read. ` +
-    `If it was moved and holds the same records at the same offsets, see docs/operations.md. ` +
+    `If it was moved and holds the same records at the same offsets, see docs/operating/runbook.md. ` +
     `To read it from the start, run: ${statements.join(" ")}`
   );
 }

@@ -63,7 +63,7 @@ export interface Persist extends ConsumerHandler {
 
 /**
  * Stores the log. Each batch's rows and checkpoint are written in one transaction, and only then is its offset
- * committed to the log (invariants 4 to 7 in docs/architecture.md). A newly assigned partition is first taken over in the
+ * committed to the log (invariants 4 to 7 in docs/internals/architecture.md). A newly assigned partition is first taken over in the
  * database, which fences its previous owner. After each transaction, a progress hint wakes anyone waiting for those
  * events.
  */

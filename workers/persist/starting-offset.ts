@@ -21,7 +21,7 @@ export type FindStart = (claim: Claim, log: LogRange) => StartingOffset;
 
 /**
  * Reading starts at the checkpoint, else at the log's committed offset, else at the log start (invariant 5 in
- * docs/architecture.md). An offset below the log start becomes the log start, with a gap. A committed offset without a
+ * docs/internals/architecture.md). An offset below the log start becomes the log start, with a gap. A committed offset without a
  * checkpoint is a gap too: Weir commits to the log only after the checkpoint, so those records went to another database.
  *
  * The partition fails if the topic was recreated after something was read from it, or if its log was rejected earlier,

@@ -21,7 +21,7 @@ export function defineFileCommands(command: WeirCommand): void {
   handle(
     addTenantOption(command.command("export"), true)
       .description(
-        "Write subscriptions as YAML, with the names of variables for their secrets. See docs/subscription-files.md",
+        "Write subscriptions as YAML, with the names of variables for their secrets. See docs/guides/subscription-files.md",
       )
       .argument(
         "[file]",
@@ -37,7 +37,7 @@ export function defineFileCommands(command: WeirCommand): void {
       command
         .command("apply")
         .description(
-          "Create and change subscriptions to match a file, after showing the changes. See docs/subscription-files.md",
+          "Create and change subscriptions to match a file, after showing the changes. See docs/guides/subscription-files.md",
         )
         .argument("[file]", "the YAML file", "subscriptions.yaml")
         .option(

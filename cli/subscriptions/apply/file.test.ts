@@ -31,7 +31,7 @@ const hook = (line: string): string =>
 test("reads the example of the manual", () => {
   vi.stubEnv("BILLING_AUTHORIZATION", " Bearer x\n");
   vi.stubEnv("SLACK_URL", "");
-  const page = readFileSync(join(import.meta.dirname, "../../../docs/subscription-files.md"), "utf8");
+  const page = readFileSync(join(import.meta.dirname, "../../../docs/guides/subscription-files.md"), "utf8");
   const file = read(/```yaml\n(.*?)```/s.exec(page)![1]!);
   expect(file.owners).toEqual(["", "tenants/acme"]);
   expect(file.entries[1]!.unavailable).toEqual([["webhook", "url"]]);

@@ -61,7 +61,8 @@ export function readSubscriptionFile(path: string): SubscriptionFile {
   function readTenant(id: string, tenant: unknown): void {
     const at = ["tenants", id];
     const parent = id.isWellFormed() ? formatTenantName(id) : "";
-    if (tenantIdIn(parent) !== id) return report(at, "This is not a tenant's id. See docs/tenants.md.");
+    if (tenantIdIn(parent) !== id)
+      return report(at, "This is not a tenant's id. See docs/guides/tenants.md.");
     for (const [key, value] of entriesOf(tenant, at, report)) {
       if (key === "subscriptions") readOwner(parent, value);
       else report([...at, key], 'Unknown key. A tenant has only "subscriptions".');

@@ -9,7 +9,7 @@ image:
 # Required. The name of a Secret whose keys are settings: WEIR_DATABASE_URL, WEIR_SECRET_KEYS and any other secret ones.
 existingSecret: ""
 
-# The other settings of all pods (docs/settings.md), and OTEL_ variables.
+# The other settings of all pods (docs/reference/settings.md), and OTEL_ variables.
 settings:
   # Time for load balancers to stop sending requests to a terminating server.
   WEIR_STOP_DELAY: 5s
@@ -17,12 +17,12 @@ settings:
 #  WEIR_DATABASE_CONNECTIONS: 12
 #  Without brokers, the event log is in PostgreSQL. Set them here, because the migration job records the choice.
 #  WEIR_KAFKA_BROKERS: kafka-1:9092,kafka-2:9092,kafka-3:9092
-#  With WEIR_OPENSEARCH_URL in the Secret, OpenSearch keeps the events (docs/opensearch.md).
+#  With WEIR_OPENSEARCH_URL in the Secret, OpenSearch keeps the events (docs/operating/opensearch.md).
 #  WEIR_OPENSEARCH_SHARDS: 3
-#  Without a token issuer, callers use API keys (docs/authentication.md).
+#  Without a token issuer, callers use API keys (docs/operating/authentication.md).
 #  WEIR_JWT_ALGORITHM: RS256
 #  WEIR_JWKS_URL: https://issuer.example/.well-known/jwks.json
-# Events are kept forever unless these are set (docs/retention.md). Set them here, because the migration job needs them too.
+# Events are kept forever unless these are set (docs/operating/retention.md). Set them here, because the migration job needs them too.
 #  WEIR_RETENTION: 30d
 #  WEIR_RETENTION_DROP: true
 
@@ -46,7 +46,7 @@ workers:
     limits: { memory: 1Gi }
 
 # Servers for the public internet, which accept only tenant tokens and serve only the portal and the URLs of sources
-# (docs/tenants.md). Unless replicas is 0, they get a Service of their own for your Ingress or Gateway.
+# (docs/guides/tenants.md). Unless replicas is 0, they get a Service of their own for your Ingress or Gateway.
 portal:
   replicas: 0
   maxUnavailable: 1

@@ -162,7 +162,7 @@ async function createTopics(
   if (settings.management === "verify") {
     throw new TopicsMissingError(
       `Topics are missing, or this login may not describe them: ${topics.map(({ name }) => name).join(", ")}. ` +
-        "Create them and grant access (see docs/kafka.md), or set WEIR_TOPIC_MANAGEMENT=manage",
+        "Create them and grant access (see docs/operating/kafka.md), or set WEIR_TOPIC_MANAGEMENT=manage",
     );
   }
   const replication = await replicationForNewTopics(admin, settings);
@@ -186,7 +186,7 @@ async function createTopic(admin: KafkaAdmin, topic: TopicLayout, replication: n
   } catch (error) {
     if (!isRefusal(error)) throw error;
     throw new KafkaError(
-      `${error.message}. Adjust the WEIR_TOPIC_* settings to what the brokers allow, or have the topic created for Weir (see docs/kafka.md)`,
+      `${error.message}. Adjust the WEIR_TOPIC_* settings to what the brokers allow, or have the topic created for Weir (see docs/operating/kafka.md)`,
       { cause: error },
     );
   }

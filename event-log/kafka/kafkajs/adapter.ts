@@ -3,5 +3,5 @@ import { openAdminSession } from "./admin-session.ts";
 import { openMember } from "./group-member.ts";
 import { openProduceSession } from "./produce-session.ts";
 
-/** kafkajs 2.2.4, see docs/decisions/kafka-client.md. */
+/** kafkajs 2.2.4, see docs/internals/decisions/kafka-client.md. */
 export const adapter: Adapter = { openProduceSession, openMember, openAdminSession };

@@ -19,7 +19,7 @@ import { createRejectionTracker } from "./rejection-tracker.ts";
 
 /**
  * Creates a sender with its own produce session. Its batches must not overlap, because that can corrupt a client's sequence
- * numbers (docs/decisions/kafka-client.md).
+ * numbers (docs/internals/decisions/kafka-client.md).
  *
  * If a request may have reached the broker, the same session resends exactly the same batch, and the broker
  * deduplicates it by sequence number. If that is not possible, the session is replaced. A record may then be written

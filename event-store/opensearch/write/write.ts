@@ -19,7 +19,7 @@ import { outcomesOf } from "./outcomes.ts";
 import { assertStorable } from "./rejections.ts";
 
 // Documents are written before the transaction, and count once it has recorded their offsets as committed. Whoever
-// meets a document that is not committed takes responsibility for it. See docs/decisions/opensearch.md.
+// meets a document that is not committed takes responsibility for it. See docs/internals/decisions/opensearch.md.
 
 /** Implements `EventWriter.write`. */
 export async function writeEvents(

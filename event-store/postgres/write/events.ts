@@ -81,7 +81,7 @@ function encodeEvents(events: readonly StoredEvent[]): EncodedEvents {
 /**
  * Inserts the events whose key (source, id, occurred_at) is not stored yet, and returns them in the order given. Nearly always all
  * are new and COPY succeeds. If a key exists, the COPY is rolled back and the slower INSERT ... ON CONFLICT runs instead; see
- * docs/decisions/persist-speed.md.
+ * docs/internals/decisions/persist-speed.md.
  */
 async function insertNewEvents(
   tx: Tx,

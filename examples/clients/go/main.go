@@ -1,4 +1,4 @@
-// Publishes an event, finds it, and sees it arrive in a tail. See docs/clients.md.
+// Publishes an event, finds it, and sees it arrive in a tail. See docs/getting-started/clients.md.
 package main
 
 import (

@@ -7,7 +7,7 @@ import { type DatabaseOptions } from "../pool.ts";
 // Every pool on Weir's database is declared here. A pool has no connections of its own: it borrows them from the budget.
 //
 // Whoever holds a connection may wait for the event log or for `probes`, and for no other pool. Otherwise a small budget
-// can deadlock (docs/decisions/connection-budget.md).
+// can deadlock (docs/internals/decisions/connection-budget.md).
 
 /** The pools that only a server has. */
 export type ServerPool = "admin" | "pull" | "read" | "export" | "tail" | "progress" | "monitor";

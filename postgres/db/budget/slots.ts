@@ -11,7 +11,7 @@ export interface Slots {
 
 /** What to do about too few slots. */
 export const SLOTS_REMEDY =
-  "Raise max_connections and any limit of the role, database or pooler, close other connections, run fewer processes, or lower WEIR_DATABASE_CONNECTIONS (docs/scaling.md).";
+  "Raise max_connections and any limit of the role, database or pooler, close other connections, run fewer processes, or lower WEIR_DATABASE_CONNECTIONS (docs/operating/scaling.md).";
 
 /** Says in a sentence that no slot is free. */
 export function describeShortage({ allowed }: Slots): string {

@@ -67,7 +67,7 @@ async function search(): Promise<readonly string[]> {
   return events.map(({ cloudEvent }) => cloudEvent!.id).toSorted();
 }
 
-test("the repair of a cluster from a snapshot, as docs/opensearch.md describes it", async () => {
+test("the repair of a cluster from a snapshot, as docs/operating/opensearch.md describes it", async () => {
   const worker = await fixture.weir.startWorker();
   const queue = await fixture.pull();
   await queue.publish("in-snapshot");

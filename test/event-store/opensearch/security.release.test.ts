@@ -19,7 +19,7 @@ import { makeDistinct, useOpenSearch } from "./fixture.ts";
 import { LOGIN, startSecuredNode } from "./secured/node.ts";
 
 const suite = useOpenSearch();
-const PAGE = readFileSync(join(import.meta.dirname, "../../../docs/opensearch.md"), "utf8");
+const PAGE = readFileSync(join(import.meta.dirname, "../../../docs/operating/opensearch.md"), "utf8");
 
 test("the documented role allows everything that Weir does, and nothing on other indices", async () => {
   await using node = await startSecuredNode(/```yaml\n(weir:[^`]+)```/.exec(PAGE)![1]!);

@@ -12,7 +12,7 @@ import { type Suite } from "./logins.ts";
 
 const SOON = { timeout: 30_000, interval: 100 };
 
-/** Defines the test that runs every role with exactly the ACLs in docs/kafka.md. */
+/** Defines the test that runs every role with exactly the ACLs in docs/operating/kafka.md. */
 export function describeLeastRights(suite: Suite, management: "manage" | "verify"): void {
   test(`every role works with the least ACLs and topics that have default settings (${management})`, async () => {
     const { client, secured, broker } = suite;

@@ -13,7 +13,7 @@ import { CLOSED_ADDRESS } from "../../support/closed-address.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { loadReference } from "./reference.ts";
 
-// Follows docs/clients.md: generates each client from the OpenAPI document, and runs a program with it.
+// Follows docs/getting-started/clients.md: generates each client from the OpenAPI document, and runs a program with it.
 
 const CLIENTS = join(import.meta.dirname, "clients");
 /** With an empty cache, Go compiles its standard library. */
@@ -93,7 +93,7 @@ async function createProject(source: string, own: Readonly<Record<string, string
 }
 
 function documented(generator: string): string {
-  return blocksOf("docs/clients.md")
+  return blocksOf("docs/getting-started/clients.md")
     .find(({ text }) => text.includes(generator))!
     .text.trim();
 }

@@ -247,7 +247,7 @@ describe("TailEvents", () => {
     await tail.events(3);
     const start = { case: "cursor", value: tail.cursor } as const;
     await using moved = await openTail(suite.clients, { filter, start, onLag: OnLag.SKIP });
-    // The fix from docs/operations.md for a partition that FAILED because its topic was recreated.
+    // The fix from docs/operating/runbook.md for a partition that FAILED because its topic was recreated.
     await suite.db.pool.query(
       `update consumer.checkpoint set next_offset = 0, high_water = 0, generation = generation + 1, log_id = null,
         log_since = clock_timestamp() where topic = $1 and partition = 8`,

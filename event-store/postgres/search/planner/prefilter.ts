@@ -11,7 +11,7 @@ import { requiredTerms } from "./required-terms.ts";
 
 // Ten million events typically have a few hundred shapes (shape.ts) and about as many sources. If a condition has the
 // same result for all events with one shape or source (the key), a prefilter evaluates it on one event per key. An
-// index then returns the events whose keys passed (docs/decisions/search-planner.md).
+// index then returns the events whose keys passed (docs/internals/decisions/search-planner.md).
 
 /**
  * A filter that depends only on an event's shape or source, and passes every event that the original filter matches.

@@ -40,7 +40,7 @@ export interface WindowQuery extends TimeRange {
   readonly limit: number;
 }
 
-// Costs are in µs, measured with ten million events (docs/decisions/search-planner.md).
+// Costs are in µs, measured with ten million events (docs/internals/decisions/search-planner.md).
 /** Fetching and checking one row in an ordered scan. */
 const ORDERED_ROW_COST = { attributes: 0.5, terms: 1.2, payload: 5 } as const;
 /** Skipping one row by its keys in the page index. */

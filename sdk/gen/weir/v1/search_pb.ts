@@ -26,7 +26,7 @@ export const file_weir_v1_search: GenFile = /*@__PURE__*/
  */
 export type SearchEventsRequest = Message<"weir.v1.SearchEventsRequest"> & {
   /**
-   * An AIP-160 filter; see docs/filter.md. An empty filter matches all events.
+   * An AIP-160 filter; see docs/reference/filter.md. An empty filter matches all events.
    *
    * @generated from field: string filter = 1;
    */

@@ -24,7 +24,7 @@ export const file_weir_v1_tail: GenFile = /*@__PURE__*/
  */
 export type TailEventsRequest = Message<"weir.v1.TailEventsRequest"> & {
   /**
-   * An AIP-160 filter; see docs/filter.md. An empty filter matches all events. `now` is evaluated as events are
+   * An AIP-160 filter; see docs/reference/filter.md. An empty filter matches all events. `now` is evaluated as events are
    * filtered, so `time >= now-1h` always means the last hour.
    *
    * @generated from field: string filter = 1;

@@ -159,7 +159,7 @@ export const PartitionDepthSchema: GenMessage<PartitionDepth> = /*@__PURE__*/
  */
 export type ListDeadLettersRequest = Message<"weir.admin.v1.ListDeadLettersRequest"> & {
   /**
-   * A filter in the language of docs/filter.md; empty matches everything. Only indexed fields can be used:
+   * A filter in the language of docs/reference/filter.md; empty matches everything. Only indexed fields can be used:
    *
    * - id, source, type, subject: the record's attributes, as far as they can be read, even if they are invalid. They
    *   are truncated to 512, 1,024, 256 and 1,024 bytes with "…" appended, so longer values match only by prefix.

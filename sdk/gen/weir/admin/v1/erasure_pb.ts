@@ -716,7 +716,7 @@ export const ErasureStateSchema: GenEnum<ErasureState> = /*@__PURE__*/
 
 /**
  * Permanently removes the content of events: their data, their subject, and their extensions except tenant. Source, id,
- * type, time and position stay, so an erased event is still accounted for. docs/erasure.md lists what else can hold a copy.
+ * type, time and position stay, so an erased event is still accounted for. docs/operating/erasure.md lists what else can hold a copy.
  *
  * @generated from service weir.admin.v1.ErasureService
  */
