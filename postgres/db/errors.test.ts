@@ -53,6 +53,13 @@ test.each(["ECONNREFUSED", "ECONNRESET", "EPIPE", "ETIMEDOUT", "EHOSTUNREACH", "
   (code) => expect(classify(withCode(code))).toBe("unavailable"),
 );
 
+test.each(["GetNewTransactionId", "GetNewMultiXactId"])(
+  "a refusal of %s is not the record's fault",
+  (routine) => {
+    expect(classify(Object.assign(withCode("54000"), { routine }))).toBe("operations");
+  },
+);
+
 test("Node's AggregateError for several addresses is classified by its code", () => {
   const error = Object.assign(new AggregateError([withCode("ECONNREFUSED")]), { code: "ECONNREFUSED" });
   expect(classify(error)).toBe("unavailable");

@@ -29,6 +29,9 @@ const BY_SQLSTATE: Readonly<Record<string, FailureClass>> = {
   "53": "unavailable", // insufficient resources: memory, disk, connections
 };
 
+/** These functions of PostgreSQL report 54000 for every write when it is close to wraparound, whatever the record. */
+const WRAPAROUND_ROUTINES: ReadonlySet<unknown> = new Set(["GetNewTransactionId", "GetNewMultiXactId"]);
+
 /** Node's error codes for a peer that is unreachable or has disconnected. */
 const NETWORK_CODES: ReadonlySet<string> = new Set([
   "ECONNREFUSED",
@@ -90,6 +93,7 @@ export function classify(error: unknown): FailureClass {
       return "unavailable";
     const code = "code" in current && typeof current.code === "string" ? current.code : undefined;
     if (code !== undefined && NETWORK_CODES.has(code)) return "unavailable";
+    if ("routine" in current && WRAPAROUND_ROUTINES.has(current.routine)) return "operations";
     if (code !== undefined && SQLSTATE.test(code))
       return (
         BY_SQLSTATE[code] ?? BY_SQLSTATE[code.slice(0, 3)] ?? BY_SQLSTATE[code.slice(0, 2)] ?? "operations"
