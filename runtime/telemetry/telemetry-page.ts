@@ -106,7 +106,7 @@ extensions of the same names.
     outbox entry → relay ───────┘            └→ webhook or sqs, for each attempt → receiver
 
 - In \`BatchCreateEvents\` and \`StreamEvents\`, each event can have its own context, in \`trace_contexts\` or \`trace_context\`. It replaces the
-  headers for that event, and an empty one means no trace. [The SDK](../sdk/README.md#traces) uses this when callers share a batch.
+  headers for that event, and an empty one means no trace. [The SDK](../../sdk/README.md#traces) uses this when callers share a batch.
 - By default, a request with a traceparent is recorded if its sampled flag is set. \`WEIR_TRACE_SAMPLING\` or
   \`OTEL_TRACES_SAMPLER\` decides for the others. The relay and the attempts only continue a trace, and never start one.
 - An attempt joins its event's trace however late it is made, also in a recovery. Pulled deliveries and test requests have no attempt span.
