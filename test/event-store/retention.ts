@@ -213,7 +213,11 @@ export function testRetention(subject: StoreUnderTest): void {
     const events = states.map((id, offset) => at(offset, 200, { id, ...(offset === 2 && content) }));
     await commit([...events, at(5, 1, { id: "recent" })]);
     const setState = (state: string) =>
-      subject.db.pool.query(`update delivery.delivery set state = ${state} where source = $1`, [`/${topic}`]);
+      subject.db.pool.query(
+        `update delivery.delivery set state = ${state},
+        finished_at = case when ${state} not in ('PENDING', 'RETRYING') then now() end where source = $1`,
+        [`/${topic}`],
+      );
     await setState("replace(event_id, 'recent', 'DELIVERED')");
     await run();
     expect(await stored()).toEqual([5n]);

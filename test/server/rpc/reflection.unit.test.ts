@@ -124,7 +124,10 @@ describe.each(VERSIONS)("reflection %s", (_, version) => {
     );
     expect(filesOf(file)[0]).toBe("weir/v1/options.proto");
     expect(numbers).toMatchObject({
-      value: { baseTypeName: type, extensionNumber: [50_801, 50_802, 50_810, 50_811, 50_812] },
+      value: {
+        baseTypeName: type,
+        extensionNumber: [50_801, 50_802, 50_810, 50_811, 50_812, 50_813, 50_814],
+      },
     });
     expect(none).toMatchObject({ value: { baseTypeName: "weir.v1.Receipt", extensionNumber: [] } });
   });
