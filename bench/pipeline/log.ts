@@ -9,12 +9,10 @@ import { currentVersion } from "../support/versions.ts";
 import { type BenchBroker, openBroker } from "../support/weir.ts";
 import { BATCH_EVENTS, createLoad, type Load } from "./load.ts";
 import { measureStoring, type Stored } from "./measure.ts";
-import { type AtRate, startSteadyLoad, totalOf } from "./steady.ts";
+import { type AtRate, describeAtRate, startSteadyLoad, totalOf, warmUp } from "./steady.ts";
 
 // `npm run bench -- log`: the event log in PostgreSQL against Kafka, in turns, counting every process. It reads /proc, so it
 // needs Linux.
-
-const WARM_UP_EVENTS = 2_500;
 
 interface Result {
   readonly 50: AtRate;
@@ -68,7 +66,7 @@ async function measure(
 ): Promise<Result> {
   await using weir = await install(await currentVersion(), broker);
   await using steady = await startSteadyLoad(weir, receiver);
-  await steady.send(500, WARM_UP_EVENTS);
+  await warmUp(steady);
   const rates = { 500: await steady.send(500, 250 * seconds), 50: await steady.send(50, 50 * seconds) };
   const memory = weir.mebibytes();
   await weir.clients.subscriptions.deleteSubscription({ name: "subscriptions/bench" });
@@ -76,10 +74,7 @@ async function measure(
 }
 
 function describe(result: Result): string {
-  const atRate = (rate: 50 | 500): string => {
-    const { p50, p99, cpu, otherCpu } = result[rate];
-    return `  ${rate}/s: p50 ${p50} ms, p99 ${p99} ms; CPU ms/s: ${listRounded({ ...cpu, other: otherCpu })}`;
-  };
+  const atRate = (rate: 50 | 500): string => `  ${rate}/s: ${describeAtRate(result[rate])}`;
   const { searchable, cpu, bytesPerEvent } = result.stored;
   return [
     atRate(50),

@@ -2,27 +2,50 @@ import { parseArgs } from "node:util";
 
 import { RELEASES } from "../../test/upgrade/released.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
+import { install, type Installation } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";
+import { peakMebibytes } from "../support/process-usage.ts";
 import { compareVersions, VERSION_OPTIONS } from "../support/versions.ts";
 import { type BenchBroker, openBroker } from "../support/weir.ts";
 import { describeDisk, describeIdle, measureDisk, measureIdle } from "./footprint.ts";
-import { compareAtRate } from "./latency.ts";
-import { totalOf } from "./steady.ts";
+import { describeSearches, type Latencies, measureSearches, SEARCHES, warmUpSearches } from "./searches.ts";
+import { type AtRate, describeAtRate, startSteadyLoad, type SteadyLoad, totalOf, warmUp } from "./steady.ts";
 
-// `npm run bench -- small`: what one server and one worker on PostgreSQL alone cost, for this checkout and another commit,
-// counting every process. It reads /proc, so it needs Linux. `--only` chooses among these parts:
-//   50, 500  From sent to received, and the CPU, at that many events a second. Takes `--rounds` turns of `--seconds`.
+// `npm run bench -- small`: what Weir on PostgreSQL alone costs, for this checkout and another commit, counting every
+// process. It reads /proc, so it needs Linux. `--only` chooses among these parts:
+//   50, 500  From sent to received, the CPU and the peak memory, at that many events a second. This checkout runs as
+//            `weir serve`, and the other commit as a server and a worker. Takes `--rounds` turns of `--seconds`.
+//   search   Adds a turn with searches at each of the chosen rates.
 //   idle     Statements and fsyncs. Waits `--idle-seconds` after the last event, and then counts for as long.
 //   disk     The bytes of an event and its delivery, over `--events` events.
-// `--kafka` puts the event log in Kafka.
+// `--kafka` puts the event log in Kafka. `--also` takes more commits, separated by commas, to run like this checkout.
 
-/** The most that latency and CPU time may be, as a share of release 0.4.0's. */
+const RATES = [50, 500] as const;
+type Rate = (typeof RATES)[number];
+
+const NO_WORSE = { p50: 1.05, p99: 1.05, cpu: 1.05 } as const;
+/** The most that latency and CPU time may be, as a share of release 0.5.0's. */
 const TARGETS = {
-  postgres: { 50: { latency: 0.5, cpu: 0.65 }, 500: { latency: 0.6, cpu: 1.05 } },
-  kafka: { 50: { latency: 0.75, cpu: 1.05 }, 500: { latency: 1.05, cpu: 1.05 } },
+  postgres: { 50: { ...NO_WORSE, p50: 0.85, cpu: 0.75 }, 500: { ...NO_WORSE, p99: 0.5 } },
+  kafka: { 50: NO_WORSE, 500: NO_WORSE },
 } as const;
+const SEARCH_TARGET = { atMost: 1.1 } as const;
+/** The limit of `bench -- serve` under full load, because the peak includes the warm-up. */
+const MAX_MEBIBYTES = 450;
 
 type Flags = Readonly<Record<keyof typeof VERSION_OPTIONS | "seconds", string>>;
+
+interface Running {
+  readonly weir: Installation;
+  readonly load: SteadyLoad;
+}
+
+interface Turn {
+  readonly speed: ReadonlyMap<Rate, AtRate>;
+  readonly searches: ReadonlyMap<Rate, Latencies>;
+  /** The peak so far of Weir's own processes. */
+  readonly mebibytes: number;
+}
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -30,7 +53,8 @@ export async function run(args: readonly string[]): Promise<void> {
     args: [...args],
     options: {
       ...VERSION_OPTIONS,
-      against: { type: "string", default: RELEASES["0.4.0"] },
+      against: { type: "string", default: RELEASES["0.5.0"] },
+      also: { type: "string" },
       only: { type: "string" },
       kafka: { type: "boolean", default: false },
       seconds: { type: "string", default: "10" },
@@ -38,15 +62,17 @@ export async function run(args: readonly string[]): Promise<void> {
       events: { type: "string", default: "20000" },
     },
   });
-  const parts = choose(values.only, ["50", "500", "idle", "disk"]);
+  const parts = choose(values.only, ["50", "500", "search", "idle", "disk"]);
+  const rates = RATES.filter((rate) => parts.includes(`${rate}`));
+  if (parts.includes("search") && rates.length === 0)
+    throw new Error("Searches need a rate, as in --only 50,search.");
   const [idleSeconds, events] = [positive(values, "idle-seconds"), positive(values, "events")];
   await using broker = values.kafka ? await openBroker() : undefined;
   await using receiver = await startReceiver();
   // Counts hardly vary between rounds.
   const once = { ...values, rounds: "1" };
 
-  for (const rate of [50, 500] as const)
-    if (parts.includes(`${rate}`)) await compareSpeed(values, broker, receiver, rate);
+  if (rates.length > 0) await compareSpeed(values, broker, receiver, rates, parts.includes("search"));
   if (parts.includes("idle")) {
     const idle = await compareVersions(once, describeIdle, (version) =>
       measureIdle(version, broker, receiver, idleSeconds),
@@ -71,16 +97,64 @@ async function compareSpeed(
   flags: Flags,
   broker: BenchBroker | undefined,
   receiver: Receiver,
-  rate: 50 | 500,
+  rates: readonly Rate[],
+  withSearches: boolean,
 ): Promise<void> {
-  const { latency, cpu } = TARGETS[broker === undefined ? "postgres" : "kafka"][rate];
-  const results = await compareAtRate(flags, broker, receiver, rate);
-  for (const share of ["p50", "p99"] as const)
-    results.print(
-      `sent to received at ${rate}/s, ${share}`,
-      "ms",
-      { atMost: latency },
-      (each) => each[share],
+  const seconds = positive(flags, "seconds");
+  await using stack = new AsyncDisposableStack();
+  const running = new Map<string, Running>();
+  const results = await compareVersions(flags, describeTurn, async (version, isBaseline) => {
+    if (!running.has(version.root)) {
+      const weir = stack.use(await install(version, broker, {}, { serve: !isBaseline }));
+      const load = stack.use(await startSteadyLoad(weir, receiver));
+      await warmUp(load);
+      if (withSearches) await warmUpSearches(weir);
+      running.set(version.root, { weir, load });
+    }
+    return await takeTurn(running.get(version.root)!, rates, seconds, withSearches);
+  });
+  for (const rate of rates) {
+    const targets = TARGETS[broker === undefined ? "postgres" : "kafka"][rate];
+    for (const share of ["p50", "p99"] as const) {
+      const what = `sent to received at ${rate}/s, ${share}`;
+      results.print(what, "ms", { atMost: targets[share] }, ({ speed }) => speed.get(rate)![share]);
+    }
+    results.print(`CPU at ${rate}/s`, "ms/s", { atMost: targets.cpu }, ({ speed }) =>
+      totalOf(speed.get(rate)!.cpu),
     );
-  results.print(`CPU at ${rate}/s`, "ms/s", { atMost: cpu }, (each) => totalOf(each.cpu));
+    for (const what of withSearches ? Object.keys(SEARCHES) : [])
+      results.print(`${what} at ${rate}/s, p50`, "ms", SEARCH_TARGET, ({ searches }) =>
+        searches.get(rate)!.get(what)!,
+      );
+  }
+  results.printLimit("peak memory", "MiB", MAX_MEBIBYTES, ({ mebibytes }) => mebibytes);
+}
+
+async function takeTurn(
+  { weir, load }: Running,
+  rates: readonly Rate[],
+  seconds: number,
+  withSearches: boolean,
+): Promise<Turn> {
+  const [speed, searches] = [new Map<Rate, AtRate>(), new Map<Rate, Latencies>()];
+  for (const rate of rates) {
+    speed.set(rate, await load.send(rate, rate * seconds));
+    if (!withSearches) continue;
+    const end = performance.now() + seconds * 1_000;
+    const [latencies] = await Promise.all([
+      measureSearches(weir, () => performance.now() < end),
+      load.send(rate, rate * seconds),
+    ]);
+    searches.set(rate, latencies);
+  }
+  const pids = [...new Set([weir.server.pid, weir.workers.pid])];
+  return { speed, searches, mebibytes: pids.reduce((sum, pid) => sum + peakMebibytes(pid), 0) };
+}
+
+function describeTurn({ speed, searches, mebibytes }: Turn): string[] {
+  return [
+    ...Array.from(speed, ([rate, result]) => `${rate}/s: ${describeAtRate(result)}`),
+    ...Array.from(searches, ([rate, latencies]) => `searches at ${rate}/s, ${describeSearches(latencies)}`),
+    `peak memory: ${Math.round(mebibytes)} MiB`,
+  ];
 }

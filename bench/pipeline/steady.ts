@@ -9,11 +9,13 @@ import { type Receiver } from "../deliveries/receiver.ts";
 import { createEvents } from "../persist/events.ts";
 import { cpuSince, type Installation } from "../support/installation.ts";
 import { machineCpuSeconds } from "../support/process-usage.ts";
+import { listRounded } from "../support/report.ts";
 import { percentile } from "../support/statistics.ts";
 
 const CONNECTIONS = 32;
 /** Lets the work that one call leaves behind finish before the next is measured. */
 const QUIET_MS = 2_000;
+const WARM_UP = { events: 20_000, rate: 1_000 } as const;
 
 /** CPU milliseconds per second, by process. */
 export type Cpu = Readonly<Record<string, number>>;
@@ -76,6 +78,16 @@ export async function startSteadyLoad(
     },
     [Symbol.asyncDispose]: () => pool.close(),
   };
+}
+
+/** Sends as many events as Node.js needs to optimise the code on their path. */
+export async function warmUp(load: SteadyLoad): Promise<void> {
+  await load.send(WARM_UP.rate, WARM_UP.events);
+}
+
+/** The line of a report. */
+export function describeAtRate({ p50, p99, cpu, otherCpu }: AtRate): string {
+  return `p50 ${p50} ms, p99 ${p99} ms; CPU ms/s: ${listRounded({ ...cpu, other: otherCpu })}`;
 }
 
 /** The time to the microsecond, because a whole millisecond is a large part of what is measured. */

@@ -1,34 +1,16 @@
 import { parseArgs } from "node:util";
 
-import pg from "pg";
-
-import { type SearchEventsRequest, Summary } from "#gen/weir/v1/search_pb.ts";
-
 import { install, type Installation } from "../support/installation.ts";
 import { positive } from "../support/options.ts";
 import { listRounded } from "../support/report.ts";
-import { percentile } from "../support/statistics.ts";
 import { compareVersions, type Version, VERSION_OPTIONS } from "../support/versions.ts";
 import { openBroker } from "../support/weir.ts";
 import { BATCH_EVENTS, createLoad } from "./load.ts";
 import { measureStoring, type Stored } from "./measure.ts";
+import { describeSearches, type Latencies, measureSearches, SEARCHES, warmUpSearches } from "./searches.ts";
 
 // `npm run bench -- store`: stores events and then searches them over RPC, for this checkout and another commit.
 // Both keep running, and take many short turns, because the speed of a shared machine changes within a minute.
-
-const WARM_UP_TIMES = 100;
-const PAGE = { summaries: [Summary.NONE] };
-
-/** The nth request of each kind of search. */
-const SEARCHES: Readonly<
-  Record<string, (nth: number) => Partial<Pick<SearchEventsRequest, "filter" | "summaries">>>
-> = {
-  "newest page": () => PAGE,
-  "page by source": (nth) => ({ ...PAGE, filter: `source = "/acme/shops/${nth % 40}"` }),
-  "page by payload value": (nth) => ({ ...PAGE, filter: `data.customer.id = "c-${nth}"` }),
-  "page by two words": (nth) => ({ ...PAGE, filter: `fragile ${nth % 2 === 0 ? "hopper" : "turing"}` }),
-  "page with summaries": (nth) => ({ filter: `ext.tenant = t${nth % 20}` }),
-};
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -50,20 +32,15 @@ export async function run(args: readonly string[]): Promise<void> {
   async function start(version: Version) {
     const weir = stack.use(await install(version, broker));
     await measureStoring(weir, { ...load, warmUp: [], batches: load.warmUp });
-    // Otherwise the plans would depend on when autovacuum came by.
-    const client = new pg.Client(weir.databaseUrl);
-    await client.connect();
-    await client.query("vacuum (analyze) events.event");
-    await client.end();
-    await measureSearches(weir, WARM_UP_TIMES);
+    await warmUpSearches(weir);
     return { weir, remaining: [...load.batches] };
   }
 
   const results = await compareVersions(
     values,
-    ({ searchable, cpu, latencies }: Stored & { readonly latencies: ReadonlyMap<string, number> }) => [
+    ({ searchable, cpu, latencies }: Stored & { readonly latencies: Latencies }) => [
       `${Math.round(searchable).toLocaleString("en")} events/s stored; CPU µs per event: ${listRounded(cpu)}`,
-      `p50 in ms: ${Array.from(latencies, ([what, ms]) => `${what} ${ms.toFixed(2)}`).join(", ")}`,
+      describeSearches(latencies),
     ],
     async (version) => {
       if (!running.has(version.root)) running.set(version.root, await start(version));
@@ -73,7 +50,10 @@ export async function run(args: readonly string[]): Promise<void> {
         warmUp: [],
         batches: remaining.splice(0, batches),
       });
-      return { ...stored, latencies: await measureSearches(weir, positive(values, "times")) };
+      return {
+        ...stored,
+        latencies: await measureSearches(weir, (done) => done < positive(values, "times")),
+      };
     },
   );
   results.print("sent to searchable", "events/s", { atLeast: 0.95 }, ({ searchable }) => searchable);
@@ -81,17 +61,4 @@ export async function run(args: readonly string[]): Promise<void> {
     results.print(`CPU time per event, ${name}`, "µs", { atMost: 1.05 }, ({ cpu }) => cpu[name]!);
   for (const what of Object.keys(SEARCHES))
     results.print(`${what}, p50`, "ms", { atMost: 1.05 }, ({ latencies }) => latencies.get(what)!);
-}
-
-/** Returns the median latency of each kind of search, in milliseconds. */
-async function measureSearches(weir: Installation, times: number): Promise<ReadonlyMap<string, number>> {
-  const took = new Map(Object.keys(SEARCHES).map((what): [string, number[]] => [what, []]));
-  for (let nth = 0; nth < times; nth++) {
-    for (const [what, requestOf] of Object.entries(SEARCHES)) {
-      const began = performance.now();
-      await weir.clients.search.searchEvents(requestOf(nth));
-      took.get(what)!.push(performance.now() - began);
-    }
-  }
-  return new Map(Array.from(took, ([what, all]) => [what, percentile(all, 0.5)]));
 }

@@ -38,42 +38,58 @@ export interface Comparison<Result> {
   printLimit(what: string, unit: string, limit: number, valueOf: (result: Result) => number): void;
 }
 
-/** Measures this checkout and another commit once per round, taking turns to go first, and prints each result's lines. */
+/**
+ * Measures this checkout and another commit once per round, taking turns to go first, and prints each result's lines. The
+ * comma-separated commits of `also` are measured and compared like this checkout.
+ */
 export async function compareVersions<Result>(
-  flags: Readonly<Record<keyof typeof VERSION_OPTIONS, string>>,
+  flags: Readonly<Record<keyof typeof VERSION_OPTIONS, string> & { also?: string }>,
   describe: (result: Result) => readonly string[],
-  measure: (version: Version) => Promise<Result>,
+  measure: (version: Version, isBaseline: boolean) => Promise<Result>,
 ): Promise<Comparison<Result>> {
-  const names = choose(flags.versions, ["current", "released"], "versions");
-  using checkout = await checkOutReleased(flags.against);
-  const roots = { current: ROOT, released: checkout.root };
-  const results = { current: [] as Result[], released: [] as Result[] };
+  const names = [
+    ...(flags.also?.split(",") ?? []),
+    ...choose(flags.versions, ["current", "released"], "versions"),
+  ];
+  using checkouts = new DisposableStack();
+  const roots = new Map([["current", ROOT]]);
+  for (const name of names.filter((each) => each !== "current"))
+    roots.set(name, checkouts.use(await checkOutReleased(name === "released" ? flags.against : name)).root);
+  const results = new Map(names.map((name): [string, Result[]] => [name, []]));
   for (let round = 0; round < positive(flags, "rounds"); round++) {
     for (const name of round % 2 === 0 ? names : names.toReversed()) {
-      const result = await measure(await versionAt(roots[name]));
-      results[name].push(result);
-      process.stdout.write(`${name.padEnd(10)}${describe(result).join(`\n${" ".repeat(10)}`)}\n\n`);
+      const result = await measure(await versionAt(roots.get(name)!), name === "released");
+      results.get(name)!.push(result);
+      process.stdout.write(`${name.padEnd(9)} ${describe(result).join(`\n${" ".repeat(10)}`)}\n\n`);
     }
   }
+  const released = results.get("released");
+  const compared = [...results]
+    .filter(([name]) => name !== "released")
+    .map(([name, all]) => ({ suffix: name === "current" ? "" : ` (${name})`, all }));
+  const whose = `at ${flags.against}`;
   return {
-    ...results,
+    current: results.get("current") ?? [],
+    released: released ?? [],
     print(what, unit, target, valueOf) {
-      if (names.length < 2) return;
-      const [ours, theirs] = [results.current.map(valueOf), results.released.map(valueOf)];
-      printRatio({ what, unit, target, ours, theirs, whose: `at ${flags.against}` });
+      if (released === undefined) return;
+      const theirs = released.map(valueOf);
+      for (const { suffix, all } of compared)
+        printRatio({ what: what + suffix, unit, target, ours: all.map(valueOf), theirs, whose });
     },
     printLimit(what, unit, limit, valueOf) {
-      if (!names.includes("current")) return;
       const medianOf = (all: readonly Result[]): number => Math.round(spreadOf(all.map(valueOf)).median);
-      const ours = medianOf(results.current);
-      printRow({
-        what,
-        measured: `${ours} ${unit}`,
-        baseline: names.length < 2 ? undefined : `${medianOf(results.released)} ${unit} at ${flags.against}`,
-        ratio: String(ours),
-        target: `≤ ${limit}`,
-        isMet: ours <= limit,
-      });
+      for (const { suffix, all } of compared) {
+        const ours = medianOf(all);
+        printRow({
+          what: what + suffix,
+          measured: `${ours} ${unit}`,
+          baseline: released && `${medianOf(released)} ${unit} ${whose}`,
+          ratio: String(ours),
+          target: `≤ ${limit}`,
+          isMet: ours <= limit,
+        });
+      }
     },
   };
 }
