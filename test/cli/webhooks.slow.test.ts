@@ -350,7 +350,8 @@ describe("weir publish, get, search and status", () => {
 
 describe("docs/guides/webhooks.md", () => {
   const page = readFileSync(join(ROOT, "docs/guides/webhooks.md"), "utf8");
-  const receivers = [...page.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
+  const reference = readFileSync(join(ROOT, "docs/reference/webhooks.md"), "utf8");
+  const receivers = [...(page + reference).matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
 
   /** Runs the page's first command that starts with these words. */
   function runFromPage(start: string, port: string, ...more: readonly string[]): Promise<Run> {

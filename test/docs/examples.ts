@@ -116,7 +116,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
   ],
   "docs/guides/webhooks.md": [
-    ...runBy("test/cli/webhooks.slow.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
+    ...runBy("test/cli/webhooks.slow.test.ts", "new Webhook", "node receiver.mjs"),
     {
       has: "create chat",
       replace: { "https://hooks.slack.com": "$RECEIVER" },
@@ -130,11 +130,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       prints: /"secret":"whsec_/,
     },
     { has: "subscriptions test", prints: /\b20\d\b/ },
-    {
-      has: "Service/ListDeliveries",
-      before: "weir publish --source /shop --type com.acme.order.listed --wait",
-      prints: /"deliveries":\[\{"name":"subscriptions\/orders\//,
-    },
     {
       has: "weir listen",
       before: "while weir publish --source /shop --type com.acme.order.heard > /dev/null; do :; done &",
@@ -163,6 +158,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "weir listen", before: STRIPE_SECRET, isEndless: true, prints: /Ready/ },
     { has: "openssl ecparam", prints: /sendgrid[^]*^MFkw/m },
   ],
+  "docs/reference/webhooks.md": runBy("test/cli/webhooks.slow.test.ts", "createPublicKey"),
   "docs/guides/subscription-files.md": [
     {
       has: "subscriptions export",
@@ -174,8 +170,15 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     "It needs a Svix account. test/import/ uses a stand-in.",
     "weir import svix",
   ),
-  "docs/guides/deliveries.md": [
-    { has: "--failing", prints: /No deliveries|DELIVERY/ },
+  "docs/guides/deliveries.md": [{ has: "--failing", prints: /No deliveries|DELIVERY/ }],
+  "docs/guides/pulling.md": [
+    {
+      has: "deliveries pull",
+      after: "weir subscriptions delete parcels --yes",
+      prints: /"type":"com\.acme\.parcel\.packed"/,
+    },
+  ],
+  "docs/guides/recovery.md": [
     { has: "--mode missing", prints: /--yes/ },
     { has: "deliveries cancel", prints: /^To cancel +\d/m },
     { has: "--mode undo-cancel", prints: /^Cancelled since /m },

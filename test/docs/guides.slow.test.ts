@@ -6,6 +6,7 @@ describeGuides([
   "docs/guides/ingest.md",
   "docs/guides/webhooks.md",
   "docs/guides/deliveries.md",
+  "docs/guides/recovery.md",
   "docs/guides/tenants.md",
   "docs/operating/running.md",
   "docs/operating/authentication.md",

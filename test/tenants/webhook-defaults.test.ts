@@ -20,7 +20,7 @@ import { startTokenEndpoint } from "../webhooks/servers.ts";
 
 type WebhookInit = MessageInitShape<typeof WebhookSchema>;
 
-const manual = readFileSync(join(import.meta.dirname, "../../docs/guides/tenants.md"), "utf8");
+const manual = readFileSync(join(import.meta.dirname, "../../docs/reference/tenants.md"), "utf8");
 const DEFAULTS = /## Defaults for new endpoints.*?```json\n(.*?)```/s.exec(manual)![1]!;
 const USER_AGENT = "Acme-Webhooks/1.0";
 const TYPE = "com.acme.invoice.sent";

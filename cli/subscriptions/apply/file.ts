@@ -62,7 +62,7 @@ export function readSubscriptionFile(path: string): SubscriptionFile {
     const at = ["tenants", id];
     const parent = id.isWellFormed() ? formatTenantName(id) : "";
     if (tenantIdIn(parent) !== id)
-      return report(at, "This is not a tenant's id. See docs/guides/tenants.md.");
+      return report(at, "This is not a tenant's id. See docs/reference/tenants.md.");
     for (const [key, value] of entriesOf(tenant, at, report)) {
       if (key === "subscriptions") readOwner(parent, value);
       else report([...at, key], 'Unknown key. A tenant has only "subscriptions".');

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 
 import { type Event, type Job, LEASE, type Outcome, type Settings } from "./commands.ts";
 
-// What docs/guides/deliveries.md and docs/reference/delivery-limits.md promise of one subscription. It shares no code with Weir.
+// What the guides and docs/reference/delivery-limits.md promise of one subscription. It shares no code with Weir.
 //
 // Most commands have one right result. But Weir may choose when to expire or coalesce a delivery, and how much one step of a
 // job does. So `observe` accepts such a change if a rule allows it, and the `assert` methods say by when it is due.
