@@ -156,8 +156,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "create stripe-live", prints: /weir sources rotate-secret stripe-live/ },
     { has: "sources rotate-secret", before: STRIPE_SECRET, prints: /The new secret works now/ },
     { has: "weir listen", before: STRIPE_SECRET, isEndless: true, prints: /Ready/ },
-    { has: "openssl ecparam", prints: /sendgrid[^]*^MFkw/m },
   ],
+  "docs/reference/sources.md": [{ has: "openssl ecparam", prints: /sendgrid[^]*^MFkw/m }],
   "docs/reference/webhooks.md": runBy("test/cli/webhooks.slow.test.ts", "createPublicKey"),
   "docs/guides/subscription-files.md": [
     {

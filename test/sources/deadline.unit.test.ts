@@ -12,7 +12,7 @@ import { type LoadedSource, type LoadedSources } from "../../server/sources/load
 import { silentLogger } from "../support/logger.ts";
 import { startRpcServer } from "../support/rpc-server.ts";
 
-/** "Weir answers within" in docs/guides/sources.md, in milliseconds. */
+/** "Weir answers within" in docs/reference/sources.md, in milliseconds. */
 const PROMISED: Readonly<Record<ProviderName, number>> = {
   stripe: 8_000,
   github: 8_000,
