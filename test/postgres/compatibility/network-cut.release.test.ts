@@ -11,7 +11,7 @@ import { silentLogger } from "../../support/logger.ts";
 import { startLossyLink } from "../lossy-link.ts";
 import { createOwnedDatabase, queryOnce } from "./owned-database.ts";
 
-/** What docs/operating/postgresql.md promises. Weir's timers decide it, not the machine's speed. */
+/** What docs/reference/database.md promises. Weir's timers decide it, not the machine's speed. */
 const RECOVERY = { timeout: 90_000, interval: 500 };
 
 const ids = (prefix: string): string[] => Array.from({ length: 200 }, (_, index) => `${prefix}-${index}`);
