@@ -338,7 +338,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     {
       has: "runbook_url",
       after: "cat weir-alerts.yaml",
-      prints: /runbook_url: https:\S+\/main\/docs\/operations/,
+      prints: /runbook_url: https:\S+\/main\/docs\/operating\/runbook/,
     },
   ],
   "docs/operating/kafka.md": [
