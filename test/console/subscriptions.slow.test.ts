@@ -128,7 +128,7 @@ describe("subscriptions", () => {
     await button(page, "Needs attention").click();
     await expectText(page, "No subscription matches");
     await goTo(page, "Overview");
-    await expectText(page, "2 failed. The endpoint returned 503.");
+    await expectText(page, /The endpoint returned 503\. .*failed: 2\./);
     await expectText(page.getByRole("link", { name: /^Delivered 3 / }), /with \d+ failed attempts/);
     await screenshot(page, "overview-failed-deliveries");
     await page.getByRole("link", { name: "billing-sync" }).click();
@@ -230,7 +230,7 @@ describe("a subscription that misses events", () => {
     await clients.ingest.createEvent({ event, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
 
     const page = await suite.open("event?name=events/shop:missed");
-    const panel = page.getByRole("region", { name: "Not delivered to" });
+    const panel = page.getByRole("region", { name: "Other subscriptions" });
     await expectText(panel, 'data.zip is the text "90210", not a number');
     await expectText(panel, "<script>alert(2)</script>");
     await expectText(panel.getByRole("listitem").filter({ hasText: "gid://shop/1/all" }), "is private");

@@ -28,7 +28,7 @@ interface NotDeliveredProps {
   readonly journey: GetEventJourneyResponse;
 }
 
-/** Says why subscriptions did not get a stored event: those of its tenant, and the operator's own. */
+/** Says why subscriptions have no delivery of a stored event: those of its tenant, and the operator's own. */
 export function NotDelivered({ event, time, journey }: NotDeliveredProps) {
   const [text, setText] = useState("");
   const query = useDebounced(text.trim());
@@ -54,7 +54,7 @@ export function NotDelivered({ event, time, journey }: NotDeliveredProps) {
     .map(({ name }) => name)
     .filter((name) => !reached.includes(name));
   return (
-    <Panel title="Not delivered to">
+    <Panel title="Other subscriptions">
       <div className="stack">
         <TextField
           hideLabel
