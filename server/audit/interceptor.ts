@@ -25,7 +25,7 @@ import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
 import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
 import { TenantService } from "#gen/weir/v1/tenant_pb.ts";
 import { endEntry, startEntry } from "#postgres/audit/entries.ts";
-import { isReadOnly } from "#postgres/db/errors.ts";
+import { classify, conditionOf, isReadOnly } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { hideIssuedTokens, type Logger } from "#runtime/log.ts";
 import { callerOf, tenantIdOf } from "../auth/auth.ts";
@@ -269,13 +269,17 @@ function toReadable(method: DescMethod, request: Message): JsonValue {
 }
 
 function entryNotWritten(cause: unknown): ConnectError {
+  const problem =
+    classify(cause) === "unavailable"
+      ? `PostgreSQL ${conditionOf(cause)}`
+      : "The audit entry could not be written";
   return toConnectError(
     {
       code: Code.Unavailable,
       reason: "DATABASE_UNAVAILABLE",
       message: isReadOnly(cause)
         ? "The database is read-only, so nothing was done. Retry once an operator has fixed that."
-        : "The audit entry could not be written, so nothing was done. Retry later.",
+        : `${problem}, so nothing was done. Retry later.`,
       retryAfterMs: 1_000,
     },
     cause,

@@ -180,6 +180,22 @@ describe("the audit trail", () => {
     });
   });
 
+  test("names a full disk if that is why its entry cannot be written", async () => {
+    await sql(
+      suite.weir,
+      `create function admin.refuse() returns trigger language plpgsql as 'begin raise disk_full; end'`,
+    );
+    await sql(
+      suite.weir,
+      "create trigger refuse before insert on admin.audit_entry execute function admin.refuse()",
+    );
+    const { message } = await rejectionOf(
+      suite.clients.deadLetters.replayDeadLetters({ names: [suite.nameOf(1)], dryRun: false }),
+    );
+    await sql(suite.weir, "drop function admin.refuse cascade");
+    expect(message).toContain("PostgreSQL has a full disk, so nothing was done.");
+  });
+
   test("is written first, so a call does nothing if its entry cannot be written", async () => {
     await suite.untilListed(2);
     const [before, name] = [await suite.logEnd(), suite.nameOf(1)];
