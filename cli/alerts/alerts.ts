@@ -13,6 +13,8 @@ type Format = Chat | "json";
 /** Anyone who may publish can use these types, but only Weir has this principal. */
 const FILTER = 'type = "weir.problem.*" AND principal = "weir:system"';
 const MESSAGE = "${type:cut=50}: ${subject:cut=200}\n\n${data.title:cut=200}\n\n${data.detail:cut=1500}";
+/** The ids of the subscriptions that /statusz covers. */
+const WATCHED_ID = /^alerts(-|$)/;
 
 const CHAT_HOSTS: Readonly<Record<Chat, RegExp>> = {
   slack: /^hooks\.slack(-gov)?\.com$/,
@@ -91,5 +93,9 @@ async function add(
       ? "\nThe test message has arrived. To see the problems that are open already, run: weir status\nWeir cannot report that it has stopped, so also point an uptime monitor at /statusz.\n"
       : `\n${describeAttempts([attempt!])}\nThe test failed. When the receiver is ready, run: weir subscriptions test ${id}\nTo use another URL or --format, first run: weir subscriptions delete ${id}\n`,
   );
+  if (!WATCHED_ID.test(id))
+    process.stderr.write(
+      '/statusz will not notice if this receiver fails. For that, use an id that begins with "alerts-".\n',
+    );
   return hasArrived ? 0 : 1;
 }

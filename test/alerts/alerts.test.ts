@@ -35,7 +35,11 @@ test("a webhook and a chat get a test, and each event once however many servers 
   const added = await add(`${hook.url}/private`);
   expect(added).toMatchObject({ code: 0, stdout: expect.stringContaining("whsec_") });
   expect(added.stdout).not.toContain("private");
-  expect(await add(chat.url, "--id", "chat", "--format", "slack")).toMatchObject({ code: 0 });
+  expect(await add(chat.url, "--id", "chat", "--format", "slack")).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("will not notice"),
+  });
+  expect(added.stderr).not.toContain("will not notice");
   const forgery = sketch({ source: "/weir", type: "weir.problem.opened", subject: FINDING.resource });
   await fixture.clients.ingest.createEvent({ event: toMessage(forgery) });
 
