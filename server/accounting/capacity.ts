@@ -34,9 +34,7 @@ function warnOfSize(outlook: Outlook): Finding[] {
     fullDay === undefined
       ? ""
       : ` At ${formatBytes(bytesPerDay)} a day, it will be full around ${dateOf(fullDay)}.`;
-  const remedy = retention?.drop
-    ? "shorten WEIR_RETENTION"
-    : "set WEIR_RETENTION and WEIR_RETENTION_DROP=true";
+  const remedy = remedyFor(retention);
   const detail = `The database takes ${formatBytes(bytes)} of ${formatBytes(capacity)} (${percent}%).${forecast} Enlarge the disk and raise WEIR_DATABASE_CAPACITY, or ${remedy} for the workers to delete old events.`;
   return [
     {
@@ -47,6 +45,13 @@ function warnOfSize(outlook: Outlook): Finding[] {
       detail,
     },
   ];
+}
+
+function remedyFor(retention: RetentionPlan | undefined): string {
+  if (retention === undefined) return "set WEIR_RETENTION and WEIR_RETENTION_DROP=true";
+  return retention.drop
+    ? "shorten WEIR_RETENTION"
+    : "drop any detached partitions and set WEIR_RETENTION_DROP=true";
 }
 
 /** Names the next removal, and the largest if that is a later one. */

@@ -65,6 +65,7 @@ test("says when how much space will return, and that detaching returns none", as
   expect(await doctor()).toMatchObject([{ status: "ok" }]);
   await record(false);
   expect(await details()).toEqual([expect.stringContaining("frees no space")]);
+  expect((await details(1))[0]).toMatch(/or drop any detached partitions and set WEIR_RETENTION_DROP=true/);
 });
 
 test("without a capacity or a retention, the doctor says that events are kept forever, and how fast they grow", async () => {
