@@ -109,7 +109,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
         .exitCodes({ 0: "success", 1: "an invalid month, or a failure" }),
   ),
   ["store", "Move the events from PostgreSQL to OpenSearch", () => Promise.resolve({ define: defineStore })],
-  ["log", "Move the event log from PostgreSQL to Kafka", () => Promise.resolve({ define: defineLog })],
+  ["log", "Move the event log to Kafka, or decompress it", () => Promise.resolve({ define: defineLog })],
 ];
 
 function defineServe(serve: WeirCommand): void {
@@ -143,7 +143,7 @@ const MOVE_EXIT_CODES = {
 
 function defineLog(log: WeirCommand): void {
   log
-    .description(`Move an installation's event log from PostgreSQL to Kafka. ${SETTINGS}`)
+    .description(`Move an installation's event log from PostgreSQL to Kafka, or decompress it. ${SETTINGS}`)
     .exitCodes(MOVE_EXIT_CODES);
   const move = log.command("move");
   move
@@ -154,6 +154,14 @@ function defineLog(log: WeirCommand): void {
     .option("--yes", "carry out the plan, instead of only showing it")
     .exitCodes(MOVE_EXIT_CODES)
     .handler(() => execScript("log", "workers/log-move/main.ts", argumentsOf(move)));
+  log
+    .command("decompress")
+    .description(
+      "Rewrite the compressed batches of the log in PostgreSQL, so that Weir 0.5.0 can read them after a rollback. Run it once the " +
+        "last newer process has stopped. 0.5.0 may be running. After an interruption, run it again.",
+    )
+    .exitCodes({ 0: "done", 1: "invalid settings, or a failure" })
+    .handler(() => execScript("log", "event-log/postgres/decompress-command.ts", []));
 }
 
 function defineStore(store: WeirCommand): void {

@@ -1,7 +1,9 @@
 import { type ReceivedRecord, type RecordContent, type RecordHeader, type TopicPartition } from "../log.ts";
+import { decompress } from "./compression.ts";
 
 // A batch is a version byte and then its records. A record is its timestamp (float64), key, value, header count (int32), and
 // each header's name and value. A key, value or name is its length (int32, -1 for null) and its bytes. All are big-endian.
+// Version 2 is the compressed form of this (compression.ts).
 
 const VERSION = 1;
 const LENGTH_BYTES = 4;
@@ -40,15 +42,16 @@ function write(buffer: Buffer, at: number, field: Field): number {
 }
 
 /**
- * Decodes a batch whose first record has the offset `first`. The records share the buffer's memory.
+ * Decodes a batch whose first record has the offset `first`. The records share one buffer's memory.
  *
  * @throws Error if the batch has another version or is damaged.
  */
 export function decodeBatch(
-  buffer: Buffer,
+  stored: Buffer,
   { topic, partition }: TopicPartition,
   first: bigint,
 ): ReceivedRecord[] {
+  const buffer = decompress(stored, first);
   if (buffer[0] !== VERSION)
     throw new Error(
       `the batch at offset ${first} has format ${buffer[0]}, which needs a newer version of Weir`,

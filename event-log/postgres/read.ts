@@ -4,22 +4,27 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Fetched } from "../consumer/partition-reader.ts";
 import { type LogRange, type ReceivedRecord, type TopicPartition } from "../log.ts";
 import { decodeBatch } from "./batch-format.ts";
+import { PLAIN_BYTES } from "./compression.ts";
 import { describeMissing } from "./connections.ts";
 
 /** How many rows of one partition a fetch looks at. */
 const MAX_BATCHES = 256;
 
-// The length of a value is known without reading it, so only the rows that fit are read.
+// The length of a value is known without reading it, so only the rows that fit as they are stored are read. Their headers then
+// say how many fit once they are decompressed.
 const FETCH = `
 select r.partition, r.start_offset as start, r.end_offset as "end", b.first, b.records
 from unnest($2::int4[], $3::int8[]) as wanted (partition, next)
 cross join lateral (select * from event_log.partition_range where topic = $1 and partition = wanted.partition offset 0) as r
 left join lateral (
   select * from (
-    select end_offset - record_count as first, records, row_number() over earlier as number, sum(octet_length(records)) over earlier as bytes
-    from event_log.batch where partition_id = r.id and end_offset > wanted.next and wanted.next >= r.start_offset
-    window earlier as (order by end_offset rows unbounded preceding) order by end_offset limit ${MAX_BATCHES}
-  ) as ahead where number = 1 or bytes <= $4
+    select first, records, number, sum(${PLAIN_BYTES}) over (order by end_offset rows unbounded preceding) as bytes from (
+      select end_offset, end_offset - record_count as first, records,
+        row_number() over earlier as number, sum(octet_length(records)) over earlier as bytes
+      from event_log.batch where partition_id = r.id and end_offset > wanted.next and wanted.next >= r.start_offset
+      window earlier as (order by end_offset rows unbounded preceding) order by end_offset limit ${MAX_BATCHES}
+    ) as stored where number = 1 or bytes <= $4
+  ) as plain where number = 1 or bytes <= $4
 ) as b on true`;
 
 interface FetchRow {
@@ -36,7 +41,7 @@ export interface FetchedRange extends Fetched {
 }
 
 /**
- * Reads several partitions in one statement, each from its offset: whole batches up to `maxBytes`, but at least one.
+ * Reads several partitions in one statement, each from its offset: whole batches up to `maxBytes` when decompressed, but at least one.
  *
  * @throws Error if a partition does not exist.
  */

@@ -9,6 +9,7 @@ import { type Batch } from "../producer/pending-record.ts";
 import { rejectIfMissingTooLong, type Sender, type SendResult } from "../producer/sender.ts";
 import { within } from "../waiting.ts";
 import { encodeBatch } from "./batch-format.ts";
+import { type Compressor } from "./compression.ts";
 import { type Connections, describeError, describeMissing, LOG_CHANNEL } from "./connections.ts";
 
 const APPEND = `
@@ -25,7 +26,7 @@ const GIVE_UP_MS = 600_000;
  * if nobody waits for its records any more. Until then the lost attempt could still commit, after records that were
  * published later. So no record is written twice or out of order.
  */
-export function createPostgresSender(connections: Connections, topic: string): Sender {
+export function createPostgresSender(connections: Connections, topic: string, compress: Compressor): Sender {
   const { appends } = connections;
   const producer = randomBytes(8).readBigInt64BE();
   let sequence = 0;
@@ -35,7 +36,7 @@ export function createPostgresSender(connections: Connections, topic: string): S
 
   /** Returns the first offset in each partition that exists. Calls `onSending` unless nothing can have been sent. */
   async function append(batch: Batch, onSending: () => void): Promise<ReadonlyMap<number, bigint>> {
-    const values = [topic, producer, sequence, ...encodeColumns(batch)];
+    const values = [topic, producer, sequence, ...encodeColumns(batch, compress)];
     const client = await appends.pool.connect();
     onSending();
     try {
@@ -107,7 +108,7 @@ export function createPostgresSender(connections: Connections, topic: string): S
 }
 
 /** The arrays of partitions, record counts, latest timestamps and contents. */
-function encodeColumns(batch: Batch): readonly Buffer[] {
+function encodeColumns(batch: Batch, compress: Compressor): readonly Buffer[] {
   const contents = Array.from(batch.values(), (each) => each.map(({ record }) => record));
   const latest = contents.map((records) => BigInt(Math.max(...records.map(({ timestamp }) => timestamp))));
   const counts = contents.map(({ length }) => length);
@@ -115,6 +116,6 @@ function encodeColumns(batch: Batch): readonly Buffer[] {
     encodeArray("int4", [...batch.keys()]),
     encodeArray("int4", counts),
     encodeArray("int8", latest),
-    encodeArray("bytea", contents.map(encodeBatch)),
+    encodeArray("bytea", contents.map(encodeBatch).map(compress)),
   ];
 }

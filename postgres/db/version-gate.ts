@@ -20,6 +20,7 @@ const FEATURES = [
   "prefetching", // level 17
   "viewer tokens", // level 18
   "copies of dead letters", // level 19
+  "compressed batches", // level 20
 ] as const;
 
 /** A feature that needs every process to know it. */

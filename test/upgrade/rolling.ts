@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -15,6 +16,7 @@ import { untilCompleted } from "../deliveries/recovery.ts";
 import { queryOnce } from "../faults/query.ts";
 import { postEvent } from "../keys/publish.ts";
 import { diagnose } from "../postgres/compatibility/diagnose.ts";
+import { decompressLog } from "../postgres-log/harness.ts";
 import { createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { defaultEventLog } from "../support/event-log.ts";
@@ -29,6 +31,8 @@ import { LATEST_RELEASE } from "./released.ts";
 const SLOW = 180_000;
 const SLOWLY = { timeout: 120_000, interval: 200 };
 const WEBHOOKS_OF_EACH = 8;
+const LARGE_DATA = "compressible ".repeat(500);
+const COMPRESSED = "select from event_log.batch where get_byte(records, 0) = 2";
 const NONE = { repeated: 0, overlaps: [] };
 const NO_OLDER = /^No older server or worker is connected\.$/;
 
@@ -72,13 +76,17 @@ function declareTests(): void {
   }
 
   /** Keeps every webhook supplied until exactly these workers store and send, and then waits for every request. */
-  async function sendUntilShared({ clients }: DeliveryFixture, workers: readonly Child[]): Promise<void> {
+  async function sendUntilShared(
+    { clients }: DeliveryFixture,
+    workers: readonly Child[],
+    data?: string,
+  ): Promise<void> {
     const pids = workers.map(({ pid }) => pid).toSorted((a, b) => a - b);
     const pidsIn = (rows: string): string =>
       `array(select distinct split_part(owner, '/', 2)::int from ${rows} order by 1)`;
     const look = async (): Promise<unknown> => {
       const events = [...hooks, ...hooks].map(({ source }, at) =>
-        toMessage(sketch({ source, subject: `${at}` })),
+        toMessage(sketch({ source, subject: `${at}` }, data)),
       );
       // This SDK sends them, so the release must accept them.
       const traceContexts = events.map(() => createCaller().headers);
@@ -159,7 +167,8 @@ function declareTests(): void {
     async () => {
       [current, currentWorker] = await start();
       await createWebhooks(current);
-      await sendUntilShared(current, [previousWorker!, currentWorker]);
+      await sendUntilShared(current, [previousWorker!, currentWorker], LARGE_DATA);
+      expect(await queryOnce(installation.databaseUrl, COMPRESSED)).toEqual([]);
       expect(faults()).toEqual(NONE);
     },
   );
@@ -241,6 +250,41 @@ function declareTests(): void {
       await untilCompleted(clients, { name });
       expect(await states()).toEqual([DeliveryState.CANCELLED, DeliveryState.CANCELLED]);
       await late.stop();
+    },
+  );
+
+  test(
+    "a worker of the release stops at a compressed batch, and stores it after `weir log decompress`",
+    { timeout: SLOW },
+    async ({ skip }) => {
+      skip(installation.brokers !== "", "only the log in PostgreSQL has such batches");
+      const { clients, weir } = current!;
+      const query = (text: string) => queryOnce(installation.databaseUrl, text);
+      const queue = await current!.pull();
+      let count = 0;
+      async function publish(data?: string): Promise<void> {
+        await clients.ingest.createEvent({
+          event: toMessage(sketch({ source: queue.source, subject: "one" }, data)),
+        });
+        count += 1;
+      }
+      await currentWorker!.stop();
+      await expect.poll(() => publish(LARGE_DATA).then(() => query(COMPRESSED)), SLOWLY).toHaveLength(1);
+      await publish();
+
+      const late = await weir.startWorker({}, installation.released.root);
+      await expect
+        .poll(() => readFileSync(late.logFile, "utf8"), SLOWLY)
+        .toContain("has format 2, which needs a newer version of Weir");
+      const passed = `${COMPRESSED} and exists (
+        select from consumer.checkpoint join event_log.partition as p using (topic, partition)
+        where p.id = partition_id and next_offset >= end_offset)`;
+      expect(await query(passed)).toEqual([]);
+
+      expect(await decompressLog(installation.databaseUrl)).toBe("Decompressed 1 batch.\n");
+      await expect.poll(() => queue.deliveries(), SLOWLY).toHaveLength(count);
+      expect(await query("select from consumer.skip union all select from consumer.dead_letter")).toEqual([]);
+      [currentWorker] = await Promise.all([weir.startWorker(), late.stop()]);
     },
   );
 
