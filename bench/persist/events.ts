@@ -3,6 +3,7 @@ import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
 import { createRandom } from "../support/random.ts";
+import { createGithubPayload } from "./github.ts";
 
 /** The size of an event, encoded as a protobuf CloudEvent. */
 const EVENT_BYTES = 600;
@@ -26,8 +27,11 @@ const WORDS =
 /** The number of Kafka partitions that the events are spread over. */
 export const LOG_PARTITIONS: number = 12;
 
+/** What events carry: an order that fills each to this many bytes, or a payload like GitHub's. */
+export type Payloads = number | "github";
+
 /**
- * Creates shop order events with unique ids, `bytes` each, in time order.
+ * Creates a shop's events with unique ids, in time order.
  *
  * @param first the number of events already created, so that consecutive calls form one history.
  * @param began when that history begins, in milliseconds since 1970.
@@ -36,7 +40,7 @@ export function createEvents(
   first: number,
   count: number,
   began: number = Date.UTC(2026, 10, 1),
-  bytes: number = EVENT_BYTES,
+  payloads: Payloads = EVENT_BYTES,
 ): readonly StoredEvent[] {
   const random = createRandom(first + 1);
   const pick = <T>(from: readonly T[]): T => from[random(from.length)]!;
@@ -75,9 +79,12 @@ export function createEvents(
       data: { bytes: encoder.encode(JSON.stringify(payload)), protoType: undefined },
     });
     const event = make();
-    payload.signature = hex(bytes - encodedSize(event));
+    const data =
+      payloads === "github"
+        ? createGithubPayload(random, time)
+        : { ...payload, signature: hex(payloads - encodedSize(event)) };
     return {
-      event: { ...event, data: { bytes: encoder.encode(JSON.stringify(payload)), protoType: undefined } },
+      event: { ...event, data: { bytes: encoder.encode(JSON.stringify(data)), protoType: undefined } },
       acceptTime: time + 20,
       principal: "shop",
       traceParent: undefined,

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { queryOnce } from "../../test/faults/query.ts";
 import { type Receiver } from "../deliveries/receiver.ts";
+import { type Payloads } from "../persist/events.ts";
 import { install, type Installation } from "../support/installation.ts";
 import { listRounded } from "../support/report.ts";
 import { type Version } from "../support/versions.ts";
@@ -79,10 +80,11 @@ export async function measureDisk(
   broker: BenchBroker | undefined,
   receiver: Receiver,
   events: number,
+  payloads: Payloads = EVENT_BYTES,
 ): Promise<Disk> {
   const postgresSettings = { ...version.postgresSettings, ...AUTOVACUUM };
   await using weir = await install({ ...version, postgresSettings }, broker);
-  await using load = await startSteadyLoad(weir, receiver, EVENT_BYTES);
+  await using load = await startSteadyLoad(weir, receiver, payloads);
   await load.send(RATE, WARM_UP_EVENTS);
   const growth = await startCounting(weir, SIZES);
   await load.send(RATE, events);

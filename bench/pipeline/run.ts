@@ -12,7 +12,7 @@ import { compareStores } from "./opensearch.ts";
 // `npm run bench -- pipeline`: measures events from an HTTP request to a searchable row, with every role running, for
 // this checkout and a released commit in turns. It reads CPU time and memory from /proc, so it needs Linux.
 // `--kafka` puts the event log in Kafka, which releases before 0.4.0 need. `--opensearch` compares the two stores of this
-// checkout instead (opensearch.ts).
+// checkout instead (opensearch.ts). `--github` sends payloads like GitHub's, and by default a tenth as many.
 
 type Result = Stored & Accepted;
 
@@ -21,17 +21,20 @@ export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      events: { type: "string", default: "300000" },
+      events: { type: "string" },
       ...VERSION_OPTIONS,
       seconds: { type: "string", default: "4" },
+      github: { type: "boolean", default: false },
       kafka: { type: "boolean", default: false },
       opensearch: { type: "boolean", default: false },
       stores: { type: "string", default: "postgres,opensearch" },
     },
   });
-  const batches = Math.ceil(positive(values, "events") / BATCH_EVENTS);
+  if (values.github && values.opensearch) throw new Error("Use either --github or --opensearch.");
+  const { events = values.github ? "30000" : "300000" } = values;
+  const batches = Math.ceil(positive({ events }, "events") / BATCH_EVENTS);
   if (values.opensearch) return await compareStores(values.stores, batches, positive(values, "rounds"));
-  const load = createLoad(batches);
+  const load = createLoad(batches, values.github ? "github" : undefined);
   await using broker = values.kafka ? await openBroker() : undefined;
   const results = await compareVersions(values, describeResult, async (version) => {
     await using weir = await install(version, broker);

@@ -2,6 +2,7 @@ import { parseArgs } from "node:util";
 
 import { RELEASES } from "../../test/upgrade/released.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
+import { type Payloads } from "../persist/events.ts";
 import { install, type Installation } from "../support/installation.ts";
 import { choose, positive } from "../support/options.ts";
 import { peakMebibytes } from "../support/process-usage.ts";
@@ -19,6 +20,7 @@ import { type AtRate, describeAtRate, startSteadyLoad, type SteadyLoad, totalOf,
 //   idle     Statements and fsyncs. Waits `--idle-seconds` after the last event, and then counts for as long.
 //   disk     The bytes of an event and its delivery, over `--events` events.
 // `--kafka` puts the event log in Kafka. `--also` takes more commits, separated by commas, to run like this checkout.
+// `--github` sends payloads like GitHub's, of 6.6 kB on average. It has no searches, and no limit for the disk.
 
 const RATES = [50, 500] as const;
 type Rate = (typeof RATES)[number];
@@ -56,13 +58,15 @@ export async function run(args: readonly string[]): Promise<void> {
       against: { type: "string", default: RELEASES["0.5.0"] },
       also: { type: "string" },
       only: { type: "string" },
+      github: { type: "boolean", default: false },
       kafka: { type: "boolean", default: false },
       seconds: { type: "string", default: "10" },
       "idle-seconds": { type: "string", default: "60" },
       events: { type: "string", default: "20000" },
     },
   });
-  const parts = choose(values.only, ["50", "500", "search", "idle", "disk"]);
+  const parts = choose(values.only, ["50", "500", ...(values.github ? [] : ["search"]), "idle", "disk"]);
+  const payloads = values.github ? "github" : undefined;
   const rates = RATES.filter((rate) => parts.includes(`${rate}`));
   if (parts.includes("search") && rates.length === 0)
     throw new Error("Searches need a rate, as in --only 50,search.");
@@ -72,7 +76,8 @@ export async function run(args: readonly string[]): Promise<void> {
   // Counts hardly vary between rounds.
   const once = { ...values, rounds: "1" };
 
-  if (rates.length > 0) await compareSpeed(values, broker, receiver, rates, parts.includes("search"));
+  if (rates.length > 0)
+    await compareSpeed(values, broker, receiver, rates, parts.includes("search"), payloads);
   if (parts.includes("idle")) {
     const idle = await compareVersions(once, describeIdle, (version) =>
       measureIdle(version, broker, receiver, idleSeconds),
@@ -82,8 +87,9 @@ export async function run(args: readonly string[]): Promise<void> {
   }
   if (parts.includes("disk")) {
     const disk = await compareVersions(once, describeDisk, (version) =>
-      measureDisk(version, broker, receiver, events),
+      measureDisk(version, broker, receiver, events, payloads),
     );
+    if (values.github) return;
     disk.printLimit(
       "an event and its delivery, once the log has let go",
       "bytes",
@@ -99,6 +105,7 @@ async function compareSpeed(
   receiver: Receiver,
   rates: readonly Rate[],
   withSearches: boolean,
+  payloads: Payloads | undefined,
 ): Promise<void> {
   const seconds = positive(flags, "seconds");
   await using stack = new AsyncDisposableStack();
@@ -106,7 +113,7 @@ async function compareSpeed(
   const results = await compareVersions(flags, describeTurn, async (version, isBaseline) => {
     if (!running.has(version.root)) {
       const weir = stack.use(await install(version, broker, {}, { serve: !isBaseline }));
-      const load = stack.use(await startSteadyLoad(weir, receiver));
+      const load = stack.use(await startSteadyLoad(weir, receiver, payloads));
       await warmUp(load);
       if (withSearches) await warmUpSearches(weir);
       running.set(version.root, { weir, load });

@@ -6,7 +6,7 @@ import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structu
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
 import { type Receiver } from "../deliveries/receiver.ts";
-import { createEvents } from "../persist/events.ts";
+import { createEvents, type Payloads } from "../persist/events.ts";
 import { cpuSince, type Installation } from "../support/installation.ts";
 import { machineCpuSeconds } from "../support/process-usage.ts";
 import { listRounded } from "../support/report.ts";
@@ -35,11 +35,11 @@ export interface SteadyLoad extends AsyncDisposable {
   send(rate: number, count: number): Promise<AtRate>;
 }
 
-/** Subscribes the receiver to all events. `eventBytes` overrides their usual size. */
+/** Subscribes the receiver to all events. */
 export async function startSteadyLoad(
   weir: Installation,
   receiver: Receiver,
-  eventBytes?: number,
+  payloads?: Payloads,
 ): Promise<SteadyLoad> {
   await weir.clients.subscriptions.createSubscription({
     subscriptionId: "bench",
@@ -57,7 +57,7 @@ export async function startSteadyLoad(
 
   return {
     async send(rate, count) {
-      const events = createEvents(sent, count, undefined, eventBytes);
+      const events = createEvents(sent, count, undefined, payloads);
       sent += count;
       const readCpu = startCpuClock(weir);
       const [machineBefore, began] = [machineCpuSeconds(), performance.now()];
