@@ -85,10 +85,12 @@ function toFinding(view: SubscriptionView): Finding | [] {
   };
 }
 
-function adviceFor({ subscription: { id }, condition, backlog }: SubscriptionView): string {
+function adviceFor({ subscription: { id }, condition, backlog, failed }: SubscriptionView): string {
   // Without a backlog there is no probe that could close the circuit.
   if (condition === "DISABLED" || (condition === "CIRCUIT_OPEN" && backlog === 0))
     return `Once the endpoint works, run: weir subscriptions resume ${id}`;
   if (condition === "AWAITING_CANCELLATION") return `To see why, run: weir deliveries recoveries ${id}`;
-  return `To see its deliveries, run: weir deliveries list ${id}`;
+  const list = `weir deliveries list ${id}`;
+  if (failed === 0) return `To see its deliveries, run: ${list}`;
+  return `To see its deliveries, run \`${list}\`. To retry the last day's failures, run: weir deliveries recover ${id} --failed-since now-1d`;
 }

@@ -133,6 +133,8 @@ describe("weir deliveries", () => {
     expect(status.stdout).toMatch(new RegExp(`${subscription.name} +problem +Subscription \\S+: failing`));
     expect(status.stdout).not.toMatch(/problem +\d+ active/);
     expect(status.stdout).toMatch(/Last error: The endpoint returned 400\. .*failed: 1\. To see/);
+    const retry = /To retry [^:]*: weir (.*)/.exec(status.stdout)?.[1];
+    expect((await weir(`${retry}`)).stdout).toMatch(/^To retry +1$/m);
     const { webhookId, eventType } = await subscription.delivery("a");
     expect((await weir(`deliveries list --webhook-id ${webhookId} --since now-1h`)).stdout).toMatch(
       new RegExp(`${name} .* 400 +${eventType} `),
