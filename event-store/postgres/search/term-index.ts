@@ -14,6 +14,15 @@ select case when pg_try_advisory_xact_lock(hashtext('weir.terms')) then (
   select coalesce(sum(gin_clean_pending_list(inhrelid)), 0) from pg_inherits where inhparent = $1::regclass
 ) end as pages`;
 
+/** A count that rises with each record that any process stores. PostgreSQL cannot tell the size of a pending list without an extension. */
+export async function countStoredRecords(db: Database): Promise<number> {
+  const { rows } = await db.pool.query<{ records: number }>({
+    name: "terms.stored-records",
+    text: "select coalesce(sum(records), 0)::float8 as records from consumer.checkpoint",
+  });
+  return rows[0]!.records;
+}
+
 /**
  * Merges the term index's GIN pending lists into the index, one table partition at a time, in on-disk order. Entries
  * added meanwhile wait for the next call. Returns undefined if another process is merging. Requires the owner's
