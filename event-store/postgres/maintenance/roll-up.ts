@@ -5,6 +5,7 @@ import { type Logger } from "#runtime/log.ts";
 import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
+import { countPendingOffsets } from "../log/segments.ts";
 import { rollUp } from "../rollups/roll-up.ts";
 import { groupRows } from "../search/row-groups/build.ts";
 
@@ -22,8 +23,10 @@ export interface RollUpOptions {
   readonly intervalMs?: number | undefined;
 }
 
-/** The time until the next rollup after one that found no events, as a multiple of the interval. */
-const IDLE_FACTOR = 5;
+/** The time between rollups while there are few new events or none, as a multiple of the interval. */
+const QUIET_FACTOR = 5;
+/** A rollup of fewer events costs nearly as much, and saves a search summary less than a millisecond. */
+const FEW_EVENTS = 250;
 /** The pause after a failed round, as a multiple of the interval. */
 const FAILED_PAUSE_FACTOR = 5;
 /**
@@ -54,6 +57,11 @@ export function createRollUp(options: RollUpOptions): Job {
     }
   }
 
+  async function hasFewEvents(): Promise<boolean> {
+    const pending = await countPendingOffsets(db, "next_offset");
+    return pending > 0 && pending < FEW_EVENTS;
+  }
+
   return {
     get unhealthyReason() {
       return errors.size === 0 ? undefined : [...errors.values()].join("; ");
@@ -68,7 +76,10 @@ export function createRollUp(options: RollUpOptions): Job {
       const backOff = { activity: db.listener, maxMs: UPKEEP_BACK_OFF_MS };
       await repeat({ intervalMs, signal, backOff }, async () => {
         const startedAt = performance.now();
-        const isDue = startedAt - rolledUpAt >= intervalMs * (isIdle ? IDLE_FACTOR : 1);
+        const intervals = (startedAt - rolledUpAt) / intervalMs;
+        const isDue =
+          intervals >= QUIET_FACTOR ||
+          (intervals >= 1 && !isIdle && !(await attempt("rolling up events", hasFewEvents)));
         if ((lag ?? 0) > 0 || rowsSinceRollup >= EARLY_ROLLUP_EVENTS || isDue) {
           const rolledUp = await attempt("rolling up events", () => rollUp(db));
           [lag, isIdle] = [rolledUp?.lag, rolledUp?.rows === 0];
