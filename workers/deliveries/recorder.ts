@@ -23,6 +23,12 @@ interface Entry {
 }
 
 const COLLECT_MS = 250;
+/**
+ * A steady trickle of outcomes collects for longer, because a small transaction costs nearly as much as a large one. A crash
+ * repeats the webhooks of this time.
+ */
+const TRICKLE_COLLECT_MS = 500;
+const TRICKLE_COUNT = 100;
 /** Collecting ends early at this many requests, of which each outcome makes one. */
 const COLLECT_COUNT = 500;
 const MAX_UPDATES = 2_000;
@@ -35,6 +41,8 @@ export function createRecorder(db: Database, options: Omit<RecordOptions, "wait"
   const skippedOnce = new WeakSet<Dispatcher>();
   let collecting: NodeJS.Timeout | undefined;
   let collected = 0;
+  /** A request before this time continues a trickle. */
+  let trickleUntil = -Infinity;
 
   /** Returns the current revision of each subscription that it recorded, by key. */
   function write(reports: readonly DispatchReport[], wait: boolean): Promise<ReadonlyMap<number, number>> {
@@ -103,13 +111,21 @@ export function createRecorder(db: Database, options: Omit<RecordOptions, "wait"
     return troubled.size > 0;
   });
 
+  function startCollecting(): NodeJS.Timeout {
+    const waitMs = performance.now() < trickleUntil ? TRICKLE_COLLECT_MS : COLLECT_MS;
+    return setTimeout(() => {
+      if (collected < TRICKLE_COUNT) trickleUntil = performance.now() + COLLECT_MS;
+      together.wake();
+    }, waitMs);
+  }
+
   return {
     tasks: [together, alone],
     record(dispatcher, isUrgent) {
       waiting.add(dispatcher);
       collected += 1;
       if (isUrgent || collected >= COLLECT_COUNT) together.wake();
-      else collecting ??= setTimeout(together.wake, COLLECT_MS);
+      else collecting ??= startCollecting();
     },
   };
 }
