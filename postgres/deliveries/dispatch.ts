@@ -73,8 +73,9 @@ const LOCK = `select subscription as key from delivery.queue where ${IS_LEASED} 
 const READ_LOCKED = `
 select key, id, revision, (select circuit from delivery.queue where subscription = key),
   (retry ->> 'maxAgeMs')::float8 as "maxAgeMs", date_part('epoch', statement_timestamp()) * 1000 as now
-from delivery.subscription where key = any($1::int4[])`;
+from delivery.subscription where key = any((select $1::int4[])::int4[])`;
 
+// Not prepared: a join that was planned for a few queues would compare every queue with every report.
 const UPDATE_QUEUES = `
 update delivery.queue
 set circuit = coalesce(new.circuit, queue.circuit), lane = coalesce(new.lane, queue.lane),
@@ -152,9 +153,14 @@ async function lockLeased(
   wait: boolean,
 ): Promise<ReadonlyMap<number, Locked>> {
   const { rows: keys } = await tx.query<{ key: number }>({
+    name: wait ? "deliveries.lock-leased" : "deliveries.try-lock-leased",
     text: wait ? LOCK : `${LOCK} skip locked`,
     values: leaseParameters(reports.map(({ lease }) => lease)),
   });
-  const { rows } = await tx.query<Locked>({ text: READ_LOCKED, values: [keys.map(({ key }) => key)] });
+  const { rows } = await tx.query<Locked>({
+    name: "deliveries.read-locked",
+    text: READ_LOCKED,
+    values: [keys.map(({ key }) => key)],
+  });
   return new Map(rows.map((row) => [row.key, row]));
 }

@@ -31,6 +31,7 @@ export const MAX_TEXT_BYTES = 4_096;
 // The CASE hides the test of finished_at from the planner. Statistics from a quiet moment say that no delivery is
 // unfinished, and it would then compare every unfinished one with every update. An undo starts a new schedule, which a
 // failed retry from the old one must not end.
+// This statement and the next are not prepared, because a join that was planned for a small table may read all of it.
 const UPDATE = `
 update delivery.delivery
 set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null,
