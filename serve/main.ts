@@ -1,5 +1,6 @@
 import { once } from "node:events";
 
+import { openEventLog } from "#event-log/open.ts";
 import { sessionSettingsOf } from "#event-store/installation.ts";
 import { createBudget } from "#postgres/db/budget/budget.ts";
 import { servePools } from "#postgres/db/budget/pools.ts";
@@ -43,11 +44,13 @@ await runProcess({
     const budget = process.resources.use(
       createBudget({ kind: "serve", pools: servePools(config), config, settings, log }),
     );
-    const workers = await createWorkers({ ...process, budget, log: log.scope("workers") });
+    // Shared, so that what the server appends can go straight to the workers.
+    const eventLog = process.resources.use(await openEventLog(config, log, budget));
+    const workers = await createWorkers({ ...process, budget, eventLog, log: log.scope("workers") });
     const features = [...FEATURES, ...workers.roles.map(reportRole)];
     // A hosting platform puts the one port on the internet.
     const protectsMetrics = !isLoopbackHost(config.process.host);
-    const server = await createServer({ ...process, budget, log: log.scope("server") }, features, {
+    const server = await createServer({ ...process, budget, eventLog, log: log.scope("server") }, features, {
       protectsMetrics,
     });
     // Services stop in reverse order, so the workers still store while the server finishes its calls.

@@ -66,6 +66,8 @@ export type ServerProcess = ProcessContext<Exclude<(typeof SETTINGS)[number], "j
   readonly config: Partial<Pick<Config, "jwt">>;
   /** Present if the server shares its connections with workers. */
   readonly budget?: Budget;
+  /** The event log, if the server and the workers share a process. */
+  readonly eventLog?: EventLog;
 };
 
 /** What more than one feature needs. Anything that a single feature uses is created in its own `feature.ts`. */
@@ -127,7 +129,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     process.budget ??
     resources.use(createBudget({ kind: "server", pools: serverPools(config), config, settings, log }));
   const pooled = { ...process, budget };
-  const eventLog = resources.use(await openEventLog(config, log, budget));
+  const eventLog = process.eventLog ?? resources.use(await openEventLog(config, log, budget));
   const [eventsTopic, deadLettersTopic] = eventLog.topics;
   const producer = resources.use(
     eventLog.createProducer({ ...config.producer, topics: [eventsTopic], telemetry }),

@@ -36,6 +36,8 @@ export const SETTINGS = [
 export type WorkerProcess = ProcessContext<(typeof SETTINGS)[number]> & {
   /** Present if the worker shares its connections with a server. */
   readonly budget?: Budget;
+  /** The event log, if the server and the workers share a process. */
+  readonly eventLog?: EventLog;
 };
 
 /** What the roles of one worker process share. */
@@ -65,7 +67,7 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
     resources.use(createBudget({ kind: "workers", pools: workerPools(config), config, settings, log }));
   const db = budget.open("maintain", { tracer });
   const storingDb = budget.open("write", { tracer });
-  const eventLog = resources.use(await openEventLog(config, log, budget));
+  const eventLog = context.eventLog ?? resources.use(await openEventLog(config, log, budget));
   resources.use(observePool(telemetry, "write", storingDb));
 
   let sharedProducer: Producer | undefined;

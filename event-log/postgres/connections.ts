@@ -10,6 +10,7 @@ import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { errorText, EventLogError, publicErrorText } from "../errors.ts";
+import { type LocalReader } from "./handover.ts";
 
 /** The log's own connections to Weir's database. */
 export interface Connections extends AsyncDisposable {
@@ -22,7 +23,12 @@ export interface Connections extends AsyncDisposable {
   /** Sends on {@link LOG_CHANNEL}. */
   readonly notifier: Notifier;
   readonly listener: Listener;
+  /** The group members that use these connections. */
+  readonly readers: Set<LocalReader>;
 }
+
+/** SQL: a column that differs after a restart or failover, and does not depend on the session's settings. */
+export const SERVER_START = `extract(epoch from pg_postmaster_start_time()) as "serverStart"`;
 
 /** Its payloads are "TOPIC PARTITION" after an append, and "GROUP" when a group's members must share the partitions anew. */
 export const LOG_CHANNEL = "weir_event_log";
@@ -57,6 +63,7 @@ export function openConnections(
     requests,
     notifier: requests.notifierOf(LOG_CHANNEL),
     listener: requests.listener,
+    readers: new Set(),
     async [Symbol.asyncDispose]() {
       await Promise.all([appends[Symbol.asyncDispose](), requests[Symbol.asyncDispose]()]);
     },

@@ -5,17 +5,23 @@ import { createWakeup } from "#runtime/wakeup.ts";
 
 import { type Member, type MembershipOptions } from "../consumer/member.ts";
 import { EventLogError } from "../errors.ts";
+import { decodeBatch } from "./batch-format.ts";
 import { type Connections, request } from "./connections.ts";
+import { type Appended, type LocalReader } from "./handover.ts";
 import { fetchRecords } from "./read.ts";
 
 /** Fetches a member's partitions whenever they may have new records. */
-export interface Fetcher extends Pick<Member, "seek" | "pause" | "resume"> {
-  /** Notes that a partition has new records. Without one, that any may have. */
-  wake(partition?: number): void;
+export interface Fetcher extends Pick<Member, "seek" | "pause" | "resume">, LocalReader {
   /** Forgets all partitions. */
   reset(): void;
   /** Fetches until the signal is aborted. Rejects if a fetch fails, or if a position is outside its log. */
   run(signal: AbortSignal): Promise<void>;
+}
+
+interface Position {
+  offset: bigint;
+  /** That of the last fetch since the seek. */
+  serverStart?: string;
 }
 
 /** How often every partition is fetched, in case a notification was lost. It backs off while the listener is quiet. */
@@ -35,7 +41,7 @@ export function createFetcher(
   { topic: { name: topic }, onFetched }: Pick<MembershipOptions, "topic" | "onFetched">,
 ): Fetcher {
   /** Each seek makes a new entry, which tells a fetch in flight that it is out of date. */
-  const positions = new Map<number, { offset: bigint }>();
+  const positions = new Map<number, Position>();
   const resumed = new Set<number>();
   /** The partitions that may have records beyond their position, in the order of their turns. */
   const due = new Set<number>();
@@ -46,6 +52,16 @@ export function createFetcher(
       due.add(each);
       if (resumed.has(each)) wakeup.notify();
     }
+  }
+
+  function offer(partition: number, { first, content, serverStart }: Appended): void {
+    const position = positions.get(partition);
+    // Another server may have other records at these offsets (invariant 5). A paused reader has no room for more.
+    if (position?.offset !== first || position.serverStart !== serverStart || !resumed.has(partition))
+      return wake(partition);
+    const records = decodeBatch(content, { topic, partition }, first);
+    const next = first + BigInt(records.length);
+    if (onFetched(partition, { from: first, next, end: next, records })) position.offset = next;
   }
 
   async function fetch(partitions: readonly number[]): Promise<void> {
@@ -66,7 +82,9 @@ export function createFetcher(
         throw new EventLogError(
           `${topic} partition ${partition} has no record at offset ${from}; its range is ${start} to ${end}`,
         );
-      if (next > from && onFetched(partition, fetched)) position.offset = next;
+      position.serverStart = fetched.serverStart;
+      // A batch may have been handed over meanwhile.
+      if (next > from && position.offset === from && onFetched(partition, fetched)) position.offset = next;
       if (position.offset < end) due.add(partition);
     }
     const restMs = startedAt + BUSY_INTERVAL_MS - performance.now();
@@ -75,6 +93,8 @@ export function createFetcher(
 
   return {
     wake,
+    offer,
+    reads: (name, partition) => name === topic && positions.has(partition),
     seek(partition, offset) {
       positions.set(partition, { offset });
       wake(partition);

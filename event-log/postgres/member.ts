@@ -80,6 +80,7 @@ export function openMember(
   return {
     async consume(signal) {
       listening.open();
+      connections.readers.add(fetcher);
       heartbeats = keepAlive(signal);
       await Promise.race([heartbeats, fetcher.run(AbortSignal.any([signal, closed.signal]))]);
     },
@@ -90,6 +91,7 @@ export function openMember(
     async [Symbol.asyncDispose]() {
       closed.abort();
       fetcher.reset();
+      connections.readers.delete(fetcher);
       listening.close();
       options.onLost();
       const left = heartbeats.catch(() => {}).then(() => membership.leave());

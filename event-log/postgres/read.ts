@@ -5,7 +5,7 @@ import { type Fetched } from "../consumer/partition-reader.ts";
 import { type LogRange, type ReceivedRecord, type TopicPartition } from "../log.ts";
 import { decodeBatch } from "./batch-format.ts";
 import { PLAIN_BYTES } from "./compression.ts";
-import { describeMissing } from "./connections.ts";
+import { describeMissing, SERVER_START } from "./connections.ts";
 
 /** How many rows of one partition a fetch looks at. */
 const MAX_BATCHES = 256;
@@ -13,7 +13,7 @@ const MAX_BATCHES = 256;
 // The length of a value is known without reading it, so only the rows that fit as they are stored are read. Their headers then
 // say how many fit once they are decompressed.
 const FETCH = `
-select r.partition, r.start_offset as start, r.end_offset as "end", b.first, b.records
+select r.partition, r.start_offset as start, r.end_offset as "end", b.first, b.records, ${SERVER_START}
 from unnest($2::int4[], $3::int8[]) as wanted (partition, next)
 cross join lateral (select * from event_log.partition_range where topic = $1 and partition = wanted.partition offset 0) as r
 left join lateral (
@@ -33,11 +33,14 @@ interface FetchRow {
   readonly end: string;
   readonly first: string | null;
   readonly records: Buffer | null;
+  readonly serverStart: string;
 }
 
 /** What a fetch found in one partition. It has no records if `from` is at the end or out of range. */
 export interface FetchedRange extends Fetched {
   readonly start: bigint;
+  /** When the database server that answered started. */
+  readonly serverStart: string;
 }
 
 /**
@@ -86,7 +89,8 @@ function toFetched(partition: TopicPartition, from: bigint, rows: readonly Fetch
       next += 1n;
     }
   }
-  return { from, next, start: BigInt(rows[0]!.start), end: BigInt(rows[0]!.end), records };
+  const { start, end, serverStart } = rows[0]!;
+  return { from, next, start: BigInt(start), end: BigInt(end), records, serverStart };
 }
 
 const RANGES = `

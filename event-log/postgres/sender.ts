@@ -10,17 +10,30 @@ import { rejectIfMissingTooLong, type Sender, type SendResult } from "../produce
 import { within } from "../waiting.ts";
 import { encodeBatch } from "./batch-format.ts";
 import { type Compressor } from "./compression.ts";
-import { type Connections, describeError, describeMissing, LOG_CHANNEL } from "./connections.ts";
+import {
+  type Connections,
+  describeError,
+  describeMissing,
+  LOG_CHANNEL,
+  SERVER_START,
+} from "./connections.ts";
+import { createHandovers } from "./handover.ts";
 
 const APPEND = `
-select written_partition as partition, first_offset as first
+select written_partition as partition, first_offset as first, ${SERVER_START}
 from event_log.append($1, $2, $3, $4::int4[], $5::int4[], $6::int8[], $7::bytea[])`;
+
+interface AppendRow {
+  readonly partition: number;
+  readonly first: string;
+  readonly serverStart: string;
+}
 
 /** The pool's own timeouts end a wait long before this. */
 const GIVE_UP_MS = 600_000;
 
 /**
- * Appends each batch in one statement, which commits by itself, and notifies the readers in the same round trip.
+ * Appends each batch in one statement, which commits by itself, and notifies other processes in the same round trip.
  *
  * A batch whose response was lost is resent under the same producer id and sequence number until the database answers, even
  * if nobody waits for its records any more. Until then the lost attempt could still commit, after records that were
@@ -28,6 +41,7 @@ const GIVE_UP_MS = 600_000;
  */
 export function createPostgresSender(connections: Connections, topic: string, compress: Compressor): Sender {
   const { appends } = connections;
+  const beginHandover = createHandovers(topic, connections.readers, connections.notifier);
   const producer = randomBytes(8).readBigInt64BE();
   let sequence = 0;
   let isConnected = false;
@@ -36,28 +50,44 @@ export function createPostgresSender(connections: Connections, topic: string, co
 
   /** Returns the first offset in each partition that exists. Calls `onSending` unless nothing can have been sent. */
   async function append(batch: Batch, onSending: () => void): Promise<ReadonlyMap<number, bigint>> {
-    const values = [topic, producer, sequence, ...encodeColumns(batch, compress)];
+    const partitions = [...batch.keys()];
+    const contents = Array.from(batch.values(), (each) => encodeBatch(each.map(({ record }) => record)));
+    const values = [
+      topic,
+      producer,
+      sequence,
+      ...encodeColumns(batch),
+      encodeArray("bytea", contents.map(compress)),
+    ];
     const client = await appends.pool.connect();
     onSending();
+    const handover = beginHandover(partitions);
+    let rows: readonly AppendRow[];
     try {
-      const payloads = Array.from(batch.keys(), (partition) => `${topic} ${partition}`);
       client.connection.stream.cork();
-      const appended = client.query<{ partition: number; first: string }>({
+      const appended = client.query<AppendRow>({
         name: "event-log.append",
         text: APPEND,
         values,
       });
       // It runs as soon as the append has committed. If it fails, the readers' polls find the records.
-      client.query(notifying(LOG_CHANNEL, payloads)).catch(() => {});
+      if (handover.payloads.length > 0)
+        client.query(notifying(LOG_CHANNEL, handover.payloads)).catch(() => {});
       client.connection.stream.uncork();
-      const { rows } = await appended;
+      ({ rows } = await appended);
       client.release();
-      return new Map(rows.map(({ partition, first }) => [partition, BigInt(first)]));
     } catch (error) {
       // After a failover, only a new connection finds the new primary.
       client.release(true);
       throw error;
     }
+    for (const { partition, first, serverStart } of rows)
+      handover.complete(partition, {
+        first: BigInt(first),
+        content: contents[partitions.indexOf(partition)]!,
+        serverStart,
+      });
+    return new Map(rows.map(({ partition, first }) => [partition, BigInt(first)]));
   }
 
   function conclude(batch: Batch, written: ReadonlyMap<number, bigint>): SendResult {
@@ -107,15 +137,10 @@ export function createPostgresSender(connections: Connections, topic: string, co
   };
 }
 
-/** The arrays of partitions, record counts, latest timestamps and contents. */
-function encodeColumns(batch: Batch, compress: Compressor): readonly Buffer[] {
+/** The arrays of partitions, record counts and latest timestamps. */
+function encodeColumns(batch: Batch): readonly Buffer[] {
   const contents = Array.from(batch.values(), (each) => each.map(({ record }) => record));
   const latest = contents.map((records) => BigInt(Math.max(...records.map(({ timestamp }) => timestamp))));
   const counts = contents.map(({ length }) => length);
-  return [
-    encodeArray("int4", [...batch.keys()]),
-    encodeArray("int4", counts),
-    encodeArray("int8", latest),
-    encodeArray("bytea", contents.map(encodeBatch).map(compress)),
-  ];
+  return [encodeArray("int4", [...batch.keys()]), encodeArray("int4", counts), encodeArray("int8", latest)];
 }

@@ -18,6 +18,7 @@ import { createTestDatabase } from "../support/database.ts";
 import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
 import { startWeir } from "../support/weir.ts";
 import { eventRecords, openBench } from "../workers/bench.ts";
+import { openOneProcess } from "./one-process.ts";
 
 const { folder, remove } = createServiceFolder("weir-log-outages-");
 const postgres = await startLocalPostgres(folder);
@@ -60,6 +61,19 @@ test("a server starts while the database is down, and what it acknowledges after
 
   await expect.poll(async () => (await clients.search.searchEvents({})).events).toHaveLength(20);
 }, 120_000);
+
+test("an append is not handed to a reader that last fetched before the database restarted", async () => {
+  await using database = await createTestDatabase(postgres.urlOf("postgres"));
+  await using own = await openOneProcess(database.url);
+  await own.publish("a");
+  await postgres.stop();
+  await postgres.start();
+
+  expect(await own.publish("b")).toMatchObject({ position: { offset: 1n } });
+  expect(own.received).toEqual(["0 a"]);
+  await own.fetch();
+  expect(own.received).toEqual(["0 a", "1 b"]);
+});
 
 test("after a failover to a copy that was behind, a record that was read before cannot take the offset of a new one", async () => {
   const [primary, copy] = [join(folder, "postgres"), join(folder, "copy")];

@@ -1,0 +1,70 @@
+import { type Notifier } from "#postgres/db/notifier.ts";
+
+/** One partition's batch, whose commit the database has confirmed. */
+export interface Appended {
+  readonly first: bigint;
+  /** The result of `encodeBatch`. */
+  readonly content: Buffer;
+  /** When the database server that confirmed it started. */
+  readonly serverStart: string;
+}
+
+/** A group member in this process. */
+export interface LocalReader {
+  reads(topic: string, partition: number): boolean;
+  /** Takes the batch if a fetch would return the same, and otherwise fetches the partition. */
+  offer(partition: number, appended: Appended): void;
+  /** Notes that a partition has new records. Without one, that any may have. */
+  wake(partition?: number): void;
+}
+
+/** Tells the readers of one append. */
+export interface Handover {
+  /** The notifications to send right behind the append. */
+  readonly payloads: readonly string[];
+  /** Call it for each partition, and only after the commit. */
+  complete(partition: number, appended: Appended): void;
+}
+
+/** Loops back off while their process hears nothing, among them the one that reports a backlog. */
+const NOTIFY_ANYWAY_MS = 1_000;
+/** Appends that are closer than this are fetched together, because storing each by itself would slow their publishers. */
+const MIN_GAP_MS = 4;
+
+/**
+ * Returns the function that a sender calls as it begins an append. A partition that is read in this process then needs
+ * neither a notification nor a fetch.
+ */
+export function createHandovers(
+  topic: string,
+  readers: ReadonlySet<LocalReader>,
+  notifier: Notifier,
+): (partitions: readonly number[]) => Handover {
+  let beganAt = -Infinity;
+  let notifiedAt = -Infinity;
+  const payloadOf = (partition: number): string => `${topic} ${partition}`;
+  const readersOf = (partition: number): readonly LocalReader[] =>
+    [...readers].filter((reader) => reader.reads(topic, partition));
+
+  return (partitions) => {
+    const now = performance.now();
+    const isTooSoon = now - beganAt < MIN_GAP_MS;
+    beganAt = now;
+    const notified = partitions.filter(
+      (partition) => now - notifiedAt >= NOTIFY_ANYWAY_MS || readersOf(partition).length === 0,
+    );
+    if (notified.length > 0) notifiedAt = now;
+    return {
+      payloads: notified.map(payloadOf),
+      complete(partition, appended) {
+        const local = readersOf(partition);
+        // The partition has moved to another process during the append.
+        if (local.length === 0 && !notified.includes(partition)) notifier.send(payloadOf(partition));
+        for (const reader of local) {
+          if (isTooSoon) reader.wake(partition);
+          else reader.offer(partition, appended);
+        }
+      },
+    };
+  };
+}
