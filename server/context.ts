@@ -160,7 +160,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     progress: createProgress({
       ...persist,
       store: storeOn(progressDatabase),
-      listener: adminDatabase.listener,
+      primary: adminDatabase,
       pollMs: config.progress.pollMs,
       log: log.scope("progress"),
     }),

@@ -21,6 +21,7 @@ const FEATURES = [
   "viewer tokens", // level 18
   "copies of dead letters", // level 19
   "compressed batches", // level 20
+  "progress hints on demand", // level 21
 ] as const;
 
 /** A feature that needs every process to know it. */

@@ -3,7 +3,7 @@ import { type ConsumerHandler, type LogRange, type TopicPartition } from "#event
 import { type Claim, REJECTED_LOG, setLogId, takeOver } from "#postgres/consumers/claims.ts";
 import { skipRange } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { createProgressHints } from "#postgres/log/progress-hints.ts";
+import { createProgressHints, type ProgressHints } from "#postgres/log/progress-hints.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -17,6 +17,8 @@ import { createFindStart } from "./starting-offset.ts";
 export interface PersistOptions extends Pick<BatchStoreOptions, "store" | "scheduler" | "prepare"> {
   readonly db: Database;
   readonly writeDeadLetter: DeadLetterWriter;
+  /** By default, every hint is sent. */
+  readonly hints?: ProgressHints;
   /** The consumer group. */
   readonly group: string;
   /** This worker's id, recorded as the owner of the partitions it takes over. */
@@ -69,7 +71,7 @@ export interface Persist extends ConsumerHandler {
  */
 export function createPersist(options: PersistOptions): Persist {
   const { db, group, owner, telemetry, log } = options;
-  const hints = createProgressHints(db, log);
+  const hints = options.hints ?? createProgressHints(db, log);
   const store = createBatchStore({ ...options, hints });
   const findStart = createFindStart();
   const claims = new Map<string, Claim>();
