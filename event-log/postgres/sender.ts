@@ -31,6 +31,7 @@ interface AppendRow {
 
 /** The pool's own timeouts end a wait long before this. */
 const GIVE_UP_MS = 600_000;
+const BUSY_INTERVAL_MS = 8;
 
 /**
  * Appends each batch in one statement, which commits by itself, and notifies other processes in the same round trip.
@@ -105,6 +106,7 @@ export function createPostgresSender(connections: Connections, topic: string, co
 
   return {
     destination: "PostgreSQL",
+    busyIntervalMs: BUSY_INTERVAL_MS,
     describeUnreachable: (error) => outageOf(appends, error).text,
     get isConnected() {
       return isConnected;

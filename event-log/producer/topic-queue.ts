@@ -1,10 +1,11 @@
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as turn, setTimeout as sleep } from "node:timers/promises";
 
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { errorText, publicErrorText } from "../errors.ts";
 import { backoff, pause } from "../waiting.ts";
+import { createPacer } from "./pacer.ts";
 import { type Batch, renewed, finishAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
 import { type Sender, type SendFailure } from "./sender.ts";
 
@@ -46,6 +47,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   const { sender, topic, log } = options;
   const connected = Promise.withResolvers<void>();
   const stop = new AbortController();
+  const pacer = sender.busyIntervalMs === undefined ? undefined : createPacer(sender.busyIntervalMs);
   let waiting = new Set<PendingRecord>();
   /** Set while the queue is idle. */
   let wake: PromiseWithResolvers<void> | undefined;
@@ -114,6 +116,8 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
         await wake.promise;
         continue;
       }
+      const delayMs = pacer?.delayAt(performance.now()) ?? 0;
+      if (delayMs > 0) await sleep(Math.ceil(delayMs));
       // Yield so that records added in this event loop turn, often by callers just acknowledged, share the request.
       await turn();
       const batch = retryBatch ?? takeBatch();
@@ -168,6 +172,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   return {
     add(pending) {
       waiting.add(pending);
+      pacer?.add();
       wake?.resolve();
       wake = undefined;
     },
