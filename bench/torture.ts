@@ -17,8 +17,9 @@ import { tortureTenant } from "./noisy-tenant/run.ts";
 // tail or webhook missed or reordered an event. For `outbox`, --events counts transactions. `tenant` kills nothing: it exits
 // with 1 if a noisy tenant costs its neighbour too much, and its --events are the deliveries that wait for that tenant.
 // With --no-kafka, the event log is in PostgreSQL, and there are two servers and two workers.
+// With --serve, `cluster` and `tail` run two `weir serve` instead of servers and workers.
 
-interface Options extends KillOptions<Part>, Pick<PlatformOptions, "eventLog"> {
+interface Options extends KillOptions<Part>, Pick<PlatformOptions, "eventLog" | "serve"> {
   readonly events: number;
   /** How long `tenant` measures each of its periods. */
   readonly seconds: number;
@@ -70,7 +71,7 @@ function withoutKafka(parts: readonly Part[]): readonly Part[] {
 
 const {
   positionals,
-  values: { "no-kafka": noKafka = false, ...values },
+  values: { "no-kafka": noKafka = false, serve = false, ...values },
 } = parseArgs({
   allowPositionals: true,
   options: {
@@ -79,18 +80,23 @@ const {
     seed: { type: "string" },
     seconds: { type: "string" },
     "no-kafka": { type: "boolean" },
+    serve: { type: "boolean" },
   },
 });
 const [name = ""] = positionals;
 const chosen = Object.hasOwn(TORTURES, name) ? TORTURES[name] : undefined;
 if (chosen === undefined || !Object.values(values).every((value) => /^\d+$/.test(value))) {
   process.stderr.write(
-    `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N] [--seconds N] [--no-kafka]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
+    `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N] [--seconds N] [--no-kafka] [--serve]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
   );
   process.exit(2);
 }
 if (noKafka && (name === "opensearch" || name === "tenant")) {
   process.stderr.write(`The run ${name} needs Kafka.\n`);
+  process.exit(2);
+}
+if (serve && name !== "cluster" && name !== "tail") {
+  process.stderr.write("Only the runs cluster and tail take --serve.\n");
   process.exit(2);
 }
 const seed = Number(values.seed ?? randomInt(2 ** 31));
@@ -107,6 +113,7 @@ const { isWell, ...result } = await chosen.run({
   kills: Number(values.kills ?? chosen.kills),
   parts: noKafka ? (chosen.partsWithoutKafka ?? withoutKafka(chosen.parts)) : chosen.parts,
   eventLog: noKafka ? "postgres" : "kafka",
+  serve,
   seconds: Number(values.seconds ?? 120),
   seed,
   say,

@@ -35,7 +35,7 @@ export const CLUSTER_FAULTS: Readonly<Record<EventLogKind, readonly Part[]>> = {
 
 /** The options of a run on a cluster. */
 export interface ClusterOptions
-  extends KillOptions<Part>, Pick<PlatformOptions, "eventLog" | "postgresSettings"> {
+  extends KillOptions<Part>, Pick<PlatformOptions, "eventLog" | "postgresSettings" | "serve"> {
   /** How many events are sent. */
   readonly events: number;
   /** How many poison records are written among them. */
@@ -54,7 +54,7 @@ export interface ClusterResult extends Verdict, DeliverResult, Pick<Senders, "an
   readonly tails: TailsVerdict;
   /** The number of records in the log. */
   readonly records: number;
-  /** Weir's own events. On a busy machine, requests time out and circuits open. */
+  /** Weir's own events. On a busy machine, requests time out, circuits open and problems last. */
   readonly notices: number;
   readonly audit: Audit;
 }
@@ -78,6 +78,7 @@ export async function tortureCluster(options: ClusterOptions): Promise<ClusterRe
   await using platform = await startPlatform({
     eventLog: options.eventLog,
     replicated: true,
+    serve: options.serve === true,
     proxied: options.parts.includes("network"),
     env: SETTINGS,
     postgresSettings: { ...POSTGRES_SETTINGS, ...options.postgresSettings },

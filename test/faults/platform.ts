@@ -43,6 +43,8 @@ const STOP_ORDER = [
   "application PostgreSQL",
 ] as const;
 
+const SERVER_OF: Partial<Record<OwnPart, OwnPart>> = { worker: "server", "second worker": "second server" };
+
 const BROKER_SETTINGS = {
   // Otherwise the broker that was hit last would lead nothing.
   "auto.leader.rebalance.enable": "true",
@@ -87,6 +89,8 @@ export interface PlatformOptions {
   readonly eventLog?: EventLogKind | undefined;
   /** Whether to run two servers and two workers on three brokers or, without Kafka, on a PostgreSQL with a synchronous standby. */
   readonly replicated?: boolean;
+  /** Whether each server is a `weir serve`, which a fault of its worker then hits too. */
+  readonly serve?: boolean;
   /** Whether Weir reaches PostgreSQL through a proxy, which the fault "network" needs. */
   readonly proxied?: boolean;
   /** Additional settings for each PostgreSQL. */
@@ -168,14 +172,20 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
     isReplicated && !hasKafka
       ? stack.use(await startReplicatedPostgres(postgres("postgres", postgresPort)))
       : undefined;
+  const isServe = options.serve === true;
+  const script = isServe ? "serve" : "server";
+  const processOf = (part: OwnPart): OwnPart => (isServe ? (SERVER_OF[part] ?? part) : part);
   const start: Record<OwnPart, () => Promise<Child>> = {
-    server: async () => served(await node("server", "server"), port),
+    server: async () => served(await node("server", script), port),
     worker: async () => served(await node("worker", "workers", workerEnv), workersPort),
     "second worker": async () =>
       served(await node("second-worker", "workers", { WEIR_WORKERS_PORT: String(secondPort) }), secondPort),
     "second server": async () =>
       served(
-        await node("second-server", "server", { WEIR_PORT: String(secondServerPort) }),
+        await node("second-server", script, {
+          WEIR_PORT: String(secondServerPort),
+          WEIR_WORKERS_PORT: String(secondPort),
+        }),
         secondServerPort,
       ),
     async broker() {
@@ -210,9 +220,9 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
   if (exit.code !== 0) throw new Error(describeExit(setup));
   await Promise.all([
     begin("server"),
-    begin("worker"),
+    !isServe && begin("worker"),
     isPaired && begin("second server"),
-    (isPaired || options.secondWorker === true) && begin("second worker"),
+    !isServe && (isPaired || options.secondWorker === true) && begin("second worker"),
   ]);
 
   let turn = 0;
@@ -263,14 +273,14 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
       if (part === "network") return await cutNetwork();
       if (part === "primary") return await pair!.failOver(1_000);
       if (part === "PostgreSQL" && pair) return await pair.restart();
-      const child = running.get(part)!;
+      const child = running.get(processOf(part))!;
       if (child.exit() !== undefined) throw new Error(describeExit(child));
       child.kill();
       await child.exited;
       // A killed PostgreSQL's backends hold its shared memory until they notice.
       for (let attempt = 1; ; attempt++) {
         try {
-          return await begin(part);
+          return await begin(processOf(part));
         } catch (error) {
           if (attempt === 20) throw error;
           await sleep(250);
@@ -288,7 +298,7 @@ export async function startPlatform(options: PlatformOptions = {}): Promise<Plat
         copyFileSync(join(folder, name), join(saved, name));
       return saved;
     },
-    pid: (part) => running.get(part)!.pid,
+    pid: (part) => running.get(processOf(part))!.pid,
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }
