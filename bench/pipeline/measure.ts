@@ -2,6 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Pool } from "undici";
 
+import { WEIR_SOURCE } from "#core/own-events.ts";
+
 import type { LoadOptions, LoadReport } from "../ingest/load-task.ts";
 import { requestBytes } from "../ingest/requests.ts";
 import { runClient } from "../support/child-task.ts";
@@ -59,27 +61,38 @@ export async function measureStoring(
   load: Omit<Load, "single">,
   store: Store = postgresStore(weir),
 ): Promise<Stored> {
-  const before = (await weir.count(STORED)) + load.warmUp.length * BATCH_EVENTS;
+  const before =
+    (await weir.count(STORED)) - (await countOwn(weir, store)) + load.warmUp.length * BATCH_EVENTS;
   const events = load.batches.length * BATCH_EVENTS;
   // Asking costs PostgreSQL CPU time, so a longer run asks less often.
   const until = (condition: () => Promise<boolean>): Promise<void> =>
     poll(condition, Math.max(25, events / 500));
+  /** Returns when the events became searchable. */
+  async function untilStored(count: number): Promise<number> {
+    let searchableAt = 0;
+    await until(async () => {
+      const stored = await weir.count(STORED);
+      if (stored < count) return false;
+      await store.refresh();
+      searchableAt = performance.now();
+      return stored - (await countOwn(weir, store)) >= count;
+    });
+    return searchableAt;
+  }
   await send(weir, load.warmUp);
-  await until(async () => (await weir.count(STORED)) === before);
+  await untilStored(before);
   const cpuBefore = weir.cpuSeconds();
   const began = performance.now();
-  const rate = (): number => (events * 1000) / (performance.now() - began);
+  const rate = (at: number): number => (events * 1000) / (at - began);
   await send(weir, load.batches);
-  await until(async () => (await weir.count(STORED)) === before + events);
-  await store.refresh();
-  const searchable = rate();
+  const searchable = rate(await untilStored(before + events));
   await until(() => store.hasCaughtUp());
-  const summarised = rate();
+  const summarised = rate(performance.now());
   const cpu = Object.entries(cpuSince(weir, cpuBefore)).map(([name, seconds]): [string, number] => [
     name,
     (seconds * 1e6) / events,
   ]);
-  const { events: rows, bytes } = await store.size();
+  const { events: rows, bytes } = await sizeWithoutOwn(weir, store);
   if (rows !== before + events)
     throw new Error(`${before + events} events were sent, but ${rows} are stored.`);
   return {
@@ -89,6 +102,24 @@ export async function measureStoring(
     memory: { server: peakMebibytes(weir.server.pid), workers: peakMebibytes(weir.workers.pid) },
     bytesPerEvent: (bytes + (await weir.count("select pg_database_size(current_database())"))) / rows,
   };
+}
+
+/** Counts the events that Weir has published itself, such as an alert about the backlog. */
+async function countOwn({ clients }: Installation, store: Store): Promise<number> {
+  await store.refresh();
+  const { events } = await clients.search.searchEvents({
+    filter: `source = "${WEIR_SOURCE}"`,
+    pageSize: 500,
+  });
+  return events.length;
+}
+
+async function sizeWithoutOwn(weir: Installation, store: Store): ReturnType<Store["size"]> {
+  const own = await countOwn(weir, store);
+  const { events, bytes } = await store.size();
+  return (await countOwn(weir, store)) === own
+    ? { events: events - own, bytes }
+    : sizeWithoutOwn(weir, store);
 }
 
 /** Ingest alone, in events per second and the server's CPU microseconds per event. */

@@ -4,6 +4,7 @@ import { Pool } from "undici";
 
 import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
+import { WEIR_SOURCE } from "#core/own-events.ts";
 
 import { type Receiver } from "../deliveries/receiver.ts";
 import { createEvents, type Payloads } from "../persist/events.ts";
@@ -35,7 +36,7 @@ export interface SteadyLoad extends AsyncDisposable {
   send(rate: number, count: number): Promise<AtRate>;
 }
 
-/** Subscribes the receiver to all events. */
+/** Subscribes the receiver to all events but Weir's own. */
 export async function startSteadyLoad(
   weir: Installation,
   receiver: Receiver,
@@ -43,7 +44,10 @@ export async function startSteadyLoad(
 ): Promise<SteadyLoad> {
   await weir.clients.subscriptions.createSubscription({
     subscriptionId: "bench",
-    subscription: { destination: { case: "webhook", value: { url: receiver.url("timed") } } },
+    subscription: {
+      filter: `source != "${WEIR_SOURCE}"`,
+      destination: { case: "webhook", value: { url: receiver.url("timed") } },
+    },
   });
   const pool = new Pool(`http://127.0.0.1:${weir.port}`, { connections: CONNECTIONS });
   const headers = { authorization: `Bearer ${weir.token}`, "content-type": STRUCTURED_JSON };

@@ -1,6 +1,8 @@
 import { randomBytes } from "node:crypto";
 import type pg from "pg";
 
+import { WEIR_PRINCIPAL } from "#core/own-events.ts";
+
 import { createRandom } from "../server/fuzz/random.ts";
 import { createKiller, type KillOptions, pause, runTogether, watchProgress } from "./kills.ts";
 import { type Part, type Platform, type PlatformOptions, startPlatform } from "./platform.ts";
@@ -136,7 +138,8 @@ async function compare(
   );
   const events = await queryOnce<{ subject: string; data: { id: number; note: string } }>(
     platform.databaseUrl,
-    `select subject, convert_from(data, 'UTF8')::json as data from events.event order by partition, "offset"`,
+    `select subject, convert_from(data, 'UTF8')::json as data from events.event
+    where principal <> '${WEIR_PRINCIPAL}' order by partition, "offset"`,
   );
   const problems: OutboxResult["problems"] = {
     lost: [],
@@ -160,9 +163,9 @@ async function compare(
     lastOfKey.set(subject, data.id);
   }
   for (const { id } of orders) if (!seen.has(id)) report("lost", id);
-  const [log] = await queryOnce<{ records: number }>(
+  const [log] = await queryOnce<{ duplicates: number }>(
     platform.databaseUrl,
-    "select coalesce(sum(next_offset), 0)::int as records from consumer.checkpoint",
+    "select (coalesce(sum(next_offset), 0) - (select count(*) from events.event))::int as duplicates from consumer.checkpoint",
   );
-  return { orders: orders.length, stored: events.length, duplicates: log!.records - events.length, problems };
+  return { orders: orders.length, stored: events.length, duplicates: log!.duplicates, problems };
 }
