@@ -22,6 +22,9 @@ const runBy = (test: string, ...blocks: readonly string[]): Example[] =>
 export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "README.md": [
     ...notRun("CI runs npm test, and test/dev/start.slow.test.ts the launcher.", "npm start "),
+    { has: "weir.publish", after: stored("source = /refunds"), prints: /^events\/%2Frefunds:/m },
+    ...runBy("test/sdk/browser.release.test.ts", "weir.tail"),
+    { has: "buf curl", prints: /"events":[^]*events\/%2Frefunds:/ },
     { has: "alias weir", after: stored("id = order-1"), prints: /"receipt".*events\/%2Fshop:order-1/ },
     { has: "weir search", prints: /(order-1[^]*){2}EUR[^]*stored/i },
     { has: "subscriptions create", prints: /whsec_/ },
@@ -30,8 +33,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       after: "eventually 'weir deliveries list orders | grep -i delivered'",
       prints: /delivered/i,
     },
-    { has: "record_event", after: stored("id = shipment-1"), prints: /COMMIT[^]*com\.acme\.order\.shipped/ },
   ],
+  "docs/getting-started/two-services.md": [{ runBy: "test/docs/tutorials.release.test.ts" }],
+  "docs/getting-started/customer-webhooks.md": [{ runBy: "test/docs/tutorials.release.test.ts" }],
+  "docs/getting-started/production.md": [{ runBy: "test/docs/tutorials.release.test.ts" }],
   "docs/guides/ingest.md": [{ has: "ce-specversion", prints: /"receipt".*reading-7/ }],
   "docs/guides/sources.md": [{ has: "create builds", prints: /v1\/inbound\/builds[^]*v1\/inbound\/alerts/ }],
   "docs/reference/api.md": [
@@ -283,6 +288,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "docs/operating/upgrading.md": [{ has: "weir migrate", before: SETTINGS, prints: /^ok +Settings/m }],
   "docs/getting-started/local.md": [
     ...notRun("test/dev/package.release.test.ts runs weir start.", "weir start "),
+    { has: "record_event", after: stored("id = shipment-1"), prints: /COMMIT[^]*com\.acme\.order\.shipped/ },
     {
       has: "weir workers",
       // Each command would have its own terminal.

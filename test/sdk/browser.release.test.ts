@@ -1,27 +1,33 @@
 import { once } from "node:events";
+import { globSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { type AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { type Browser, type Page } from "playwright-core";
 import { build } from "vite";
 import { afterAll, beforeAll, expect, test, type TestContext } from "vitest";
 
+import { createWeirClient } from "../../sdk/index.ts";
+import { blocksOf, ROOT } from "../docs/markdown.ts";
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import type * as page from "./page.ts";
 
 let browser: Browser | undefined;
 let site: Server;
+/** What the site serves, by path. */
+let files: Map<string, string>;
 let port: number;
 let weir: Weir;
 beforeAll(async () => {
-  const scripts = await bundle();
-  site = createServer((request, response) => {
-    const script = scripts.get(request.url ?? "");
-    response.setHeader("content-type", script === undefined ? "text/html" : "text/javascript");
+  files = await bundle();
+  site = createServer(({ url = "" }, response) => {
+    response.setHeader("content-type", url.endsWith(".js") ? "text/javascript" : "text/html");
     response.end(
-      script ?? '<script type="module">window.page = await import("/page.js")</script><title>A page</title>',
+      files.get(url) ??
+        '<script type="module">window.page = await import("/page.js")</script><title>A page</title>',
     );
   }).listen(0, "127.0.0.1");
   await once(site, "listening");
@@ -38,7 +44,7 @@ afterAll(async () => {
 });
 
 /** Bundles the page's code for the browser, and returns each chunk by its path. */
-async function bundle(): Promise<ReadonlyMap<string, string>> {
+async function bundle(): Promise<Map<string, string>> {
   const built = await build({
     configFile: false,
     logLevel: "silent",
@@ -92,6 +98,27 @@ test("a cross-origin page publishes, searches and reads back", async ({ skip }) 
     isListed: true,
   });
 }, 60_000);
+
+test.skipIf(!HAS_CHROMIUM)("the README's page shows past and new events", { timeout: 60_000 }, async () => {
+  using root = mkdtempDisposableSync(join(tmpdir(), "weir-page-"));
+  const { text } = blocksOf("README.md").find(({ language }) => language === "js")!;
+  const script = text.replace("http://127.0.0.1:8080", weir.baseUrl);
+  writeFileSync(join(root.path, "index.html"), `<script type="module">${script}</script>`);
+  const alias = { "@weir/sdk": join(ROOT, "sdk/index.ts") };
+  await build({ root: root.path, base: "/dist/", configFile: false, logLevel: "silent", resolve: { alias } });
+  for (const file of globSync("dist/**/*.{html,js}", { cwd: root.path }))
+    files.set(`/${file}`, readFileSync(join(root.path, file), "utf8"));
+  files.set("/token", await weir.token({ scope: "events.read" }));
+
+  const client = createWeirClient({ baseUrl: weir.baseUrl, token: await weir.token() });
+  const refund = { source: "/refunds", type: "com.acme.refund.issued" };
+  await client.publish({ ...refund, data: { amount: 120 } });
+  await using tab = await browser!.newPage();
+  await tab.goto(`http://127.0.0.1:${String(port)}/dist/index.html`);
+  await expect.poll(() => tab.innerText("body")).toBe("Refunded 120.");
+  await client.publish({ ...refund, data: { amount: 80 } });
+  await expect.poll(() => tab.innerText("body")).toBe("Refunded 120. Refunded 80.");
+});
 
 test("a page from an origin that Weir does not allow gets UNREACHABLE", async ({ skip }) => {
   expect(await call("publishOne", "localhost", skip)).toBe("unknown UNREACHABLE");

@@ -130,7 +130,8 @@ console.log(JSON.stringify(recordEventStatement({ type: "t", source: "/shop" }).
 });
 
 test("a customer's TypeScript type-checks against the package, for Node.js and browsers", async () => {
-  const snippets = [...readmeSnippets(), ...guideBlocks("ts")].map(
+  const typedCall = blocksOf("README.md").find(({ language }) => language === "ts")!.text;
+  const snippets = [typedCall, ...readmeSnippets(), ...guideBlocks("ts")].map(
     (snippet, index) => [`readme-${String(index)}.ts`, snippet] as const,
   );
   for (const [name, snippet] of snippets) project.write(name, snippet);
