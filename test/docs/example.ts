@@ -24,3 +24,11 @@ export interface Example {
 export function isExample({ language }: Block): boolean {
   return !["", "text", "json", "yaml", "csv", "ini"].includes(language);
 }
+
+/** The entries of blocks that no test runs, for this reason. */
+export const notRun = (reason: string, ...blocks: readonly string[]): Example[] =>
+  blocks.map((has) => ({ has, notRun: reason }));
+
+/** The entries of blocks that this test runs. */
+export const runBy = (test: string, ...blocks: readonly string[]): Example[] =>
+  blocks.map((has) => ({ has, runBy: test }));

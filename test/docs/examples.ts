@@ -1,4 +1,5 @@
-import { type Example } from "./example.ts";
+import { CLIENT_EXAMPLES } from "./client-examples.ts";
+import { type Example, notRun, runBy } from "./example.ts";
 
 const SETTINGS = "set -a; . .weir/env; set +a";
 const STRIPE_SECRET = "export STRIPE_WEBHOOK_SECRET=whsec_only_for_this_guide";
@@ -13,10 +14,6 @@ const UNPERSISTABLE = `
   psql "$DATABASE_URL" -c 'drop trigger reject on events.event'`;
 
 const stored = (filter: string): string => `eventually "weir search '${filter}' | grep specversion"`;
-const notRun = (reason: string, ...blocks: readonly string[]): Example[] =>
-  blocks.map((has) => ({ has, notRun: reason }));
-const runBy = (test: string, ...blocks: readonly string[]): Example[] =>
-  blocks.map((has) => ({ has, runBy: test }));
 
 /** Every example of the manual, by page. Those with `prints` run in this order, against one Weir. */
 export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
@@ -311,27 +308,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/operating/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operating/runbook.md": [{ runBy: "test/deploy/runbook.release.test.ts" }],
-  "docs/guides/testing.md": runBy(
-    "test/sdk/package.slow.test.ts",
-    "weir start",
-    "remindLater",
-    "signWebhook",
-    "AbortSignal.any",
-  ),
-  "sdk/README.md": [
-    ...notRun("It needs a second project. test/sdk/installed.ts does the same in one.", "npm pack"),
-    ...runBy(
-      "test/sdk/package.slow.test.ts",
-      "Refund",
-      "createEvent(",
-      "publisher(",
-      "streamEvents(",
-      "searchEvents(",
-      "tail.cursor",
-      "weir.consume",
-      "verifyWebhook",
-    ),
-  ],
   "docs/operating/deploy.md": [
     ...notRun(
       "It needs a container engine or a cluster.",
@@ -373,39 +349,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ),
   ],
   "docs/reference/telemetry.md": notRun("It only sets variables.", "OTEL_METRICS_EXPORTER"),
-  "docs/getting-started/clients.md": [
-    ...notRun(
-      "test/interop/generated-clients.release.test.ts generates both clients, and runs a program with each.",
-      "client -- python",
-      "client -- go",
-    ),
-    ...notRun(
-      "test/server/openapi/generators.release.test.ts runs it, and a program with the client.",
-      "oazapfts",
-      "openapi-python-client",
-      "openapi-generator-cli",
-    ),
-  ],
-  "sdk/python/README.md": [
-    ...runBy(
-      "test/sdk/python.release.test.ts",
-      "# publish_async",
-      "# test_shop",
-      "# outbox_psycopg",
-      "# outbox_sqlalchemy",
-      "# outbox_django",
-    ),
-    { runBy: "test/sdk/python.slow.test.ts" },
-  ],
-  "docs/guides/viewer-tokens.md": notRun(
-    "The shop's test runs the same calls.",
-    "createViewerToken",
-    "weir.tail",
-  ),
-  "examples/shop/README.md": notRun(
-    "test/examples/shop.release.test.ts runs the same script and request on other ports.",
-    "npm run shop",
-    "8090/orders",
-  ),
+  ...CLIENT_EXAMPLES,
   "CONTRIBUTING.md": notRun("These commands run the tests themselves.", "npm run check"),
 };

@@ -1,0 +1,60 @@
+import { type Example, notRun, runBy } from "./example.ts";
+
+/** The examples for the SDKs and other clients, by page. They need a project of their own, so guides.ts runs none. */
+export const CLIENT_EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
+  "docs/guides/testing.md": runBy(
+    "test/sdk/package.slow.test.ts",
+    "weir start",
+    "remindLater",
+    "signWebhook",
+    "AbortSignal.any",
+  ),
+  "sdk/README.md": [
+    ...notRun("It needs a second project. test/sdk/installed.ts does the same in one.", "npm pack"),
+    ...runBy(
+      "test/sdk/package.slow.test.ts",
+      "Refund",
+      "createEvent(",
+      "publisher(",
+      "streamEvents(",
+      "searchEvents(",
+      "tail.cursor",
+      "weir.consume",
+      "verifyWebhook",
+    ),
+  ],
+  "docs/getting-started/clients.md": [
+    ...notRun(
+      "test/interop/generated-clients.release.test.ts generates both clients, and runs a program with each.",
+      "client -- python",
+      "client -- go",
+    ),
+    ...notRun(
+      "test/server/openapi/generators.release.test.ts runs it, and a program with the client.",
+      "oazapfts",
+      "openapi-python-client",
+      "openapi-generator-cli",
+    ),
+  ],
+  "sdk/python/README.md": [
+    ...runBy(
+      "test/sdk/python.release.test.ts",
+      "# publish_async",
+      "# test_shop",
+      "# outbox_psycopg",
+      "# outbox_sqlalchemy",
+      "# outbox_django",
+    ),
+    { runBy: "test/sdk/python.slow.test.ts" },
+  ],
+  "docs/guides/viewer-tokens.md": notRun(
+    "The shop's test runs the same calls.",
+    "createViewerToken",
+    "weir.tail",
+  ),
+  "examples/shop/README.md": notRun(
+    "test/examples/shop.release.test.ts runs the same script and request on other ports.",
+    "npm run shop",
+    "8090/orders",
+  ),
+};
