@@ -32,7 +32,7 @@ export async function run(args: readonly string[]): Promise<void> {
     async (version) => {
       if (!loads.has(version.root)) {
         const load = stack.use(await startSteadyLoad(stack.use(await install(version, broker)), receiver));
-        await warmUp(load);
+        await warmUp(weir, load);
         loads.set(version.root, load);
       }
       return await loads.get(version.root)!.send(rate, rate * seconds);

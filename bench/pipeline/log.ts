@@ -66,7 +66,7 @@ async function measure(
 ): Promise<Result> {
   await using weir = await install(await currentVersion(), broker);
   await using steady = await startSteadyLoad(weir, receiver);
-  await warmUp(steady);
+  await warmUp(weir, steady);
   const rates = { 500: await steady.send(500, 250 * seconds), 50: await steady.send(50, 50 * seconds) };
   const memory = weir.mebibytes();
   await weir.clients.subscriptions.deleteSubscription({ name: "subscriptions/bench" });

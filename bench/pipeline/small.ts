@@ -114,7 +114,7 @@ async function compareSpeed(
     if (!running.has(version.root)) {
       const weir = stack.use(await install(version, broker, {}, { serve: !isBaseline }));
       const load = stack.use(await startSteadyLoad(weir, receiver, payloads));
-      await warmUp(load);
+      await warmUp(weir, load);
       if (withSearches) await warmUpSearches(weir);
       running.set(version.root, { weir, load });
     }

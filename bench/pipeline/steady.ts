@@ -85,8 +85,10 @@ export async function startSteadyLoad(
 }
 
 /** Sends as many events as Node.js needs to optimise the code on their path. */
-export async function warmUp(load: SteadyLoad): Promise<void> {
+export async function warmUp(weir: Installation, load: SteadyLoad): Promise<void> {
   await load.send(WARM_UP.rate, WARM_UP.events);
+  // Until its first checkpoint, PostgreSQL has no WAL files to reuse, and every commit waits while it creates one.
+  await weir.query("checkpoint");
 }
 
 /** The line of a report. */
