@@ -31,7 +31,8 @@ export async function run(args: readonly string[]): Promise<void> {
     (result: AtRate) => [describeAtRate(result)],
     async (version) => {
       if (!loads.has(version.root)) {
-        const load = stack.use(await startSteadyLoad(stack.use(await install(version, broker)), receiver));
+        const weir = stack.use(await install(version, broker));
+        const load = stack.use(await startSteadyLoad(weir, receiver));
         await warmUp(weir, load);
         loads.set(version.root, load);
       }
