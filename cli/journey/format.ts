@@ -77,7 +77,7 @@ function describeStation(station: Station["station"]): string {
     case "skipped":
       return styleText("yellow", `skipped: ${station.value.kind}`);
     case "expired":
-      return station.value.held ? "stored, then expired; held for its deliveries" : "stored, then expired";
+      return station.value.held ? "stored, then expired; kept for its deliveries" : "stored, then expired";
     case "fannedOut":
       return `fanned out to ${plural(station.value.deliveryCount, "subscription")}`;
     case "delivery":

@@ -83,7 +83,7 @@ export function showStorage(storage: GetStorageResponse): Check[] {
   const oldest = oldestEventTime && toDate(oldestEventTime).toISOString();
   const sentences = [
     `${formatBytes(bytes)} stored, growth a day: ${formatBytes(bytesPerDay)}, oldest event: ${oldest ?? "none"}`,
-    ...(heldEvents > 0n ? [`${plural(heldEvents, "expired event")} held for deliveries`] : []),
+    ...(heldEvents > 0n ? [`${plural(heldEvents, "expired event")} kept for deliveries`] : []),
     ...(detachedPartitions > 0
       ? [`${formatBytes(detachedBytes)} in ${plural(detachedPartitions, "detached partition")}`]
       : []),

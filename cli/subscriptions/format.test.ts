@@ -8,7 +8,7 @@ import { describeSubscription, describeWait } from "./format.ts";
 const waitOf = (health: object): string =>
   describeWait({ state: SubscriptionState.ACTIVE, destination: {}, health } as Subscription);
 
-test("a delivery waits while the circuit is open or the endpoint has asked for a pause", () => {
+test("a delivery waits while the circuit is open or the endpoint has asked Weir to wait", () => {
   const holdTime = { seconds: 60n, nanos: 0 };
   expect(waitOf({ circuit: CircuitState.OPEN, holdTime })).toMatch(/circuit is open.* 1970-01-01T00:01:00Z/);
   expect(waitOf({ circuit: CircuitState.CLOSED, holdTime })).toContain("Retry-After");

@@ -53,7 +53,7 @@ describe("a circuit", () => {
     expect(after(closed, ...times(5, { position: 5_001 })).state).toBe("OPEN");
   });
 
-  it("counts Retry-After as unavailable. A 2xx resets that clock, and leaves the pause", () => {
+  it("counts Retry-After as unavailable. A 2xx resets that clock, and leaves the wait", () => {
     const throttled = after(CLOSED_CIRCUIT, { ...THROTTLED, retryAfterMs: 9_000 });
     expect(throttled).toMatchObject({ state: "CLOSED", holdUntil: 9_000, unavailableSince: 0 });
     const { holdUntil, unavailableSince } = after(throttled, { outcome: "SUCCEEDED" });

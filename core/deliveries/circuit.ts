@@ -14,9 +14,9 @@ export interface Circuit {
   readonly failures: number;
   /** How often the wait between probes has doubled. */
   readonly failedProbes: number;
-  /** The pauses for Retry-After since the last success. */
+  /** How often the webhook has been throttled since the last success. */
   readonly pauses?: number | undefined;
-  /** Nothing is sent before this time: the next probe, or the end of a pause. */
+  /** Nothing is sent before this time: the next probe, or the end of throttling. */
   readonly holdUntil?: number | undefined;
   /** Before this time, only a delivery that has had no attempt may be a probe. */
   readonly retriesHeldUntil?: number | undefined;
@@ -42,7 +42,7 @@ export interface CircuitInput {
   readonly position: number;
   /** The delivery has had no other attempt since it was queued. */
   readonly isFirst: boolean;
-  /** For THROTTLED: the pause that the endpoint asked for. */
+  /** For THROTTLED: the wait that the endpoint asked for. */
   readonly retryAfterMs?: number | undefined;
   /** Whether a failure may count towards opening the circuit. */
   readonly mayOpen: boolean;
@@ -53,8 +53,8 @@ const FAILURES_TO_OPEN = 5;
 const BACKLOG_FAILURES_TO_OPEN = 1_000;
 /** Up to this many failed deliveries may all be bad events, so they must not make a new delivery wait any longer. */
 const FEW_FAILURES = 12;
-/** The shortest pause. It doubles with each pause in a row, because a throttled request uses no attempt. */
-const MIN_PAUSE_MS = 1_000;
+/** The shortest wait when throttled. It doubles each time in a row, because a throttled request uses no attempt. */
+const MIN_THROTTLE_MS = 1_000;
 
 /** Returns the circuit after an attempt that ended at `now`. */
 export function nextCircuit(
@@ -67,7 +67,7 @@ export function nextCircuit(
     case "SUCCEEDED":
       return close(circuit, input.probe ? input.position : circuit.probedPosition);
     case "THROTTLED":
-      return pause(circuit, input, settings, now);
+      return throttle(circuit, input, settings, now);
     case "RETRYABLE":
       return (input.probe ? afterFailedProbe : afterFailure)(circuit, input, settings, now);
     case "REJECTED":
@@ -108,11 +108,11 @@ function afterFailedProbe(
     : { ...next, failedProbes, retriesHeldUntil: now + probeDelay(failedProbes, settings) };
 }
 
-function pause(circuit: Circuit, input: CircuitInput, settings: CircuitSettings, now: number): Circuit {
+function throttle(circuit: Circuit, input: CircuitInput, settings: CircuitSettings, now: number): Circuit {
   const { holdUntil = 0, pauses = 0, unavailableSince = now } = circuit;
-  // The other requests that were in flight when the pause began belong to the same pause.
+  // The other requests that were in flight when the throttling began do not count again.
   const isNew = now >= holdUntil;
-  const grownMs = isNew ? Math.min(MIN_PAUSE_MS * 2 ** pauses, settings.maxProbeDelayMs) : 0;
+  const grownMs = isNew ? Math.min(MIN_THROTTLE_MS * 2 ** pauses, settings.maxProbeDelayMs) : 0;
   return {
     ...circuit,
     pauses: pauses + Number(isNew),
@@ -127,7 +127,7 @@ function open(circuit: Circuit, settings: CircuitSettings, now: number): Circuit
   return { ...circuit, state: "OPEN", holdUntil: Math.max(holdUntil, nextProbeAt), unavailableSince };
 }
 
-/** A pause that the endpoint asked for goes on, but the wait for a probe ends. */
+/** A wait that the endpoint asked for goes on, but the wait for a probe ends. */
 function close({ state, pauses, holdUntil }: Circuit, probedPosition: number | undefined): Circuit {
   return {
     ...CLOSED_CIRCUIT,

@@ -55,8 +55,8 @@ with own as (
   on conflict (id) do update set alive_until = excluded.alive_until
 ), renewed as (
   update event_log.assignment as known set lease_until = clock_timestamp() + interval '${SESSION_MS} ms'
-  from unnest($6::int4[], $7::int8[]) as held (id, epoch)
-  where known.id = held.id and known.epoch = held.epoch and known.owner is not null returning partition
+  from unnest($6::int4[], $7::int8[]) as leased (id, epoch)
+  where known.id = leased.id and known.epoch = leased.epoch and known.owner is not null returning partition
 )
 select count(*)::int4 + 1 as members, (count(*) filter (where id < $1))::int4 as rank, array(select * from renewed) as renewed,
   date_part('epoch', min(alive_until) - clock_timestamp()) * 1000 as "expiryMs", set_config('synchronous_commit', 'off', true)
@@ -85,19 +85,19 @@ export function createMembership(
   group: string,
   topic: string,
 ): Membership {
-  const held = new Map<number, Lease<number>>();
+  const leased = new Map<number, Lease<number>>();
   const lease = { id: logAssignments.id, epoch: logAssignments.epoch, partition: logAssignments.partition };
   let partitionCount = 0;
 
   async function release(partitions: readonly number[]): Promise<void> {
-    const given = partitions.flatMap((partition) => held.get(partition) ?? []);
+    const given = partitions.flatMap((partition) => leased.get(partition) ?? []);
     // Forgotten first: if the statement fails, the leases expire.
-    for (const partition of partitions) held.delete(partition);
+    for (const partition of partitions) leased.delete(partition);
     if (given.length > 0) await leases.release(pool, given);
   }
 
   async function heartbeat(): Promise<Standing> {
-    const own = [...held.values()];
+    const own = [...leased.values()];
     const { rows } = await pool.query<HeartbeatRow>({
       name: "event-log.heartbeat",
       text: HEARTBEAT,
@@ -112,7 +112,7 @@ export function createMembership(
       ],
     });
     const { members, rank, renewed, expiryMs } = rows[0]!;
-    for (const partition of held.keys()) if (!renewed.includes(partition)) held.delete(partition);
+    for (const partition of leased.keys()) if (!renewed.includes(partition)) leased.delete(partition);
     const share = Array.from({ length: partitionCount }, (_, index) => index).filter(
       (index) => index % members === rank,
     );
@@ -121,7 +121,7 @@ export function createMembership(
 
   return {
     get partitions() {
-      return [...held.keys()].toSorted((a, b) => a - b);
+      return [...leased.keys()].toSorted((a, b) => a - b);
     },
     async join() {
       partitionCount = (await pool.query<{ count: number }>(JOIN, [group, topic])).rows[0]!.count;
@@ -138,14 +138,14 @@ export function createMembership(
       );
       // It may still own some from before it rejoined.
       const options = { owner: id, leaseMs: SESSION_MS, limit: partitions.length, where, reclaimOwn: true };
-      for (const row of await leases.claim(pool, options).returning(lease)) held.set(row.partition, row);
+      for (const row of await leases.claim(pool, options).returning(lease)) leased.set(row.partition, row);
     },
     async release(partitions) {
       await release(partitions);
       notifier.send(group);
     },
     async commit(offsets) {
-      const own = [...offsets.keys()].filter((partition) => held.has(partition));
+      const own = [...offsets.keys()].filter((partition) => leased.has(partition));
       const column = <T>(value: (partition: number) => T): T[] => own.map(value);
       await pool.query({
         name: "event-log.commit",
@@ -153,11 +153,11 @@ export function createMembership(
         values: [
           encodeArray(
             "int4",
-            column((partition) => held.get(partition)!.id),
+            column((partition) => leased.get(partition)!.id),
           ),
           encodeArray(
             "int8",
-            column((partition) => held.get(partition)!.epoch),
+            column((partition) => leased.get(partition)!.epoch),
           ),
           encodeArray(
             "int8",
@@ -167,7 +167,7 @@ export function createMembership(
       });
     },
     async leave() {
-      await release([...held.keys()]);
+      await release([...leased.keys()]);
       await pool.query("delete from event_log.member where id = $1", [id]);
       notifier.send(group);
     },

@@ -32,7 +32,7 @@ export function createOpenSearchReader(
   db: Database,
   { timeoutMs = 30_000, minEvents = SCAN_SIZE }: ReaderOptions = {},
 ): OpenSearchReader {
-  const reader = { cluster, db: db.held?.client ?? db.pool, timeoutMs };
+  const reader = { cluster, db: db.borrowed?.client ?? db.pool, timeoutMs };
   return {
     page: (query, signal) => readPage(reader, { ...query, minEvents }, signal),
     payloadStarts: (...rest) => payloadStarts(reader, ...rest),

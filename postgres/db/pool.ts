@@ -36,7 +36,7 @@ export interface Database extends AsyncDisposable {
   /** In a budget: the error with which a connection has just been refused for lack of slots. */
   readonly refusal?: () => Error | undefined;
   /** The connection that every `read` uses, within `onOneConnection`. */
-  readonly held?: { readonly client: pg.PoolClient; shouldClose: boolean };
+  readonly borrowed?: { readonly client: pg.PoolClient; shouldClose: boolean };
   /** Starts a transaction's span if it is sampled. Absent if tracing is off. */
   readonly startSpan?: () => Span<"transaction"> | undefined;
 }

@@ -52,13 +52,13 @@ export async function onOneConnection<T>(
   signal?: AbortSignal,
 ): Promise<T> {
   signal?.throwIfAborted();
-  if (db.held !== undefined) return work(db);
+  if (db.borrowed !== undefined) return work(db);
   const client = await db.pool.connect();
-  const held = { client, shouldClose: false };
+  const borrowed = { client, shouldClose: false };
   try {
-    return await work({ ...db, held });
+    return await work({ ...db, borrowed });
   } finally {
-    client.release(held.shouldClose || (prepared.get(client)?.length ?? 0) > MAX_PREPARED_CHARS);
+    client.release(borrowed.shouldClose || (prepared.get(client)?.length ?? 0) > MAX_PREPARED_CHARS);
   }
 }
 
@@ -67,8 +67,8 @@ async function runStatement<R extends pg.QueryResultRow>(
   statement: pg.QueryConfig,
   signal: AbortSignal | undefined,
 ): Promise<readonly R[]> {
-  const held = db.held!;
-  const { client } = held;
+  const borrowed = db.borrowed!;
+  const { client } = borrowed;
   let cancelled: Promise<unknown> | undefined;
   const cancel = (): void => {
     cancelled = db.probes.query("select pg_cancel_backend($1)", [backendPidOf(client)]).catch(() => {});
@@ -84,12 +84,12 @@ async function runStatement<R extends pg.QueryResultRow>(
       if (!isLockTimeout(error)) throw error;
     }
     // The changed session settings make the connection unfit for reuse.
-    held.shouldClose = true;
+    borrowed.shouldClose = true;
     await client.query(USE_CUSTOM_PLANS);
     signal?.throwIfAborted();
     return (await client.query<R>(withoutName(statement))).rows;
   } catch (error) {
-    held.shouldClose ||= !(error instanceof pg.DatabaseError);
+    borrowed.shouldClose ||= !(error instanceof pg.DatabaseError);
     return rethrow(error, signal);
   } finally {
     signal?.removeEventListener("abort", cancel);

@@ -7,7 +7,7 @@ import { type EventJoin, type EventWriter } from "#core/store/writer.ts";
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
-import { fetchOrHeld } from "../retention/held-events.ts";
+import { fetchStoredOrKept } from "../retention/kept-events.ts";
 import { AWAITED_RECOVERY, readMustWait } from "../subscriptions/cancellations.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { IS_BLOCKED } from "./ordering.ts";
@@ -204,7 +204,7 @@ async function read(
   return batches;
 }
 
-/** Returns each row's event. Those that no join found are fetched, each once: from the store, or else from the held events. */
+/** Returns each row's event. Those that no join found are fetched, each once: from the store, or else from the kept events. */
 async function readEvents(
   db: Pick<Tx, "query">,
   store: EventSource,
@@ -222,7 +222,7 @@ async function readEvents(
     source: row!.event_source,
     eventId: row!.event_id,
   }));
-  const fetched = await fetchOrHeld(db, store, keys);
+  const fetched = await fetchStoredOrKept(db, store, keys);
   for (const [index, group] of groups.entries()) for (const row of group) events.set(row, fetched[index]);
   return events;
 }

@@ -49,7 +49,7 @@ export const IS_SENDABLE = `deleted_at is null and state = 'ACTIVE' and ${IS_PUS
 /** SQL: whether a row of `subscription` has a maximum age, in the form that subscription_max_age_idx serves. */
 export const HAS_MAX_AGE = "retry ? 'maxAgeMs' and deleted_at is null";
 
-// $1 is the worker, $2 the length of a lease, and $3 the worker's time, by which holds are measured. A lease that
+// $1 is the worker, $2 the length of a lease, and $3 the worker's time, by which circuits' waits are measured. A lease that
 // outlasts a fresh one was written before the clock went back, so it counts as expired.
 const IS_CLAIMABLE = `
   (owner = $1 or lease_until is null or lease_until not between clock_timestamp() and ${leaseEnd("$2")})
@@ -170,7 +170,7 @@ export interface ClaimedQueue {
 }
 
 /**
- * Leases those of these subscriptions that Weir sends, are active, have a due delivery, are not on hold, and are not held by
+ * Leases those of these subscriptions that Weir sends, are active, have a due delivery, need not wait, and are not leased by
  * another worker. It fences their previous holders, and skips locked queues.
  */
 export async function claimQueues(

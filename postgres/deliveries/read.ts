@@ -9,7 +9,7 @@ import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { readVisibility } from "../event-types/public-types.ts";
 import { attempts, deliveries, subscriptions } from "../schema/tables/deliveries.ts";
-import { heldEvents } from "../schema/tables/retention.ts";
+import { keptEvents } from "../schema/tables/retention.ts";
 import {
   allowedBy,
   type ChildRef,
@@ -82,13 +82,13 @@ export async function listDeliveries(
       await readVisibility(ormRead(db, signal), restriction.tenant),
       signal,
     );
-    const held = await ormRead(db, signal)
-      .select({ time: heldEvents.occurredAt })
-      .from(heldEvents)
-      .where(eq(heldEvents.eventHash, eventHash(event)))
+    const kept = await ormRead(db, signal)
+      .select({ time: keptEvents.occurredAt })
+      .from(keptEvents)
+      .where(eq(keptEvents.eventHash, eventHash(event)))
       .limit(100);
     const stored = found === undefined ? [] : [occurredAt(found.event), ...found.otherTimes];
-    const times = [...stored, ...held.map(({ time }) => time)];
+    const times = [...stored, ...kept.map(({ time }) => time)];
     if (times.length === 0) return [];
     const shownState = sql`case when ${subscriptions.deletedAt} is not null and ${deliveries.finishedAt} is null
       then 'CANCELLED' else ${deliveries.state} end`;

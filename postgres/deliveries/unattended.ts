@@ -15,7 +15,7 @@ export interface UnattendedQueue {
 export const MAX_UNATTENDED = 1_000;
 
 // A worker keeps its lease while it waits for a rate limit, a slot or a connection, so those queues are attended. It gives
-// the lease up during a hold. $1 is for IS_BLOCKED, and is empty because only pulled deliveries are leased one by one.
+// the lease up while it must wait. $1 is for IS_BLOCKED, and is empty because only pulled deliveries are leased one by one.
 const UNATTENDED = `
 with recursive ${QUEUE_FRONTS}, cutoff as (select now() - $2::float8 * interval '1 ms' as time)
 select found.id, date_part('epoch', now() - front.due_at) * 1000 as "overdueMs"

@@ -7,7 +7,7 @@ import { microsSql } from "../db/encoding/columns.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { namesAsArrays } from "../dead-letters/names.ts";
-import { fetchHeld } from "../retention/held-events.ts";
+import { fetchKeptEvents } from "../retention/kept-events.ts";
 
 /** A dead letter, with its record's timestamp, which tells it from one that an earlier log had at the same offset. */
 export type DeadLetterKey = DeadLetterIdentity & { readonly recordTime: bigint };
@@ -53,7 +53,7 @@ export async function findDeadLettersOf(
   for (const [nth, letters] of Map.groupBy(rows, (row) => row.nth)) {
     const key = [events[nth - 1]!];
     const first = letters.some(({ reason }) => reason === "CONFLICT")
-      ? ((await store.fetch(db.pool, key))[0] ?? (await fetchHeld(db.pool, key))[0])
+      ? ((await store.fetch(db.pool, key))[0] ?? (await fetchKeptEvents(db.pool, key))[0])
       : undefined;
     const tenant = first && (tenantOf(first.event) ?? null);
     for (const row of letters) if (row.reason !== "CONFLICT" || row.tenant === tenant) found.push(row);

@@ -13,13 +13,13 @@ const VERSION_CHECK_MS = 5_000;
 
 /**
  * Passes hints on at once while a server may be waiting for them, and otherwise once a second. The first after a pause is
- * never held back, so a server that still waits can ask again.
+ * never deferred, so a server that still waits can ask again.
  */
 export function throttleHints(
   hints: ProgressHints,
   { listener, probes }: Pick<Database, "listener" | "probes">,
 ): ProgressHints & Disposable {
-  const held = new Map<number, bigint>();
+  const deferred = new Map<number, bigint>();
   let timer: NodeJS.Timeout | undefined;
   let wantedUntil = -Infinity;
   /** An older server waits without saying so. */
@@ -28,9 +28,9 @@ export function throttleHints(
 
   function flush(): void {
     clearTimeout(timer);
-    timer = held.size > 0 ? setTimeout(flush, HINT_INTERVAL_MS).unref() : undefined;
-    for (const [partition, nextOffset] of held) hints.passed(partition, nextOffset);
-    held.clear();
+    timer = deferred.size > 0 ? setTimeout(flush, HINT_INTERVAL_MS).unref() : undefined;
+    for (const [partition, nextOffset] of deferred) hints.passed(partition, nextOffset);
+    deferred.clear();
   }
 
   async function checkVersions(): Promise<void> {
@@ -48,7 +48,7 @@ export function throttleHints(
   listening.open();
   return {
     passed(partition, nextOffset) {
-      held.set(partition, nextOffset);
+      deferred.set(partition, nextOffset);
       const now = performance.now();
       const isWanted = now < wantedUntil || listener.quietSince === Infinity;
       if (timer === undefined || isWanted || mayHaveOlder) flush();

@@ -7,7 +7,7 @@ import { type Tx } from "../db/tx.ts";
 import { readCutoff } from "../subscriptions/cancellations.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 import { readVisibility } from "../event-types/public-types.ts";
-import { fetchOrHeld } from "../retention/held-events.ts";
+import { fetchStoredOrKept } from "../retention/kept-events.ts";
 import { listDeliveries, type ListedDelivery, needsEvent, STATES_OF_MODE } from "./deliveries.ts";
 import { isReadable, loadRecoverable, type Recoverable } from "./events.ts";
 import { listAllEvents, type Listed, listTenantEvents, type PlanCursor } from "./listing.ts";
@@ -111,7 +111,7 @@ async function selectByEvent(
   if (found.length === 0) return [];
   const visibility = await readVisibility(orm(tx), subscription.tenant ?? undefined);
   const cutoff = range.mode === "CANCEL" ? await readCutoff(tx, range) : undefined;
-  const candidates = (await fetchOrHeld(tx, store, found)).flatMap((stored, index) => {
+  const candidates = (await fetchStoredOrKept(tx, store, found)).flatMap((stored, index) => {
     const delivery = found[index]!;
     return isReadable(stored, visibility) && cutoff?.includes(delivery, stored) !== false
       ? { delivery, stored }

@@ -79,7 +79,7 @@ export const DELIVERY: Group<DeliveryConfig, WithPool<DeliveryConfig>> = {
       default: "5m",
       unit: "duration",
       description:
-        "The longest wait between two probes, and the most that repeated Retry-After pauses grow to.",
+        "The longest wait between two probes. The wait of an endpoint that is throttled repeatedly also grows up to this, unless its Retry-After asks for more.",
     },
     disableAfterMs: {
       name: "WEIR_CIRCUIT_DISABLE_AFTER",

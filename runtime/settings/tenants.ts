@@ -40,7 +40,7 @@ export const TENANTS: Group<TenantsConfig> = {
       default: "false",
       unit: "true or false",
       description:
-        "Whether the server accepts only tenant tokens and serves only the portal and the URLs of sources, as one on the public internet should. /metrics then needs WEIR_METRICS_PORT.",
+        "Whether the server accepts only tenant and viewer tokens, and serves only the portal and the URLs of sources, as one on the public internet should. /metrics then needs WEIR_METRICS_PORT.",
     },
     publicUrl: {
       name: "WEIR_PUBLIC_URL",

@@ -4,7 +4,7 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { type GetStorageResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { readDatabaseSize } from "#postgres/db/size.ts";
-import { countHeld } from "#postgres/retention/held-events.ts";
+import { countKeptEvents } from "#postgres/retention/kept-events.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
 /** Implements AccountingService/GetStorage. */
@@ -24,7 +24,7 @@ export async function readStorage(
     ...(oldestTime !== undefined && { oldestEventTime: fromMicros(oldestTime) }),
     detachedPartitions: detached.count,
     detachedBytes: BigInt(detached.bytes),
-    heldEvents: await countHeld(database, signal),
+    heldEvents: await countKeptEvents(database, signal),
     databaseBytes: await readDatabaseSize(database, signal),
   };
 }

@@ -18,7 +18,7 @@ import { readVisibility } from "#postgres/event-types/public-types.ts";
 import { factsByName } from "#postgres/journey/facts.ts";
 import { findUnsuccessful, wasRecording } from "#postgres/journey/unsuccessful.ts";
 import { readPurges } from "#postgres/recoveries/purges.ts";
-import { findHeld } from "#postgres/retention/held-events.ts";
+import { findKeptEvent } from "#postgres/retention/kept-events.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
 import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
 import { notStored } from "../journey/not-found.ts";
@@ -44,7 +44,7 @@ interface KnownEvent {
   readonly event: StoredEvent;
   readonly storedAt: bigint;
   /** It has expired, and is kept only for a delivery. */
-  readonly isHeld: boolean;
+  readonly isKept: boolean;
   readonly hasNamesakes: boolean;
 }
 
@@ -86,7 +86,7 @@ export async function explain(sources: Sources, { ref, key }: Question): Promise
     throw notStored({ name: formatEventName(key.source, key.id), time: key.time });
   }
 
-  const { event, storedAt, isHeld, hasNamesakes } = known;
+  const { event, storedAt, isKept, hasNamesakes } = known;
   const exact = { ...key, time: occurredAt(event) };
   const delivery = await findDeliveryOf(database, subscription.key, exact, ref.restriction, signal);
   if (delivery !== undefined) return delivery;
@@ -95,12 +95,12 @@ export async function explain(sources: Sources, { ref, key }: Question): Promise
   if (!filter.ok) throw new Error("This version of Weir cannot parse the subscription's filter. Upgrade it.");
   const mayBePurged = await readPurges(ormRead(database, signal), subscription);
   const [record] = await findUnsuccessful(database, exact, ref, signal);
-  // The records of a held event were removed when it expired.
-  const isRecorded = !isHeld && (await wasRecording(database, storedAt, signal));
+  // The records of a kept event were removed when it expired.
+  const isRecorded = !isKept && (await wasRecording(database, storedAt, signal));
   const circumstances: Circumstances = {
     filter: filter.value,
     visibility,
-    isOwnerless: reader === undefined && !isHeld && (await isOwnerless(sources, event, visibility)),
+    isOwnerless: reader === undefined && !isKept && (await isOwnerless(sources, event, visibility)),
     isLater: subscription.createdAt > storedAt,
     isChanged: subscription.updatedAt > storedAt,
     mayBePurged: mayBePurged({ occurredAt: exact.time, storedAt }),
@@ -120,13 +120,13 @@ async function findEvent(
   visibility: FullVisibility,
 ): Promise<KnownEvent | undefined> {
   const stored = await store.get(key, visibility, signal);
-  const event = stored?.event ?? (await findHeld(database, key, visibility, signal));
+  const event = stored?.event ?? (await findKeptEvent(database, key, visibility, signal));
   if (event === undefined) return undefined;
   const [record] = await store.findByName({ ...key, time: occurredAt(event) }, 1, visibility, signal);
   // The copy of an expired event does not say when it was stored.
   const storedAt = record?.storedAt ?? BigInt(event.acceptTime) * 1_000n;
-  const isHeld = stored === undefined;
-  return { event, storedAt, isHeld, hasNamesakes: !isHeld && stored.otherTimes.length > 0 };
+  const isKept = stored === undefined;
+  return { event, storedAt, isKept, hasNamesakes: !isKept && stored.otherTimes.length > 0 };
 }
 
 /** OpenSearch keeps the tenant that an event had when it was indexed, and Weir 0.3 accepted fewer ids. */
@@ -147,7 +147,7 @@ async function explainUnstored(
   key: EventKey,
 ): Promise<DeliveryView | Explanation | undefined> {
   const isAsked = (time: bigint | undefined): boolean => key.time === undefined || time === key.time;
-  // The list of erased events outlives the event and its held copy.
+  // The list of erased events outlives the event and its kept copy.
   const time = await findErasedTime(database, formatEventName(key.source, key.id), signal);
   if (time !== undefined && isAsked(time))
     return (await findDeliveryOf(database, subscription, { ...key, time }, ALL_EVENTS, signal)) ?? ERASED;

@@ -15,7 +15,7 @@ import { cancelDelivery, retryDelivery } from "#postgres/deliveries/repair.ts";
 import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
 import { type ChildRef } from "#postgres/subscriptions/restriction.ts";
-import { fetchHeld } from "#postgres/retention/held-events.ts";
+import { fetchKeptEvents } from "#postgres/retention/kept-events.ts";
 import { requireScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";
 import { toConnectError } from "../rpc/errors.ts";
@@ -61,13 +61,13 @@ export function createRecordMethods(
       ? views.map(({ eventType }) => eventType!)
       : await store.typesOf(views, ALL_EVENTS, options.signal);
     const expired = views.filter((_, index) => types[index] === undefined);
-    const held = await fetchHeld(database.pool, expired, { withPayloads: false });
+    const kept = await fetchKeptEvents(database.pool, expired, { withPayloads: false });
     return views.map((view, index) => {
       const own = attempts.get(view.id) ?? [];
       return toDeliveryMessage(
         view,
         own.map((each) => visibleTo(context, each, view.isPull)),
-        types[index] ?? held[expired.indexOf(view)]?.event.type,
+        types[index] ?? kept[expired.indexOf(view)]?.event.type,
       );
     });
   }

@@ -16,7 +16,7 @@ import { type Topic } from "#event-log/topics.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 import { type DeadLetterCursor, selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
-import { matchHeldEvents } from "#postgres/erasures/held-events.ts";
+import { matchKeptEvents } from "#postgres/erasures/kept-events.ts";
 
 import { toReadError } from "../rpc/read-errors.ts";
 
@@ -36,7 +36,7 @@ export interface PlanOptions {
 
 const PAGE_SIZE = 1_000;
 /** A limit of pages, not of time, so that a dry run and its confirmation count the same. */
-const MAX_HELD_PAGES = 200;
+const MAX_KEPT_PAGES = 200;
 
 /** How many events match, and the names of the first. */
 interface Counted {
@@ -44,22 +44,22 @@ interface Counted {
   readonly examples: string[];
 }
 
-/** Counts the matches among the stored events and the first held ones. */
+/** Counts the matches among the stored events and the first kept ones. */
 export async function countEvents(
   options: PlanOptions,
   query: ErasureQuery,
   signal: AbortSignal,
 ): Promise<Counted> {
   const stored = await countStored(options, query, signal);
-  const held: string[] = [];
+  const kept: string[] = [];
   let after: FullKey | undefined;
-  for (let pages = 0; pages < MAX_HELD_PAGES; pages += 1) {
+  for (let pages = 0; pages < MAX_KEPT_PAGES; pages += 1) {
     signal.throwIfAborted();
-    const { items, next } = await matchHeldEvents(options.database, query, after);
-    held.push(...items.map(({ name }) => name));
+    const { items, next } = await matchKeptEvents(options.database, query, after);
+    kept.push(...items.map(({ name }) => name));
     if ((after = next) === undefined) break;
   }
-  return { events: stored.events + held.length, examples: [...stored.examples, ...held].slice(0, EXAMPLES) };
+  return { events: stored.events + kept.length, examples: [...stored.examples, ...kept].slice(0, EXAMPLES) };
 }
 
 /** Above {@link MAX_UNCONFIRMED} matches, it may count some that are erased already. */

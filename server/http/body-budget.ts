@@ -13,12 +13,12 @@ export interface BodyBudget {
  * Sets how many bytes a body holds now, compressed and decompressed together. Returns an UNAVAILABLE (BODY_CAPACITY)
  * error if they do not fit.
  */
-export type Hold = (bytes: number) => ConnectError | undefined;
+export type Reserve = (bytes: number) => ConnectError | undefined;
 
 /** The part of the budget that one body has while it is being read. */
 export interface Reservation {
-  readonly hold: Hold;
-  /** Returns the body's bytes to the budget. Later calls of `hold` are ignored. */
+  readonly reserve: Reserve;
+  /** Returns the body's bytes to the budget. Later calls of `reserve` are ignored. */
   release(): void;
 }
 
@@ -34,7 +34,7 @@ export function createBodyBudget(limitBytes: number): BodyBudget {
       let mine = 0;
       let isReleased = false;
       return {
-        hold(bytes) {
+        reserve(bytes) {
           if (isReleased) return undefined;
           if (bytes > mine && reservedBytes - mine + bytes > limitBytes) return bodyCapacity(limitBytes);
           reservedBytes += bytes - mine;

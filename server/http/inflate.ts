@@ -1,6 +1,6 @@
 import * as zlib from "node:zlib";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { type Hold } from "./body-budget.ts";
+import { type Reserve } from "./body-budget.ts";
 import { messageTooLarge, toConnectError } from "../rpc/errors.ts";
 
 /** A supported content coding, as named in HTTP, Connect and gRPC. */
@@ -17,17 +17,17 @@ export function isCoding(name: string | null | undefined): name is Coding {
 }
 
 /**
- * Decompresses a message. A kilobyte can expand to a megabyte, so `hold` is called for every chunk with the compressed
+ * Decompresses a message. A kilobyte can expand to a megabyte, so `reserve` is called for every chunk with the compressed
  * and decompressed sizes together.
  *
- * @throws ConnectError the error from `hold`; MESSAGE_TOO_LARGE above `maxBytes`; INVALID_REQUEST if the data is
+ * @throws ConnectError the error from `reserve`; MESSAGE_TOO_LARGE above `maxBytes`; INVALID_REQUEST if the data is
  * corrupt or has trailing bytes.
  */
 export function inflate(
   coding: Coding,
   bytes: Uint8Array,
   maxBytes: number,
-  hold: Hold,
+  reserve: Reserve,
 ): Promise<Uint8Array> {
   // Like connect-node, accept an empty frame that is flagged as compressed.
   if (bytes.byteLength === 0) return Promise.resolve(bytes);
@@ -37,7 +37,7 @@ export function inflate(
     const inflater = INFLATERS[coding]();
     inflater.on("data", (chunk: Buffer) => {
       size += chunk.byteLength;
-      const rejection = size > maxBytes ? messageTooLarge(maxBytes) : hold(bytes.byteLength + size);
+      const rejection = size > maxBytes ? messageTooLarge(maxBytes) : reserve(bytes.byteLength + size);
       if (rejection === undefined) chunks.push(chunk);
       else inflater.destroy(rejection);
     });

@@ -51,10 +51,10 @@ export async function readBody(
     const chunks: Uint8Array[] = [];
     await readChunks(request, maxBytes, signal, (chunk, size) => {
       chunks.push(chunk);
-      return reservation.hold(size);
+      return reservation.reserve(size);
     });
     const body = chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks);
-    return coding === undefined ? body : await inflate(coding, body, maxBytes, reservation.hold);
+    return coding === undefined ? body : await inflate(coding, body, maxBytes, reservation.reserve);
   } finally {
     reservation.release();
   }

@@ -149,8 +149,8 @@ async function lookUp(
     candidates,
     signal,
   );
-  let time = known ?? (expiry.held && occurredAt(expiry.held));
-  // The list of erased events outlives the event and its held copy.
+  let time = known ?? (expiry.kept && occurredAt(expiry.kept));
+  // The list of erased events outlives the event and its kept copy.
   if (time === undefined && position === undefined && recorded.entries.length === 0)
     time = await findErasedTime(database, formatEventName(target.source, target.id), signal);
   const delivered =
@@ -244,8 +244,8 @@ async function buildResponse(
     undefined;
   const entries = recorded.entries.filter((entry) => (entry.eventTime ?? undefined) === eventTime);
   const own = factsOf(facts, eventTime, position);
-  const held = expiry.held && occurredAt(expiry.held) === eventTime ? expiry.held : undefined;
-  const accepted = held === undefined ? [] : [acceptanceOf(held)];
+  const kept = expiry.kept && occurredAt(expiry.kept) === eventTime ? expiry.kept : undefined;
+  const accepted = kept === undefined ? [] : [acceptanceOf(kept)];
   if (logged !== undefined && inLog?.record?.isReplay === false) accepted.push(acceptanceOf(logged));
   const isHere = (candidate: LogPosition): boolean =>
     position !== undefined && positionKey(candidate) === positionKey(position);
@@ -255,7 +255,7 @@ async function buildResponse(
   );
   const expired = expiredStations(expiry, [
     ...open,
-    ...[held, ...entries].flatMap((each) => each?.position ?? []),
+    ...[kept, ...entries].flatMap((each) => each?.position ?? []),
   ]);
   const stations = [
     ...recordedStations(entries),
@@ -290,8 +290,11 @@ async function buildResponse(
     recorded.entries.flatMap((entry) => entry.eventTime ?? []),
   );
   // What retention has removed is not shown, even if the log still has it or a duplicate of it.
-  const kept = held ?? (expired.length === 0 && own.duplicates.size === 0 ? logged : undefined);
-  const event = eventMessage(own, kept && erased ? toErased(kept, Number(erased.erasedAt / 1_000n)) : kept);
+  const remaining = kept ?? (expired.length === 0 && own.duplicates.size === 0 ? logged : undefined);
+  const event = eventMessage(
+    own,
+    remaining && erased ? toErased(remaining, Number(erased.erasedAt / 1_000n)) : remaining,
+  );
   return {
     stations,
     ...(event && { event }),

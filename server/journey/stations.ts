@@ -29,7 +29,7 @@ export type Skipped = SkipFact & { readonly position: LogPosition };
 /** Everything known about one event. */
 export interface Known {
   readonly facts: Facts;
-  /** Acceptances known only from the log or from a held event. */
+  /** Acceptances known only from the log or from a kept event. */
   readonly accepted: readonly Acceptance[];
   readonly skips: readonly Skipped[];
 }

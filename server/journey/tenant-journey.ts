@@ -6,7 +6,7 @@ import { type GetEventJourneyResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { deliveriesOf } from "#postgres/journey/deliveries.ts";
 import { MAX_ROWS } from "#postgres/journey/facts.ts";
-import { findHeld } from "#postgres/retention/held-events.ts";
+import { findKeptEvent } from "#postgres/retention/kept-events.ts";
 import { fromMicros, fromMillis, shownTo, toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { deliveryStations } from "./delivery-stations.ts";
 
@@ -23,7 +23,7 @@ export async function tenantJourney(
   const named = await store.findByName({ source, id }, MAX_ROWS + 2, visibility, signal);
   const [record] =
     time === undefined ? named : await store.findByName({ source, id, time }, 1, visibility, signal);
-  if (record === undefined) return heldJourney(database, { source, id, time }, visibility, signal);
+  if (record === undefined) return keptEventJourney(database, { source, id, time }, visibility, signal);
   const { event, eventTime, storedAt } = record;
   const deliveries = await deliveriesOf(database, { source, id, time: eventTime }, visibility, signal);
   const others = named.map((each) => each.eventTime).filter((each) => each !== eventTime);
@@ -45,20 +45,20 @@ export async function tenantJourney(
   };
 }
 
-async function heldJourney(
+async function keptEventJourney(
   database: Database,
   key: EventKey,
   visibility: TenantVisibility,
   signal: AbortSignal,
 ): ReturnType<typeof tenantJourney> {
-  const held = await findHeld(database, key, visibility, signal);
-  if (held === undefined) return undefined;
-  const deliveries = await deliveriesOf(database, { ...key, time: occurredAt(held) }, visibility, signal);
-  const view = viewOf(held);
+  const kept = await findKeptEvent(database, key, visibility, signal);
+  if (kept === undefined) return undefined;
+  const deliveries = await deliveriesOf(database, { ...key, time: occurredAt(kept) }, visibility, signal);
+  const view = viewOf(kept);
   return {
     event: shownTo(visibility, toEventMessage({ ...view, event: { ...view.event, data: undefined } })),
     stations: [
-      { time: fromMillis(held.acceptTime), station: { case: "accepted", value: {} } },
+      { time: fromMillis(kept.acceptTime), station: { case: "accepted", value: {} } },
       { station: { case: "expired", value: { held: true } } },
       ...deliveryStations(deliveries, true),
     ],

@@ -58,7 +58,7 @@ export async function serveCall(
       header,
       method.input,
       options.readLimitBytes,
-      reservation.hold,
+      reservation.reserve,
       options.maxParts,
     );
     const reply = await handler({ ...universal, body });
@@ -114,7 +114,7 @@ function universalRequestOf(
     for await (const chunk of bodyChunks(universal.body as AsyncIterable<Uint8Array>, call.signal)) {
       size += chunk.length;
       if (size > maxBodyBytes) throw messageTooLarge(maxBodyBytes);
-      const rejection = reservation.hold(count(chunk));
+      const rejection = reservation.reserve(count(chunk));
       if (rejection !== undefined) throw rejection;
       yield chunk;
     }

@@ -3,7 +3,7 @@ import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf
 import { base64Decode, BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { Code } from "@connectrpc/connect";
 import { quote } from "#core/violations.ts";
-import { type Hold } from "../http/body-budget.ts";
+import { type Reserve } from "../http/body-budget.ts";
 import { toConnectError } from "./errors.ts";
 import { type Coding, inflate, isCoding } from "../http/inflate.ts";
 import { findDuplicateKey } from "./duplicate-keys.ts";
@@ -29,17 +29,17 @@ interface WireFormat {
  * UTF-8 without duplicate keys. Unparsable and oversized messages pass, for connect-node to reject. Data that cannot be
  * decompressed does not, because connect-node might get an unchecked message out of it.
  *
- * @param hold accounts for a compressed message and its decompressed copy, until the next message or the end of the
+ * @param reserve accounts for a compressed message and its decompressed copy, until the next message or the end of the
  * call.
  * @throws ConnectError TOO_LARGE for too many parts; INVALID_REQUEST for invalid JSON; the errors of `inflate` and
- * `hold`.
+ * `reserve`.
  */
 export function checkMessages(
   body: AsyncIterable<Uint8Array>,
   header: Headers,
   input: DescMessage,
   readLimitBytes: number,
-  hold: Hold,
+  reserve: Reserve,
   maxParts: number = MAX_PARTS,
 ): AsyncIterable<Uint8Array> {
   const wireFormat = wireFormatOf(header);
@@ -52,11 +52,11 @@ export function checkMessages(
   const check = async (bytes: Uint8Array, isCompressed: boolean): Promise<void> => {
     if (isCompressed && coding === undefined) throw encodingMissing();
     const message =
-      isCompressed && coding !== undefined ? await inflate(coding, bytes, readLimitBytes, hold) : bytes;
+      isCompressed && coding !== undefined ? await inflate(coding, bytes, readLimitBytes, reserve) : bytes;
     checkMessage(message, json, input, maxParts);
   };
   return framed
-    ? checkFrames(body, check, json ? 0 : small, readLimitBytes, hold)
+    ? checkFrames(body, check, json ? 0 : small, readLimitBytes, reserve)
     : checkWholeBody(body, (bytes) => check(bytes, coding !== undefined), readLimitBytes);
 }
 
@@ -69,7 +69,7 @@ export async function checkQuery(
   url: string,
   input: DescMessage,
   readLimitBytes: number,
-  hold: Hold,
+  reserve: Reserve,
   maxParts: number = MAX_PARTS,
 ): Promise<void> {
   const { search, searchParams: query } = new URL(url);
@@ -88,7 +88,7 @@ export async function checkQuery(
   } catch {
     return;
   }
-  const message = isCoding(coding) ? await inflate(coding, bytes, readLimitBytes, hold) : bytes;
+  const message = isCoding(coding) ? await inflate(coding, bytes, readLimitBytes, reserve) : bytes;
   checkMessage(message, query.get("encoding") === "json", input, maxParts);
 }
 
@@ -160,7 +160,7 @@ async function* checkFrames(
   /** Smaller messages are not checked. */
   minBytes: number,
   readLimitBytes: number,
-  hold: Hold,
+  reserve: Reserve,
 ): AsyncGenerator<Uint8Array> {
   let buffered: Uint8Array[] = [];
   let size = 0;
@@ -194,7 +194,7 @@ async function* checkFrames(
         await check(rest.subarray(HEAD_BYTES, end), isCompressed);
         yield rest.subarray(0, end);
         // Once the consumer asks for more, it has decompressed and parsed this frame.
-        hold(0);
+        reserve(0);
         rest = rest.subarray(end);
       }
     }

@@ -122,7 +122,7 @@ export function createRpc(options: RpcOptions): Rpc {
         values.set(workKey, await options.limitTenant(caller.tenant, method, call, caller.principal));
       if (context.requestMethod === "GET") {
         const { readLimitBytes, maxParts } = optionsFor(needed, header);
-        await checkQuery(context.url, method.input, readLimitBytes, call.reservation.hold, maxParts);
+        await checkQuery(context.url, method.input, readLimitBytes, call.reservation.reserve, maxParts);
       }
       if (method.methodKind === "unary") return;
       const drains = options.drains?.includes(method) === true;

@@ -43,10 +43,10 @@ export function createBuffers(limits: BufferLimits): (source: string) => BodyBuf
     bySource.set(source, own);
     const pools = [own, all];
     let chunks: Uint8Array[] = [];
-    let [size, held, isWhole] = [0, 0, true];
+    let [size, reserved, isWhole] = [0, 0, true];
 
     function release(): void {
-      for (const pool of pools) if (pool.drops.delete(drop)) pool.bytes -= held;
+      for (const pool of pools) if (pool.drops.delete(drop)) pool.bytes -= reserved;
     }
     function drop(): void {
       release();
@@ -61,7 +61,7 @@ export function createBuffers(limits: BufferLimits): (source: string) => BodyBuf
         chunks.push(chunk);
         if (size > limits.body) return drop();
         const added = chunk.byteLength + CHUNK_OVERHEAD;
-        held += added;
+        reserved += added;
         for (const pool of pools) {
           pool.bytes += added;
           pool.drops.add(drop);

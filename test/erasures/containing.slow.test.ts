@@ -7,7 +7,7 @@ import { formatEventName } from "#core/event-name.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { ErasureState } from "#gen/weir/admin/v1/erasure_pb.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { holdEvents } from "#postgres/retention/held-events.ts";
+import { keepEvents } from "#postgres/retention/kept-events.ts";
 
 import { type Child } from "../../dev/process/child.ts";
 import { runInProcess, startCommand } from "../cli/command.ts";
@@ -41,14 +41,14 @@ const weir = async (...args: readonly string[]) => runInProcess(await withServer
 test("it erases a text however it is written, and spares longer addresses", () =>
   expectSpellingsErased(fixture));
 
-test("it covers dead letters and held events, and then the text is nowhere", async () => {
+test("it covers dead letters and kept events, and then the text is nowhere", async () => {
   const text = `marker${randomUUID().replaceAll("-", "")}`;
   const pull = await fixture.pull();
   const time = new Date().toISOString();
   await pull.publish({ id: "held", time, subject: text.toUpperCase() });
   await using db = openDatabase(fixture.weir.databaseUrl);
   const key = { occurredAt: BigInt(Date.parse(time)) * 1_000n, source: pull.source, eventId: "held" };
-  await transaction(db, (tx) => holdEvents(tx, createEventStore(db), [key]));
+  await transaction(db, (tx) => keepEvents(tx, createEventStore(db), [key]));
   await db.pool.query("delete from events.event where id = 'held'");
   await publish(fixture.weir, [
     { value: Buffer.from(`{"padding":"${"x".repeat(5_000)}","url":"?to=%22${text.toUpperCase()}%22`) },

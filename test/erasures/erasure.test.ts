@@ -10,7 +10,7 @@ import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { Summary } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { holdEvents } from "#postgres/retention/held-events.ts";
+import { keepEvents } from "#postgres/retention/kept-events.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { groupRows } from "#event-store/postgres/search/row-groups/build.ts";
 
@@ -122,7 +122,7 @@ describe("a marker that is erased", () => {
     await clients.deliveries.nackDeliveries({ subscription: pull.name, ...nack });
     await pull.publish({ ...PERSONAL, id: "held" });
     const key = { occurredAt: BigInt(Date.parse(TIME)) * 1_000n, source: pull.source, eventId: "held" };
-    await transaction(db, (tx) => holdEvents(tx, createEventStore(db), [key]));
+    await transaction(db, (tx) => keepEvents(tx, createEventStore(db), [key]));
     await db.pool.query("delete from events.event where id = 'held'");
     await record(shop.app, { id: "recorded", subject: MARKER });
     await publishDeadLetters();
@@ -230,7 +230,7 @@ describe("a marker that is erased", () => {
     expect(partitions.map(({ unaccounted }) => unaccounted)).toEqual([0n, 0n, 0n]);
   });
 
-  test("the journey of an expired event that was held says when it was erased", async () => {
+  test("the journey of an expired event that was kept says when it was erased", async () => {
     const { stations } = await clients.search.getEventJourney({ name: formatEventName(pull.source, "held") });
     expect(stations.map(({ station }) => station)).toContainEqual({
       case: "erased",

@@ -10,7 +10,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { commitBatches, skipRange } from "#postgres/persist/commit.ts";
 import { type Expiry } from "../../workers/retention/expire.ts";
-import { fetchHeld, listHeld } from "#postgres/retention/held-events.ts";
+import { fetchKeptEvents, listKeptEvents } from "#postgres/retention/kept-events.ts";
 import { changeSubscription, createSubscription, deleteSubscription } from "#postgres/subscriptions/store.ts";
 
 import { type EventSketch, sketchEvent } from "../postgres/fixture.ts";
@@ -80,8 +80,8 @@ export function testRetention(subject: StoreUnderTest): void {
     );
   }
 
-  const held = (events: readonly StoredEvent[]) =>
-    fetchHeld(
+  const kept = (events: readonly StoredEvent[]) =>
+    fetchKeptEvents(
       subject.db.pool,
       events.map((each) => ({
         occurredAt: occurredAt(each),
@@ -202,7 +202,7 @@ export function testRetention(subject: StoreUnderTest): void {
     expect(await stored()).toEqual([]);
   });
 
-  test("events are held exactly while they have unfinished or failed deliveries", async () => {
+  test("events are kept exactly while they have unfinished or failed deliveries", async () => {
     await subscribe();
     const content = {
       data: new Uint8Array([0, 255]),
@@ -221,13 +221,15 @@ export function testRetention(subject: StoreUnderTest): void {
     await setState("replace(event_id, 'recent', 'DELIVERED')");
     await run();
     expect(await stored()).toEqual([5n]);
-    expect(await held(events)).toEqual([undefined, undefined, ...events.slice(2)]);
-    expect(await transaction(subject.db, (tx) => listHeld(tx, undefined, 99))).toContainEqual(events[2]);
+    expect(await kept(events)).toEqual([undefined, undefined, ...events.slice(2)]);
+    expect(await transaction(subject.db, (tx) => listKeptEvents(tx, undefined, 99))).toContainEqual(
+      events[2],
+    );
     expect(await deliveries()).toEqual(["FAILED", "PENDING", "RETRYING", "recent"]);
 
     await setState("replace(state, 'PENDING', 'DELIVERED')");
     await run();
-    expect(await held(events.slice(2))).toEqual([events[2], undefined, events[4]]);
+    expect(await kept(events.slice(2))).toEqual([events[2], undefined, events[4]]);
     expect(await deliveries()).toEqual(["FAILED", "RETRYING", "recent"]);
     await changeSubscription(
       subject.db,
@@ -235,7 +237,7 @@ export function testRetention(subject: StoreUnderTest): void {
       deleteSubscription,
     );
     await run();
-    expect(await held(events.slice(2))).toEqual([undefined, undefined, undefined]);
+    expect(await kept(events.slice(2))).toEqual([undefined, undefined, undefined]);
   });
 
   test("events that arrive late during a run keep only their own finished deliveries", async () => {
@@ -257,7 +259,7 @@ export function testRetention(subject: StoreUnderTest): void {
     expect(await deliveries()).toEqual(["late"]);
   });
 
-  test("an event that arrives just before its period is removed is held and accounted for", async () => {
+  test("an event that arrives just before its period is removed is kept and accounted for", async () => {
     const { maintenance } = subject;
     await subscribe();
     const [first, late] = [at(0, 200), at(1, 200)];
@@ -269,7 +271,7 @@ export function testRetention(subject: StoreUnderTest): void {
     };
     await run({ store: { ...maintenance, remove } });
     expect(await stored()).toEqual([]);
-    expect(await held([first, late])).toEqual([first, late]);
+    expect(await kept([first, late])).toEqual([first, late]);
     expect(await audit(2)).toMatchObject({ expired: 2n, unaccounted: 0n });
   });
 }

@@ -41,7 +41,7 @@ test("with a retention of one day, old events expire and stay accounted for, and
   await expect.poll(async () => (await hook.deliveries()).length, soon).toBe(2);
   expect((await rejectionOf(clients.search.getEvent({ name: nameOf("failed") }))).code).toBe(Code.NotFound);
   expect((await cli("status")).stdout).toMatch(
-    /^storage +ok +[\d.]+ [KM]iB stored, growth a day: .*, oldest event: 2\S+Z\. 1 expired event held/m,
+    /^storage +ok +[\d.]+ [KM]iB stored, growth a day: .*, oldest event: 2\S+Z\. 1 expired event kept/m,
   );
   const { oldestEventTime } = await clients.accounting.getStorage({});
   expect(Number(oldestEventTime!.seconds)).toBeGreaterThan(Date.now() / 1_000 - 86_400);

@@ -70,7 +70,7 @@ function start({ maxInFlight = 10, ordered = false, isQuiet = false } = {}) {
     idle() {},
     abort: () => inFlight.clear(),
     report: () => ({ revision: 1, lane: endpoint.lane }) as ReturnType<Sender["report"]>,
-    isOnHold: false,
+    isWaiting: false,
     isPacing: false,
     get inFlight() {
       return inFlight.size;

@@ -174,7 +174,7 @@ export function createDispatcher(
     },
     get isIdle() {
       if (state.name !== "sending" || prefetch.outstanding > 0 || state.sender.isPacing) return false;
-      return state.sender.isOnHold || !prefetch.isDue;
+      return state.sender.isWaiting || !prefetch.isDue;
     },
     wake(from) {
       prefetch.wake(from);
@@ -205,9 +205,9 @@ export function createDispatcher(
     },
     beginRead(limit) {
       if (state.name !== "sending" || readInMs() > 0) return undefined;
-      const { probe, inFlight, isOnHold, origin } = state.sender;
+      const { probe, inFlight, isWaiting, origin } = state.sender;
       // A probe is chosen at the last moment, so that it is the newest delivery.
-      if (probe !== undefined && (inFlight > 0 || isOnHold)) return undefined;
+      if (probe !== undefined && (inFlight > 0 || isWaiting)) return undefined;
       const share = Math.min(limit, Math.ceil(MAX_READY_PER_ORIGIN / origin.waiting));
       return { key: lease.id, ...prefetch.beginRead(share, probe !== undefined), ...probe };
     },

@@ -61,7 +61,7 @@ export interface Sender {
   abort(): void;
   readonly inFlight: number;
   /** The circuit or a Retry-After header forbids requests for now. That is stored, so it outlasts the lease. */
-  readonly isOnHold: boolean;
+  readonly isWaiting: boolean;
   /** Set while the circuit is not closed, so that the next request is a probe. */
   readonly probe: Pick<ProbeRequest, "retryWaitMs"> | undefined;
   /** The rate limit forbids requests for now. Only this sender knows that. */
@@ -158,8 +158,8 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       const { health, tracker, maxInFlight } = current;
       const { state, holdUntil = 0 } = health.circuit;
       if (health.disable !== undefined) return Infinity;
-      const holdMs = holdUntil - Date.now();
-      if (holdMs > 0) return holdMs;
+      const circuitWaitMs = holdUntil - Date.now();
+      if (circuitWaitMs > 0) return circuitWaitMs;
       if (state !== "CLOSED" && inFlight.size > 0) return Infinity;
       const now = performance.now();
       const lane = tracker.lane(now);
@@ -182,7 +182,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     get inFlight() {
       return inFlight.size;
     },
-    get isOnHold() {
+    get isWaiting() {
       return (current.health.circuit.holdUntil ?? 0) > Date.now();
     },
     get probe() {

@@ -9,7 +9,7 @@ import { type ClaimedErasure, JUST_ERASED, noteWait, saveProgress } from "#postg
 import { itemsOf, keysOf, STEP_ITEMS } from "#postgres/erasures/list.ts";
 import { OutboxError } from "#postgres/outbox/database.ts";
 import { deletePublishedEntries } from "#postgres/outbox/retention.ts";
-import { deleteHeld } from "#postgres/retention/held-events.ts";
+import { deleteKeptEvents } from "#postgres/retention/kept-events.ts";
 
 import { type ErasureOptions } from "./options.ts";
 
@@ -25,12 +25,12 @@ export async function eraseListed(options: ErasureOptions, erasure: ClaimedErasu
     const parsed = parseDeadLetterName(name);
     return parsed.ok ? { ...parsed.value, recordTime: time } : [];
   });
-  // The tenant of an expired event is known only until its held copy is deleted.
+  // The tenant of an expired event is known only until its kept copy is deleted.
   const ofEvents = await findDeadLettersOf(db, store, options.group, keys);
   // The store comes first, so that no recovery can create a delivery after its event's deliveries were cancelled.
   if (keys.length > 0) {
     await transaction(db, (tx) => store.erase(tx, keys));
-    await transaction(db, (tx) => deleteHeld(tx, keys));
+    await transaction(db, (tx) => deleteKeptEvents(tx, keys));
   }
   const cancelledDeliveries = await eraseDeliveries(db, keys);
   const { outboxEntries, unreachedOutboxes } = await eraseFromOutboxes(options, erasure, keys);

@@ -19,7 +19,7 @@ import { ALL_EVENTS } from "#core/tenants/visibility.ts";
 import { createDeadLetterBulkReader } from "#event-log/dead-letters/bulk-reader.ts";
 import { judgeDeadLetters } from "#event-log/dead-letters/erased.ts";
 import { selectAllDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
-import { matchHeldEvents } from "#postgres/erasures/held-events.ts";
+import { matchKeptEvents } from "#postgres/erasures/kept-events.ts";
 import { STEP_ITEMS } from "#postgres/erasures/list.ts";
 
 import { addCounts } from "./erase.ts";
@@ -126,11 +126,11 @@ async function confirm(
   return items;
 }
 
-/** Searches the expired events that are held for a delivery. */
-export const findHeldEvents: Find = async ({ db }, query, cursor) => {
+/** Searches the expired events that are kept for a delivery. */
+export const findKeptEvents: Find = async ({ db }, query, cursor) => {
   const [time = "", source = "", eventId = ""] = cursor ?? [];
   const after = cursor === null ? undefined : { occurredAt: BigInt(time), source, eventId };
-  const { next, ...matches } = await matchHeldEvents(db, query, after);
+  const { next, ...matches } = await matchKeptEvents(db, query, after);
   return {
     ...matches,
     next: next && [String(next.occurredAt), next.source, next.eventId],

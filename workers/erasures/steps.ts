@@ -15,7 +15,7 @@ import { weirCommand } from "#runtime/installation.ts";
 
 import { addToScan, afterCounting } from "./count.ts";
 import { addCounts, eraseListed } from "./erase.ts";
-import { type Find, findDeadLetters, findEvents, findHeldEvents, scanEvents } from "./find.ts";
+import { type Find, findDeadLetters, findEvents, findKeptEvents, scanEvents } from "./find.ts";
 import { type ErasureOptions } from "./options.ts";
 
 // An erasure goes through these phases:
@@ -23,6 +23,8 @@ import { type ErasureOptions } from "./options.ts";
 //   STORING ──▶ EVENTS ──▶ HELD ──▶ DEAD_LETTERS ──▶ ENDING
 //      ▲                                 │
 //      └──── unless it is the last pass ─┘
+//
+// HELD is the stored name of the step that searches the kept events.
 //
 // A step of a search adds its matches to the list, in the transaction that saves its cursor. Whatever is listed is erased
 // before the next step. So any worker can go on after a crash. An erasure that applies an exported list searches nothing.
@@ -47,7 +49,7 @@ export async function takeStep(options: ErasureOptions, erasure: ClaimedErasure)
     case "EVENTS":
       return search(options, erasure, erasure.scan === null ? findEvents : scanEvents, "HELD");
     case "HELD":
-      return search(options, erasure, findHeldEvents, "DEAD_LETTERS");
+      return search(options, erasure, findKeptEvents, "DEAD_LETTERS");
     case "DEAD_LETTERS":
       return search(options, erasure, findDeadLetters, erasure.isLastPass ? "ENDING" : "STORING");
     case "ENDING":

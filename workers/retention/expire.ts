@@ -9,7 +9,7 @@ import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { type LogStarts } from "#postgres/log/positions.ts";
 import { type DeliveryCursor, findNeeded, fromTime, purgeFinished } from "#postgres/retention/deliveries.ts";
 import { forgetExpired, recordExpired } from "#postgres/retention/expired-ranges.ts";
-import { holdEvents, releaseHeld } from "#postgres/retention/held-events.ts";
+import { keepEvents, pruneKeptEvents } from "#postgres/retention/kept-events.ts";
 import { type PartitionProgress, pauseStoring, type StoringProgress } from "#postgres/retention/storing.ts";
 
 /** The parameters of {@link expireEvents}. */
@@ -45,7 +45,7 @@ const EARLIEST_TIME = -MAX_INT64;
 
 /**
  * Removes the expired periods from any event store. Before each goes, its offsets are recorded and the events that
- * deliveries still need are held. Safe to repeat, and to run in several processes at once.
+ * deliveries still need are kept. Safe to repeat, and to run in several processes at once.
  *
  * @throws the first failure. It does not stop the other periods, unless it is a lock timeout, because other sessions
  * queue behind the lock request.
@@ -90,7 +90,7 @@ async function runPass(expiry: Expiry, pass: Pass): Promise<StoringProgress> {
   const progress = await pass.step(pauseStoring);
   for (const partition of pass.isCaughtUp ? [] : progress.partitions)
     await recordOffsets(expiry, pass, storedSince(partition, pass.since, expiry.log));
-  await holdNeededEvents(expiry, pass);
+  await keepNeededEvents(expiry, pass);
   return progress;
 }
 
@@ -127,8 +127,8 @@ async function recordOffsets(
   }
 }
 
-/** Holds the period's events whose deliveries are unfinished or have failed. */
-async function holdNeededEvents({ events }: Expiry, { period, since, step }: Pass): Promise<void> {
+/** Keeps the period's events whose deliveries are unfinished or have failed. */
+async function keepNeededEvents({ events }: Expiry, { period, since, step }: Pass): Promise<void> {
   let cursor: DeliveryCursor | undefined =
     since === undefined ? fromTime(period.from) : { by: "id", key: [since.lastDelivery] };
   while (cursor !== undefined) {
@@ -136,19 +136,19 @@ async function holdNeededEvents({ events }: Expiry, { period, since, step }: Pas
     const page = await step((tx) => findNeeded(tx, period, after));
     for (let rest = page.events; rest.length > 0;) {
       const keys = withinStep(rest);
-      await step((tx) => holdEvents(tx, events, keys));
+      await step((tx) => keepEvents(tx, events, keys));
       rest = rest.slice(keys.length);
     }
     cursor = page.next;
   }
 }
 
-/** Deletes the finished deliveries of removed events, and the held events and expired offsets that nothing needs any more. */
+/** Deletes the finished deliveries of removed events, and the kept events and expired offsets that nothing needs any more. */
 async function deleteLeftovers({ db, events, cutoff, log, signal }: Expiry): Promise<void> {
   const before = BigInt(cutoff.getTime()) * 1_000n;
   const after = { occurredAt: EARLIEST_TIME, source: "", eventId: "" };
   const [oldest] = await transaction(db, (tx) => events.listKeys(tx, { after, before }, 1));
   await purgeFinished(db, { before: oldest?.occurredAt ?? before }, signal);
-  await releaseHeld(db, signal);
+  await pruneKeptEvents(db, signal);
   await forgetExpired(db, log, signal);
 }

@@ -4,7 +4,7 @@ import { periodOfSize, periodSize } from "#core/store/periods.ts";
 import { deleteDuplicates } from "#postgres/accounting/retention.ts";
 import { databaseTime } from "#postgres/db/clock.ts";
 import { type LogStarts } from "#postgres/log/positions.ts";
-import { releaseHeld } from "#postgres/retention/held-events.ts";
+import { pruneKeptEvents } from "#postgres/retention/kept-events.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
@@ -42,9 +42,13 @@ const MAX_QUIET_MS = 150 * DAY_MS;
 /** Removes expired events at startup, and then whenever another UTC day has expired. */
 export function retentionTask(options: RetentionOptions): Task {
   const { db, store, events, telemetry, log, retention } = options;
-  // An earlier setting may have left held events behind.
+  // An earlier setting may have left kept events behind.
   if (retention === undefined)
-    return { name: "releasing held events", everyMs: DAY_MS, run: (_, signal) => releaseHeld(db, signal) };
+    return {
+      name: "releasing held events",
+      everyMs: DAY_MS,
+      run: (_, signal) => pruneKeptEvents(db, signal),
+    };
   const { age, drop } = retention;
   let doneDay: number | undefined;
 

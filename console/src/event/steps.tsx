@@ -103,7 +103,7 @@ export function stepOf({ station, position }: Station): Step {
         title: "Stored, then expired",
         notes: [
           station.value.held
-            ? "A copy is held for its unfinished or failed deliveries."
+            ? "A copy is kept for its unfinished or failed deliveries."
             : "Retention has removed it.",
         ],
       };

@@ -29,7 +29,7 @@ export function Storage() {
             ["Whole database", databaseBytes > 0n ? formatBytes(databaseBytes) : ""],
             ["Growth a day", formatBytes(bytesPerDay)],
             ["Oldest event", <Time key="oldest" value={oldestEventTime} />],
-            ["Held for deliveries", heldEvents > 0n ? plural(heldEvents, "expired event") : ""],
+            ["Kept for deliveries", heldEvents > 0n ? plural(heldEvents, "expired event") : ""],
             [
               "Detached",
               detachedPartitions > 0

@@ -23,7 +23,7 @@ const CLOCK_MS = 60_000;
  * The unhealthy state expires after this long. Otherwise an unready server would get no traffic, and no record could
  * ever show that the broker has recovered.
  */
-const HOLD_MS = 30_000;
+const UNHEALTHY_MS = 30_000;
 
 /** Creates a tracker for one topic that logs when rejections start and stop. */
 export function createRejectionTracker(topic: string, log: Logger): RejectionTracker {
@@ -45,7 +45,7 @@ export function createRejectionTracker(topic: string, log: Logger): RejectionTra
       rejected = undefined;
     },
     get unhealthyReason() {
-      return rejected !== undefined && performance.now() - rejected.at < HOLD_MS
+      return rejected !== undefined && performance.now() - rejected.at < UNHEALTHY_MS
         ? rejected.detail
         : undefined;
     },

@@ -15,7 +15,7 @@ export const expiredRanges = pgSchema("consumer").table(
 );
 
 /** Expired events that deliveries still need. */
-export const heldEvents = pgSchema("delivery").table(
+export const keptEvents = pgSchema("delivery").table(
   "held_event",
   {
     eventHash: uuid("event_hash").notNull(),

@@ -204,7 +204,7 @@ test("a conflict becomes a dead letter, which can be replayed and erased", async
 test("an erasure by text finds it however it is written, and spares longer addresses", () =>
   expectSpellingsErased(fixture));
 
-test("an expired event is held for its delivery, can be erased there, and does not come back", async () => {
+test("an expired event is kept for its delivery, can be erased there, and does not come back", async () => {
   const queue = await fixture.pull();
   const time = new Date(Date.now() - 80 * 86_400_000).toISOString();
   await queue.publish({ ...about("carol", "held"), time }, { ...about("dave", "erased"), time }, "new");

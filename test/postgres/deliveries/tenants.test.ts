@@ -10,7 +10,7 @@ import { changeRecipients } from "#postgres/subscriptions/recipients.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { findUnsuccessful } from "#postgres/journey/unsuccessful.ts";
 import { purgeFinished } from "#postgres/retention/deliveries.ts";
-import { findHeld, holdEvents } from "#postgres/retention/held-events.ts";
+import { findKeptEvent, keepEvents } from "#postgres/retention/kept-events.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 
 import { persistBatch } from "../../support/persist.ts";
@@ -192,21 +192,21 @@ it("an event that takes the identity of an expired one is not sent to a tenant t
   });
 });
 
-it("a tenant finds its held event by name, although another tenant has an older one", async () => {
-  const [source, now] = ["/held", Date.now()];
-  await storeAs(source, now - 1, ["a", "older", "held"]);
-  await storeAs(source, now, ["a", "newer", "held"]);
+it("a tenant finds its kept event by name, although another tenant has an older one", async () => {
+  const [source, now] = ["/kept", Date.now()];
+  await storeAs(source, now - 1, ["a", "older", "kept"]);
+  await storeAs(source, now, ["a", "newer", "kept"]);
   const keys = [now - 1, now].map((ms) => ({ source, eventId: "a", occurredAt: BigInt(ms) * 1_000n }));
-  await transaction(suite.db, (tx) => holdEvents(tx, createEventStore(suite.db), keys));
+  await transaction(suite.db, (tx) => keepEvents(tx, createEventStore(suite.db), keys));
 
   const find = async (tenant: string) => {
-    const held = await findHeld(
+    const kept = await findKeptEvent(
       suite.db,
       { source, id: "a" },
-      { tenant, publicTypes: new Set(["held"]) },
+      { tenant, publicTypes: new Set(["kept"]) },
       NEVER,
     );
-    return held?.event.extensions.get("tenant");
+    return kept?.event.extensions.get("tenant");
   };
   expect([await find("older"), await find("newer"), await find("other")]).toEqual([
     "older",

@@ -1640,7 +1640,8 @@ export const AttemptOutcome = {
   REJECTED: 3,
 
   /**
-   * The endpoint returned 429 or 503 with Retry-After, or SQS throttled the request. That pauses the subscription.
+   * The endpoint returned 429 or 503 with Retry-After, or SQS throttled the request. The subscription is then
+   * throttled: nothing is sent before its hold_time.
    *
    * @generated from enum value: ATTEMPT_OUTCOME_THROTTLED = 4;
    */

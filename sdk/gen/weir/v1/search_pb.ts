@@ -689,7 +689,7 @@ export const GetEventJourneyRequestSchema: GenMessage<GetEventJourneyRequest> = 
 export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse"> & {
   /**
    * The event without its data (use GetEvent for that). Unset if the event is not stored and was not read from the event log,
-   * or if it has expired and is not held.
+   * or if it has expired and is not kept for deliveries.
    *
    * @generated from field: weir.v1.Event event = 1;
    */
@@ -1155,13 +1155,13 @@ export const Station_SkippedSchema: GenMessage<Station_Skipped> = /*@__PURE__*/
 
 /**
  * The event was stored from `position`, and retention has since removed it. The station has no time. It is known if
- * the event is held, or if its position is known and the event log still has the record.
+ * the event is kept for deliveries, or if its position is known and the event log still has the record.
  *
  * @generated from message weir.v1.Station.Expired
  */
 export type Station_Expired = Message<"weir.v1.Station.Expired"> & {
   /**
-   * A copy is held for deliveries that are unfinished or have failed. Only they can read its data.
+   * A copy is kept for deliveries that are unfinished or have failed. Only they can read its data.
    *
    * @generated from field: bool held = 1;
    */

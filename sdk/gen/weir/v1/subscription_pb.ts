@@ -1581,7 +1581,7 @@ export const ConditionSeverity = {
   WARNING: 3,
 
   /**
-   * Deliveries fail or are held up.
+   * Deliveries fail or are delayed.
    *
    * @generated from enum value: CONDITION_SEVERITY_PROBLEM = 4;
    */

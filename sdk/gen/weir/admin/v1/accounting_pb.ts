@@ -73,7 +73,7 @@ export type GetStorageResponse = Message<"weir.admin.v1.GetStorageResponse"> & {
   detachedBytes: bigint;
 
   /**
-   * The number of expired events that are held for unfinished or failed deliveries.
+   * The number of expired events that are kept for unfinished or failed deliveries.
    *
    * @generated from field: int64 held_events = 6;
    */

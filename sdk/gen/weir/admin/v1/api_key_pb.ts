@@ -266,8 +266,9 @@ export const DeleteApiKeyResponseSchema: GenMessage<DeleteApiKeyResponse> = /*@_
  * API keys are bearer tokens for your own services and people. A key works wherever a JSON Web Token does, and its name is
  * the principal of its events and audit entries. A server for tenants only rejects keys.
  *
- * While a server cannot reach PostgreSQL, the keys that it last loaded can still publish, for at most a day. Any other call
- * with a key fails with UNAVAILABLE (DATABASE_UNAVAILABLE), and can be retried.
+ * While a server cannot reach PostgreSQL, the keys that it last loaded can still publish, for at most a day. They can also
+ * call GetStatus, which then reports only the outage. Any other call with a key fails with UNAVAILABLE
+ * (DATABASE_UNAVAILABLE), and can be retried.
  *
  * @generated from service weir.admin.v1.ApiKeyService
  */

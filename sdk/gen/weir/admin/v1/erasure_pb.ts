@@ -170,7 +170,7 @@ export const ErasureSchema: GenMessage<Erasure> = /*@__PURE__*/
  */
 export type ErasureCounts = Message<"weir.admin.v1.ErasureCounts"> & {
   /**
-   * Events that matched and were not erased before. Of the expired events that are held for a delivery, a filter's
+   * Events that matched and were not erased before. Of the expired events that are kept for a delivery, a filter's
    * dry run examines only 10,000. For ApplyErasedItems, the events that were given.
    *
    * @generated from field: int64 events = 1;

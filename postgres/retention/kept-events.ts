@@ -11,13 +11,13 @@ import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
 import { eventHash } from "../schema/keys.ts";
 
-// A held event is a copy of an expired event that a delivery still needs. Only deliveries and journeys read it.
+// A kept event is a copy of an expired event that a delivery still needs. Only deliveries and journeys read it.
 
-/** A position in the order of {@link listHeld}. */
-type HeldKey = readonly [hash: string, time: Buffer];
+/** A position in the order of {@link listKeptEvents}. */
+type KeptEventKey = readonly [hash: string, time: Buffer];
 
 /** Sorts before every key. */
-const FIRST_KEY: HeldKey = ["0".repeat(32), encodeTimestamptz(-INFINITE_MICROS)];
+const FIRST_KEY: KeptEventKey = ["0".repeat(32), encodeTimestamptz(-INFINITE_MICROS)];
 
 /** An event without its payload's bytes, in types that JSON has. */
 interface Envelope extends Omit<StoredEvent, "event" | "position"> {
@@ -32,19 +32,20 @@ interface Row {
 }
 
 const KEYS = "unnest($1::uuid[], $2::timestamptz[]) with ordinality as wanted (event_hash, occurred_at, nth)";
-/** How many held events with one name a look-up considers. */
+/** How many kept events with one name a look-up considers. */
 const MAX_NAMESAKES = 100;
+/** Older releases take the lock by this name. */
 const LOCK = "hashtext('weir.held-events')";
 
 // An expired event can be sent again with other content, and deliveries then read that one from the store.
-const HOLD = `
-insert into delivery.held_event as held (event_hash, occurred_at, envelope, data)
+const KEEP = `
+insert into delivery.held_event as kept (event_hash, occurred_at, envelope, data)
 select * from unnest($1::uuid[], $2::timestamptz[], $3::text[], $4::bytea[]) order by 1, 2
 on conflict (event_hash, occurred_at) do update set envelope = excluded.envelope, data = excluded.data
-where (held.envelope, held.data) is distinct from (excluded.envelope, excluded.data)`;
+where (kept.envelope, kept.data) is distinct from (excluded.envelope, excluded.data)`;
 
 /** Copies these events from the store, if it has them. The keys must be distinct. */
-export async function holdEvents(
+export async function keepEvents(
   tx: Tx,
   store: Pick<EventWriter<Tx>, "fetch">,
   keys: readonly FullKey[],
@@ -53,13 +54,13 @@ export async function holdEvents(
   const events = (await store.fetch(tx, keys)).filter((each) => each !== undefined);
   const payloads = events.map(({ event }) => event.data?.bytes);
   await tx.query({
-    text: HOLD,
+    text: KEEP,
     values: [...keyValues(events.map(keyOf)), events.map(toEnvelope), encodeArray("bytea", payloads)],
   });
 }
 
-/** Returns the held events with these keys, in order; undefined where there is none. */
-export async function fetchHeld(
+/** Returns the kept events with these keys, in order; undefined where there is none. */
+export async function fetchKeptEvents(
   db: Pick<Tx, "query">,
   keys: readonly FullKey[],
   { withPayloads = true } = {},
@@ -74,23 +75,23 @@ export async function fetchHeld(
   return keys.map((_, index) => found.get(index));
 }
 
-/** Returns these events in order, from the store or else from the held events; undefined where there is none. */
-export async function fetchOrHeld(
+/** Returns these events in order, from the store or else from the kept events; undefined where there is none. */
+export async function fetchStoredOrKept(
   db: Pick<Tx, "query">,
   store: Pick<EventWriter<Tx>, "fetch">,
   keys: readonly FullKey[],
 ): Promise<readonly (StoredEvent | undefined)[]> {
   const stored = await store.fetch(db, keys);
-  const held = await fetchHeld(
+  const kept = await fetchKeptEvents(
     db,
     keys.filter((_, index) => stored[index] === undefined),
   );
   let next = 0;
-  return stored.map((event) => event ?? held[next++]);
+  return stored.map((event) => event ?? kept[next++]);
 }
 
-/** Returns the held event that a key selects. Without a time, it is the oldest visible one with the name. */
-export async function findHeld(
+/** Returns the kept event that a key selects. Without a time, it is the oldest visible one with the name. */
+export async function findKeptEvent(
   db: Database,
   key: EventKey,
   visibility: FullVisibility,
@@ -99,13 +100,13 @@ export async function findHeld(
   const text = `select envelope, null as data from delivery.held_event
     where event_hash = $1 and ($2::timestamptz is null or occurred_at = $2) order by occurred_at limit ${MAX_NAMESAKES}`;
   const values = [eventHash(key), key.time === undefined ? null : encodeTimestamptz(key.time)];
-  const rows = await read<Row>(db, { name: "held-events.find", text, values }, signal);
+  const rows = await read<Row>(db, { name: "kept-events.find", text, values }, signal);
   const found = rows.map(toEvent).find(({ event }) => isVisible(event, visibility));
-  return found && (await fetchHeld(db.pool, [keyOf(found)]))[0];
+  return found && (await fetchKeptEvents(db.pool, [keyOf(found)]))[0];
 }
 
-/** Counts the held events. */
-export async function countHeld(db: Database, signal: AbortSignal): Promise<bigint> {
+/** Counts the kept events. */
+export async function countKeptEvents(db: Database, signal: AbortSignal): Promise<bigint> {
   const [row] = await read<{ count: string }>(
     db,
     { text: "select count(*) from delivery.held_event" },
@@ -115,10 +116,10 @@ export async function countHeld(db: Database, signal: AbortSignal): Promise<bigi
 }
 
 /**
- * Lists up to `limit` held events after one, in a fixed order. It first waits for the copies in progress, so a change
+ * Lists up to `limit` kept events after one, in a fixed order. It first waits for the copies in progress, so a change
  * that the store made before the call is either in a later copy or precedes the listing.
  */
-export async function listHeld(
+export async function listKeptEvents(
   tx: Tx,
   after: FullKey | undefined,
   limit: number,
@@ -135,12 +136,12 @@ export async function listHeld(
   return rows.map(toEvent);
 }
 
-/** Deletes the held copies of these events, including those in progress. Their deliveries can then no longer be sent. */
-export async function deleteHeld(tx: Tx, keys: readonly FullKey[]): Promise<void> {
+/** Deletes the kept copies of these events, including those in progress. Their deliveries can then no longer be sent. */
+export async function deleteKeptEvents(tx: Tx, keys: readonly FullKey[]): Promise<void> {
   await tx.query({ text: `select pg_advisory_xact_lock(${LOCK})` });
   await tx.query({
-    text: `delete from delivery.held_event as held using ${KEYS}
-      where (held.event_hash, held.occurred_at) = (wanted.event_hash, wanted.occurred_at)`,
+    text: `delete from delivery.held_event as kept using ${KEYS}
+      where (kept.event_hash, kept.occurred_at) = (wanted.event_hash, wanted.occurred_at)`,
     values: keyValues(keys),
   });
 }
@@ -150,15 +151,15 @@ with page as materialized (
   select event_hash, occurred_at from delivery.held_event where (event_hash, occurred_at) > ($1::uuid, $2::timestamptz)
   order by event_hash, occurred_at limit 5000
 ), released as (
-  delete from delivery.held_event as held using page
-  where (held.event_hash, held.occurred_at) = (page.event_hash, page.occurred_at) and not exists (
+  delete from delivery.held_event as kept using page
+  where (kept.event_hash, kept.occurred_at) = (page.event_hash, page.occurred_at) and not exists (
     select from delivery.delivery join delivery.subscription on key = subscription
     where (delivery.occurred_at, delivery.event_hash) = (page.occurred_at, page.event_hash) and deleted_at is null offset 0)
 )
 select event_hash, ${microsSql("occurred_at")} as micros from page order by event_hash desc, occurred_at desc limit 1`;
 
-/** Deletes the held events that have no delivery left, other than those of deleted subscriptions. */
-export async function releaseHeld(db: Database, signal: AbortSignal): Promise<void> {
+/** Deletes the kept events that have no delivery left, other than those of deleted subscriptions. */
+export async function pruneKeptEvents(db: Database, signal: AbortSignal): Promise<void> {
   for (let after = FIRST_KEY; !signal.aborted;) {
     const { rows } = await db.pool.query<{ event_hash: string; micros: string }>(RELEASE, [...after]);
     if (rows[0] === undefined) return;
