@@ -1,4 +1,4 @@
-import { type KafkaHeader } from "./cloudevents/kafka-binary.ts";
+import { type RecordHeader } from "./cloudevents/kafka-binary.ts";
 import { parseTimestamp } from "./encoding/timestamp.ts";
 import { decodeUtf8 } from "./encoding/utf8.ts";
 
@@ -11,16 +11,16 @@ export const AGE_FROM = "weir-age-from";
  * Returns the accept time in milliseconds since 1970. If the header is missing or invalid, returns undefined, and
  * callers use the record's timestamp.
  */
-export function acceptTimeOf(headers: readonly KafkaHeader[]): number | undefined {
+export function acceptTimeOf(headers: readonly RecordHeader[]): number | undefined {
   return timeOf(headers, ACCEPT_TIME);
 }
 
 /** Like {@link acceptTimeOf}, for the start of the age. */
-export function ageFromOf(headers: readonly KafkaHeader[]): number | undefined {
+export function ageFromOf(headers: readonly RecordHeader[]): number | undefined {
   return timeOf(headers, AGE_FROM);
 }
 
-function timeOf(headers: readonly KafkaHeader[], header: string): number | undefined {
+function timeOf(headers: readonly RecordHeader[], header: string): number | undefined {
   const value = headers.find(([name]) => name === header)?.[1];
   const time = value && parseTimestamp(decodeUtf8(value) ?? "");
   return time ? time.seconds * 1_000 + Math.floor(time.nanos / 1_000_000) : undefined;

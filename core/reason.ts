@@ -41,6 +41,7 @@ export const REASONS = [
   "CURSOR_EXPIRED",
   "TAIL_CAPACITY",
   "DEAD_LETTER_NOT_FOUND",
+  // For either event log.
   "KAFKA_UNAVAILABLE",
   // Administration
   "REPLAY_SET_UNSATISFIABLE",

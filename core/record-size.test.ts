@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { type KafkaHeader } from "./cloudevents/kafka-binary.ts";
+import { type RecordHeader } from "./cloudevents/kafka-binary.ts";
 import { contentSize, recordSize, varintSize } from "./record-size.ts";
 
 const NONE = { key: null, value: null, headers: [] };
@@ -16,7 +16,7 @@ test("a record's size is the sum of its parts and their length prefixes", () => 
   expect(recordSize(NONE)).toBe(7);
   const record = { key: new Uint8Array(10), value: new Uint8Array(100), headers: [] };
   expect(contentSize(record)).toBe(11 + 102 + 1);
-  const headers: KafkaHeader[] = [
+  const headers: RecordHeader[] = [
     ["é", new Uint8Array(5)],
     ["a", null],
   ];
@@ -24,6 +24,6 @@ test("a record's size is the sum of its parts and their length prefixes", () => 
 });
 
 test("an empty header takes two bytes, however many there are", () => {
-  const headers = Array.from({ length: 600_000 }, (): KafkaHeader => ["", null]);
+  const headers = Array.from({ length: 600_000 }, (): RecordHeader => ["", null]);
   expect(contentSize({ ...NONE, headers })).toBe(2 + 3 + 1_200_000);
 });

@@ -1,6 +1,7 @@
+import { type RecordHeader } from "#core/cloudevents/kafka-binary.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Logger } from "#runtime/log.ts";
-import { type ProducerConfig } from "#runtime/settings/kafka/producer.ts";
+import { type ProducerConfig } from "#runtime/settings/event-log/producer.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { type Topic, type TopicLayout } from "./topics.ts";
@@ -47,8 +48,7 @@ export interface UsedLog {
   readonly isReplacedBy: (topicId: string | undefined) => boolean;
 }
 
-/** A record header. Names may repeat and values may be null, so headers are a list. */
-export type RecordHeader = readonly [name: string, value: Uint8Array | null];
+export type { RecordHeader };
 
 /** A header to write. A string value is encoded as UTF-8 directly into the batch, which saves an allocation. */
 export type OutgoingHeader = readonly [name: string, value: Uint8Array | string | null];

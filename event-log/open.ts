@@ -3,7 +3,7 @@ import { type Budget } from "#postgres/db/budget/budget.ts";
 import { type Config, type Environment, loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { type Logger } from "#runtime/log.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { diagnoseKafka, loadKafkaLibraries } from "./kafka/diagnose.ts";
 import { openKafkaLog } from "./kafka/index.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 
 import { type AcceptedEvent } from "#core/event.ts";
-import { asReceived } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/record-message.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
 import { type ReceivedRecord, type RecordHeader } from "./log.ts";

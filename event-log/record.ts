@@ -1,7 +1,7 @@
 import { ACCEPT_TIME, acceptTimeOf, AGE_FROM, ageFromOf, formatAcceptTime } from "#core/accept-time.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
 import { reject } from "#core/violations.ts";
-import { decodeKafkaRecord, encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
+import { decodeKafkaBinding, encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
 import { partitionForKey, partitionKey } from "#core/partition-key.ts";
 import { type Result } from "#core/reason.ts";
 import { decodeUtf8, encodeUtf8 } from "#core/encoding/utf8.ts";
@@ -36,7 +36,7 @@ export function decodeRecord(record: ReceivedRecord): Result<StoredEvent> {
   try {
     const { topic, partition, offset, headers, timestamp } = record;
     const content = { headers, value: record.value };
-    const decoded = decodeKafkaRecord(content);
+    const decoded = decodeKafkaBinding(content);
     if (!decoded.ok) return decoded;
     const { traceParent, traceState } = traceContextOfRecord(content);
     const value: StoredEvent = {

@@ -2,8 +2,8 @@ import { DELIVERY_TOPICS, type DeliveryTopic } from "#core/deliveries/change-eve
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
 import { type Config } from "#runtime/config.ts";
 import { OperatorError } from "#runtime/service.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
 const DAY_MS = 86_400_000;
 

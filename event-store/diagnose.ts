@@ -4,7 +4,7 @@ import { describeConflict, describeLogMismatch, LOG_NAMES, readLogChoice } from 
 import { openDoctorPool } from "#postgres/diagnose.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 export { DATABASE_CHECKS } from "./postgres/diagnose.ts";
 

@@ -3,7 +3,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { OperatorError } from "#runtime/service.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { type StoreChoice } from "./installation.ts";
 

@@ -2,7 +2,7 @@ import { type Age } from "#core/store/age.ts";
 import { applyMigrations, type MigrationOptions, openMigrationPool } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { describeMismatch, readStoreChoice, USES_OPENSEARCH } from "./installation.ts";

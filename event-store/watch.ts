@@ -4,7 +4,7 @@ import { describeTooOld, TOO_OLD_REMEDY } from "#postgres/schema/minimum-version
 import { type Config } from "#runtime/config.ts";
 import { repeat, UPKEEP_BACK_OFF_MS } from "#runtime/periodic.ts";
 import { OperatorError, type Service } from "#runtime/service.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 import { describeMismatch, readStoreChoice } from "./installation.ts";

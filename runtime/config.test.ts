@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { ConfigError, type ConfigProblem, type Environment, loadConfig } from "./config.ts";
 import { SETTINGS } from "./settings.ts";
-import { eventLogKind } from "./settings/kafka/connection.ts";
+import { eventLogKind } from "./settings/event-log/kind.ts";
 
 type GroupName = keyof typeof SETTINGS;
 

@@ -1,11 +1,11 @@
-import { type EventLogKind } from "./settings/kafka/connection.ts";
+import { type EventLogKind } from "./settings/event-log/kind.ts";
 
-/** An external service that a part of a process needs. "kafka" stands for either event log, and OpenSearch counts only if it is used. */
-export type Dependency = "kafka" | "postgresql" | "opensearch";
+/** An external service that a part of a process needs. OpenSearch counts only if it is used. */
+export type Dependency = "event_log" | "postgresql" | "opensearch";
 
-/** What /readyz calls a dependency. Without Kafka, the event log has a name of its own. */
+/** What /readyz calls a dependency. An event log in Kafka is called "kafka" there. */
 export function dependencyName(dependency: string, log: EventLogKind): string {
-  return dependency === "kafka" && log === "postgres" ? "event_log" : dependency;
+  return dependency === "event_log" && log === "kafka" ? "kafka" : dependency;
 }
 
 /** Why a dependency cannot be used. */

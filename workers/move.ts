@@ -10,7 +10,7 @@ import { describeLogMismatch } from "#event-store/log-choice.ts";
 import { type DeadLetterEvents, runStoreCommand } from "#event-store/move-command.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { toIndexEntry } from "./persist/index-entry.ts";

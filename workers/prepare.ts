@@ -13,7 +13,7 @@ import { TlsError } from "#postgres-client/tls.ts";
 import { accessRemedy, STOPPED_REMEDY } from "#postgres/remedies.ts";
 import { chosenDatabaseVariable, type Config } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
-import { type EventLogKind, eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind, eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { type OpenSearchConfig } from "#runtime/settings/opensearch.ts";
 
 /** Options for {@link prepare}. */

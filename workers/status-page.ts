@@ -6,7 +6,7 @@ import { publicTextOf } from "#core/public-text.ts";
 import { type Dependency, dependencyName } from "#runtime/dependency.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Probe, type Service } from "#runtime/service.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { type Role } from "./role.ts";

@@ -3,7 +3,7 @@ import { probe, probeWrites } from "#postgres/db/probe.ts";
 import { listenForActivity } from "#postgres/log/progress-hints.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { type Service } from "#runtime/service.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { createWorkerContext, type WorkerContext, type WorkerProcess } from "./context.ts";
 import { redriveFeature } from "./dead-letters/feature.ts";
@@ -59,7 +59,7 @@ export async function createWorkers(worker: WorkerProcess): Promise<Workers> {
     port: config.workers.port,
     roles,
     dependencies: {
-      kafka: () => eventLog.admin.probe(eventLog.topics.map(({ name }) => name)),
+      event_log: () => eventLog.admin.probe(eventLog.topics.map(({ name }) => name)),
       postgresql: async () => (await probe(db))?.text ?? (await probeWrites(db)),
       ...(clusterHealth && { opensearch: async () => (await clusterHealth()).reason }),
     },

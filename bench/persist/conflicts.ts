@@ -1,6 +1,6 @@
 import { type StoredEvent } from "#core/event.ts";
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
-import { asReceived } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/record-message.ts";
 import { createDeadLetterWriter } from "#event-log/dead-letters/writer.ts";
 import { encodeRecord } from "#event-log/record.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";

@@ -7,8 +7,8 @@ import { isCloudEventsMediaType } from "./content-mode.ts";
 import { type CloudEvent, type EventData } from "../event.ts";
 import { decodeHttp } from "./http.ts";
 import { encodeHttpBinary } from "./http-binary.ts";
-import { decodeKafkaRecord, encodeKafkaBinary } from "./kafka-binary.ts";
-import { asReceived } from "../testing/kafka-message.ts";
+import { decodeKafkaBinding, encodeKafkaBinary } from "./kafka-binary.ts";
+import { asReceived } from "../testing/record-message.ts";
 import { isJsonMediaType } from "./media-type.ts";
 import { type Result } from "../reason.ts";
 import { decodeStructuredJson, encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
@@ -129,7 +129,7 @@ function overHttp(contentType: string, body: Uint8Array): readonly Decoded[] {
 }
 
 function overKafka(contentType: string, body: Uint8Array): Decoded {
-  return decodeKafkaRecord({ headers: [["content-type", encodeUtf8(contentType)]], value: body });
+  return decodeKafkaBinding({ headers: [["content-type", encodeUtf8(contentType)]], value: body });
 }
 
 const MODES: readonly Mode[] = [
@@ -185,7 +185,7 @@ const MODES: readonly Mode[] = [
   },
   {
     name: "Kafka, binary",
-    roundTrip: each((event) => decodeKafkaRecord(asReceived(encodeKafkaBinary(event)))),
+    roundTrip: each((event) => decodeKafkaBinding(asReceived(encodeKafkaBinary(event)))),
     canonical: (event) => event,
   },
   {

@@ -9,7 +9,7 @@ import { parseEventName } from "../event-name.ts";
 import { MAX_VIOLATIONS } from "../violations.ts";
 import { decodeHttp } from "./http.ts";
 import { decodeHttpBinary } from "./http-binary.ts";
-import { decodeKafkaRecord } from "./kafka-binary.ts";
+import { decodeKafkaBinding } from "./kafka-binary.ts";
 import { decodePageToken } from "../search/page-token.ts";
 import { REASONS, type Result } from "../reason.ts";
 import { decodeStructuredJson, encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
@@ -113,7 +113,7 @@ describe("no input throws", () => {
     );
     fc.assert(
       fc.property(fc.array(header, { maxLength: 8 }), fc.option(input), (headers, value) => {
-        expect(flawsOf(decodeKafkaRecord({ headers, value }))).toEqual([]);
+        expect(flawsOf(decodeKafkaBinding({ headers, value }))).toEqual([]);
       }),
       runs,
     );

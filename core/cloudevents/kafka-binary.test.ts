@@ -1,12 +1,12 @@
 import { describe, expect, test } from "vitest";
 import { type CloudEvent } from "../event.ts";
-import { decodeKafkaRecord, encodeKafkaBinary, type KafkaHeader } from "./kafka-binary.ts";
-import { asReceived } from "../testing/kafka-message.ts";
+import { decodeKafkaBinding, encodeKafkaBinary, type RecordHeader } from "./kafka-binary.ts";
+import { asReceived } from "../testing/record-message.ts";
 import { type Result } from "../reason.ts";
 import { encodeStructuredProtobuf } from "./structured-protobuf.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 
-function header(name: string, value: string): KafkaHeader {
+function header(name: string, value: string): RecordHeader {
   return [name, encodeUtf8(value)];
 }
 
@@ -25,12 +25,12 @@ function valueOf(result: Result<CloudEvent>): CloudEvent {
   return result.value;
 }
 
-function decode(headers: readonly KafkaHeader[], value: Uint8Array | null = null): CloudEvent {
-  return valueOf(decodeKafkaRecord({ headers: [...REQUIRED, ...headers], value }));
+function decode(headers: readonly RecordHeader[], value: Uint8Array | null = null): CloudEvent {
+  return valueOf(decodeKafkaBinding({ headers: [...REQUIRED, ...headers], value }));
 }
 
-function violationsOf(headers: readonly KafkaHeader[], value: Uint8Array | null = null): string[] {
-  const result = decodeKafkaRecord({ headers, value });
+function violationsOf(headers: readonly RecordHeader[], value: Uint8Array | null = null): string[] {
+  const result = decodeKafkaBinding({ headers, value });
   return result.ok ? [] : result.violations.map(({ field, reason }) => `${field} ${reason}`);
 }
 
@@ -38,7 +38,8 @@ describe("Kafka binding § 3, content modes", () => {
   test("a CloudEvents media type means structured mode, regardless of case and other headers", () => {
     for (const type of ["application/cloudevents+json", "Application/CLOUDEVENTS+Json;charset=utf-8"]) {
       expect(
-        valueOf(decodeKafkaRecord({ headers: [...REQUIRED, header("content-type", type)], value: EVENT })).id,
+        valueOf(decodeKafkaBinding({ headers: [...REQUIRED, header("content-type", type)], value: EVENT }))
+          .id,
       ).toBe("2");
     }
   });
@@ -53,9 +54,9 @@ describe("Kafka binding § 3, content modes", () => {
   });
 
   test("a JSON event is recognised without a content type, or as plain JSON", () => {
-    const declared = decodeKafkaRecord({ headers: [STRUCTURED], value: EVENT });
+    const declared = decodeKafkaBinding({ headers: [STRUCTURED], value: EVENT });
     for (const headers of [[], [header("content-type", "application/json; charset=utf-8")]]) {
-      expect(decodeKafkaRecord({ headers, value: EVENT })).toEqual(declared);
+      expect(decodeKafkaBinding({ headers, value: EVENT })).toEqual(declared);
       expect(violationsOf(headers, encodeUtf8('{"specversion":"1.0","source":"/s","type":"t"}'))).toEqual([
         "id INVALID_ATTRIBUTES",
       ]);
@@ -152,7 +153,7 @@ describe("Kafka binding § 3.2, binary mode", () => {
 
 describe("Kafka binding § 3.3, structured mode", () => {
   test("§ 3.3.2: the value is the event in the JSON format", () => {
-    const event = valueOf(decodeKafkaRecord({ headers: [STRUCTURED], value: EVENT }));
+    const event = valueOf(decodeKafkaBinding({ headers: [STRUCTURED], value: EVENT }));
     expect(event.data?.bytes).toEqual(encodeUtf8('{"n":1.0}'));
     expect(violationsOf([STRUCTURED], encodeUtf8("{}"))).toEqual([
       "specversion INVALID_ATTRIBUTES",
@@ -169,7 +170,7 @@ describe("Kafka binding § 3.3, structured mode", () => {
     };
     const value = encodeStructuredProtobuf(event);
     for (const type of ["application/cloudevents+protobuf", "Application/CloudEvents+PROTOBUF; v=1"]) {
-      expect(valueOf(decodeKafkaRecord({ headers: [header("content-type", type)], value }))).toEqual(event);
+      expect(valueOf(decodeKafkaBinding({ headers: [header("content-type", type)], value }))).toEqual(event);
     }
     expect(violationsOf([PROTOBUF], EVENT)).toEqual([" MALFORMED"]);
   });
@@ -188,7 +189,7 @@ describe("Kafka binding § 3.3, structured mode", () => {
 
   test("§ 3.3.3: ce_ headers are ignored", () => {
     const headers = [STRUCTURED, header("ce_id", "other"), header("ce_X", "")];
-    expect(valueOf(decodeKafkaRecord({ headers, value: EVENT })).id).toBe("2");
+    expect(valueOf(decodeKafkaBinding({ headers, value: EVENT })).id).toBe("2");
   });
 
   test("is used for an event whose payload is a CloudEvent, with the type URL in a header", () => {
@@ -199,7 +200,7 @@ describe("Kafka binding § 3.3, structured mode", () => {
     };
     const record = asReceived(encodeKafkaBinary(event));
     expect(record.headers[0]).toEqual(header("content-type", "application/cloudevents+json"));
-    expect(valueOf(decodeKafkaRecord(record))).toEqual(event);
+    expect(valueOf(decodeKafkaBinding(record))).toEqual(event);
   });
 });
 

@@ -10,19 +10,21 @@ import { readJsonObject } from "../encoding/json.ts";
 import { isTypeUrl } from "../encoding/uri.ts";
 import { decodeUtf8, decodeUtf8All } from "../encoding/utf8.ts";
 
-/** A header of a Kafka record: names may repeat, values may be null. */
-export type KafkaHeader = readonly [name: string, value: Uint8Array | null];
+// Records use the Kafka binding of CloudEvents in both event logs.
 
-/** An event encoded for a Kafka record. Header values are written as UTF-8. */
-export interface EncodedKafkaMessage {
+/** A header of a record: names may repeat, values may be null. */
+export type RecordHeader = readonly [name: string, value: Uint8Array | null];
+
+/** An event encoded for a record. Header values are written as UTF-8. */
+export interface EncodedRecordMessage {
   /** A new array, to which the caller may add. */
   readonly headers: [name: string, value: string][];
   readonly value: Uint8Array | null;
 }
 
-/** The parts of a Kafka record that carry an event. */
-export interface KafkaMessage {
-  readonly headers: readonly KafkaHeader[];
+/** The parts of a record that carry an event. */
+export interface RecordMessage {
+  readonly headers: readonly RecordHeader[];
   /** null is a tombstone, which in binary mode is an event without data. */
   readonly value: Uint8Array | null;
 }
@@ -39,12 +41,12 @@ const CORE_HEADERS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Decodes the event of a Kafka record, in binary mode or in structured mode with the JSON or the protobuf format (Kafka
+ * Decodes the event of a record, in binary mode or in structured mode with the JSON or the protobuf format (Kafka
  * binding § 3). Never throws and takes linear time. Headers other than `ce_…`, `content-type` and `weir-data-type` are
  * ignored. A JSON event is also recognised without its CloudEvents content type. The payload may share memory with the
  * record.
  */
-export function decodeKafkaRecord(record: KafkaMessage): Result<CloudEvent> {
+export function decodeKafkaBinding(record: RecordMessage): Result<CloudEvent> {
   const bytes = record.headers.find(([name]) => name === CONTENT_TYPE)?.[1];
   const contentType = bytes ? decodeUtf8(bytes) : undefined;
   const mode = contentModeOf(
@@ -62,11 +64,11 @@ export function decodeKafkaRecord(record: KafkaMessage): Result<CloudEvent> {
 }
 
 /**
- * Encodes an event in binary mode so that it round-trips through `decodeKafkaRecord`. No data becomes a null value, and
+ * Encodes an event in binary mode so that it round-trips through `decodeKafkaBinding`. No data becomes a null value, and
  * empty data an empty one. An event whose `datacontenttype` is a CloudEvents media type would be mistaken for
  * structured mode, so it is encoded in structured mode.
  */
-export function encodeKafkaBinary(event: CloudEvent): EncodedKafkaMessage {
+export function encodeKafkaBinary(event: CloudEvent): EncodedRecordMessage {
   const type = event.data?.protoType;
   const dataType: [string, string][] = type === undefined ? [] : [[DATA_TYPE, type]];
   if (event.datacontenttype !== undefined && isCloudEventsMediaType(event.datacontenttype)) {
@@ -83,7 +85,10 @@ export function isEventHeader(name: string): boolean {
   return name.startsWith(PREFIX) || name === CONTENT_TYPE || name === DATA_TYPE;
 }
 
-function decodeBinary({ headers, value }: KafkaMessage, contentType: string | undefined): Result<CloudEvent> {
+function decodeBinary(
+  { headers, value }: RecordMessage,
+  contentType: string | undefined,
+): Result<CloudEvent> {
   const violations = createViolationCollector();
   const names: string[] = [];
   const values: Uint8Array[] = [];
@@ -129,7 +134,7 @@ function addNoText(name: string, violations: ViolationCollector): void {
  * Producers such as Debezium write a JSON event without a content type, or as plain JSON. A record with ce_ headers is
  * meant as binary mode, so its value is data even if it looks like an event.
  */
-function decodeUndeclared(record: KafkaMessage, contentType: string | undefined): Result<CloudEvent> {
+function decodeUndeclared(record: RecordMessage, contentType: string | undefined): Result<CloudEvent> {
   const { headers, value } = record;
   const isJson = contentType === undefined || essenceOf(contentType) === "application/json";
   if (value === null || !isJson || headers.some(([name]) => /^ce[_-]/i.test(name)))
@@ -143,7 +148,7 @@ function hasSpecVersion(json: Uint8Array): boolean {
   return object.ok && object.value.some(({ name }) => name === "specversion");
 }
 
-function decodeStructured({ headers, value }: KafkaMessage, format: string): Result<CloudEvent> {
+function decodeStructured({ headers, value }: RecordMessage, format: string): Result<CloudEvent> {
   if (format !== "json" && format !== "protobuf") return unknownMode(headers);
   if (headers.filter(([name]) => name === CONTENT_TYPE).length > 1) {
     return reject("", "MALFORMED", "The header content-type is given more than once; give it once.");
@@ -158,7 +163,7 @@ function decodeStructured({ headers, value }: KafkaMessage, format: string): Res
 }
 
 function typedData(
-  headers: readonly KafkaHeader[],
+  headers: readonly RecordHeader[],
   data: EventData | undefined,
   violations: ViolationCollector,
 ): EventData | undefined {
@@ -175,7 +180,7 @@ function typedData(
   return undefined;
 }
 
-function unknownMode(headers: readonly KafkaHeader[]): Result<never> {
+function unknownMode(headers: readonly RecordHeader[]): Result<never> {
   const names = headers.slice(0, 20).map(([name]) => quote(name));
   return reject(
     "",

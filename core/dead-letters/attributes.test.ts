@@ -6,7 +6,7 @@ import { encodeStructuredJson, STRUCTURED_JSON } from "../cloudevents/structured
 import { encodeStructuredProtobuf, STRUCTURED_PROTOBUF } from "../cloudevents/structured-protobuf.ts";
 import { concatBytes, encodeUtf8 } from "../encoding/utf8.ts";
 import { stored } from "../testing/event-sketch.ts";
-import { asReceived } from "../testing/kafka-message.ts";
+import { asReceived } from "../testing/record-message.ts";
 import { readAttributes } from "./attributes.ts";
 
 type Headers = Readonly<Record<string, string | Uint8Array | null>>;

@@ -1,6 +1,6 @@
 import { acceptTimeOf } from "../accept-time.ts";
 import { isCloudEventsMediaType } from "../cloudevents/content-mode.ts";
-import { type KafkaHeader, type KafkaMessage } from "../cloudevents/kafka-binary.ts";
+import { type RecordHeader, type RecordMessage } from "../cloudevents/kafka-binary.ts";
 import { readProtobufAttributes, STRUCTURED_PROTOBUF } from "../cloudevents/structured-protobuf.ts";
 import { readJsonString, readLeadingMembers } from "../encoding/json.ts";
 import { parseTimestamp, toMicros, toMicrosWithin } from "../encoding/timestamp.ts";
@@ -29,7 +29,7 @@ const MAX_MEMBERS = 10_000;
  * subject. Never throws and takes linear time.
  */
 export function readAttributes(
-  record: KafkaMessage & { readonly timestamp: number },
+  record: RecordMessage & { readonly timestamp: number },
 ): RecordAttributes | undefined {
   const entries = entriesOf(record);
   const text = (wanted: string): string | undefined =>
@@ -45,7 +45,7 @@ export function readAttributes(
 }
 
 /** Later entries take precedence. */
-function entriesOf({ headers, value }: KafkaMessage): Entries {
+function entriesOf({ headers, value }: RecordMessage): Entries {
   const inHeaders = headerEntries(headers);
   const bytes = headers.find(([name]) => name.toLowerCase() === "content-type")?.[1];
   const contentType = bytes ? decodeUtf8Lossy(bytes) : "";
@@ -62,7 +62,7 @@ function hasSpecVersion(entries: Entries): boolean {
   return entries.some(([name]) => name.toLowerCase() === "specversion");
 }
 
-function headerEntries(headers: readonly KafkaHeader[]): Entries {
+function headerEntries(headers: readonly RecordHeader[]): Entries {
   const found = headers.filter(([name]) => HEADER_PREFIX.test(name) && NAMES.test(name.slice("ce_".length)));
   // The decoder reads only the prefix "ce_", so those headers go last.
   return found

@@ -2,7 +2,7 @@ import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
 import { type CloudEvent, type LogPosition, type Timestamp } from "../event.ts";
 import { createViolationCollector, quote, reject } from "../violations.ts";
 import { type JsonValue, readJsonObject, readJsonString } from "../encoding/json.ts";
-import { type KafkaHeader } from "../cloudevents/kafka-binary.ts";
+import { type RecordHeader } from "../cloudevents/kafka-binary.ts";
 import { percentEncode, UNRESERVED } from "../encoding/percent.ts";
 import { type Reason, type Result } from "../reason.ts";
 import {
@@ -54,7 +54,7 @@ export interface DeadLetter {
   /** The replay attempt that failed; 0 for the original record. */
   readonly attempt: number;
   readonly key: Uint8Array | null;
-  readonly headers: readonly KafkaHeader[];
+  readonly headers: readonly RecordHeader[];
   readonly value: Uint8Array | null;
   /** When it was dead-lettered. */
   readonly time: Timestamp;
@@ -62,11 +62,11 @@ export interface DeadLetter {
   readonly idCoversKept?: boolean;
 }
 
-/** A dead letter as a Kafka record. `id` is both the event id and the record key. */
+/** A dead letter as a record. `id` is both the event id and the record key. */
 export interface DeadLetterRecord {
   readonly id: string;
   readonly key: Uint8Array;
-  readonly headers: readonly KafkaHeader[];
+  readonly headers: readonly RecordHeader[];
   readonly value: Uint8Array;
 }
 
@@ -111,7 +111,7 @@ export function encodeDeadLetter(letter: DeadLetter): DeadLetterRecord {
     extensions: new Map(),
     data: { bytes: encodeUtf8(data), protoType: undefined },
   };
-  const headers: KafkaHeader[] = [["content-type", encodeUtf8(STRUCTURED_JSON)]];
+  const headers: RecordHeader[] = [["content-type", encodeUtf8(STRUCTURED_JSON)]];
   return { id, key: encodeUtf8(id), headers, value: encodeStructuredJson(event) };
 }
 
@@ -195,7 +195,7 @@ function toBytes(value: JsonValue, text: string): Uint8Array | null | undefined 
 }
 
 // Uses JSON.parse for speed: a record can have hundreds of thousands of headers.
-function toHeaders({ start, end }: JsonValue, text: string): KafkaHeader[] | undefined {
+function toHeaders({ start, end }: JsonValue, text: string): RecordHeader[] | undefined {
   let rows: unknown;
   try {
     rows = JSON.parse(text.slice(start, end));
@@ -203,7 +203,7 @@ function toHeaders({ start, end }: JsonValue, text: string): KafkaHeader[] | und
     return undefined;
   }
   if (!Array.isArray(rows)) return undefined;
-  const headers: KafkaHeader[] = [];
+  const headers: RecordHeader[] = [];
   for (const row of rows as readonly unknown[]) {
     if (!Array.isArray(row) || row.length !== 2) return undefined;
     const [name, base64] = row as readonly unknown[];

@@ -1,7 +1,7 @@
 import { ACCEPT_TIME, acceptTimeOf, AGE_FROM } from "../accept-time.ts";
 import { type DeadLetterIdentity, formatDeadLetterName, parseDeadLetterName } from "./name.ts";
 import { type DeadLetter } from "./dead-letter.ts";
-import { type KafkaHeader } from "../cloudevents/kafka-binary.ts";
+import { type RecordHeader } from "../cloudevents/kafka-binary.ts";
 import { partitionForKey } from "../partition-key.ts";
 import { ownEventsTopics } from "../postgres-topics.ts";
 import { BATCH_OVERHEAD, recordSize } from "../record-size.ts";
@@ -15,7 +15,7 @@ export const REPLAY_ATTEMPT = "weir-replay-attempt";
 export const REPLAY_OF = "weir-replay-of";
 
 /** Returns the dead letter that a record says it was replayed from. */
-export function replayedFrom(headers: readonly KafkaHeader[]): DeadLetterIdentity | undefined {
+export function replayedFrom(headers: readonly RecordHeader[]): DeadLetterIdentity | undefined {
   const value = headers.find(([name]) => name === REPLAY_OF)?.[1];
   const parsed = value && parseDeadLetterName(decodeUtf8(value) ?? "");
   return parsed?.ok ? parsed.value : undefined;
@@ -166,7 +166,7 @@ export interface ReplayRecord {
   readonly partition: number;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
-  readonly headers: readonly KafkaHeader[];
+  readonly headers: readonly RecordHeader[];
 }
 
 /**
@@ -199,7 +199,7 @@ export function toReplayRecord(
   };
 }
 
-function acceptTimeHeader(millis: number): KafkaHeader {
+function acceptTimeHeader(millis: number): RecordHeader {
   const seconds = Math.floor(millis / 1_000);
   return [ACCEPT_TIME, encodeUtf8(timestampFrom(seconds, (millis - seconds * 1_000) * 1_000_000).text)];
 }

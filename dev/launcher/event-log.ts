@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 import {
   chooseKafkaRuntime,
   hasKafkaData,

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 
 import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
-import { encodeKafkaBinary, isEventHeader, type KafkaHeader } from "#core/cloudevents/kafka-binary.ts";
+import { encodeKafkaBinary, isEventHeader, type RecordHeader } from "#core/cloudevents/kafka-binary.ts";
 import { type DeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
@@ -53,7 +53,7 @@ export async function asReplayed(
   if (!decoded?.ok) return letter;
   const { event } = await withUsableKey(withNewId(decoded.value, letter), findOwners);
   const { headers, value } = encodeKafkaBinary(event);
-  const ofEvent = headers.map(([name, text]): KafkaHeader => [name, encodeUtf8(text)]);
+  const ofEvent = headers.map(([name, text]): RecordHeader => [name, encodeUtf8(text)]);
   return {
     ...letter,
     value,

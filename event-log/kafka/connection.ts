@@ -1,6 +1,6 @@
 import { createSecureContext, type SecureContext } from "node:tls";
 
-import { type KafkaConfig } from "#runtime/settings/kafka/connection.ts";
+import { type KafkaConfig } from "#runtime/settings/event-log/kafka.ts";
 
 /** How to reach the brokers and log in. */
 export type ConnectionOptions = Omit<KafkaConfig, "client">;

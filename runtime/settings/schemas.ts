@@ -161,8 +161,8 @@ export const attributeName: Schema<string> = z
   .string()
   .regex(/^[a-z0-9]{1,40}$/, "must be 1 to 40 of the characters a-z 0-9, such as tenant");
 
-/** A Kafka topic or consumer group name. */
-export const kafkaName: Schema<string> = z
+/** The name of a topic, consumer group or client. Kafka's rules apply in both event logs. */
+export const eventLogName: Schema<string> = z
   .string()
   .trim()
   .regex(/^[A-Za-z0-9._-]{1,249}$/, "must be 1 to 249 of the characters A-Z a-z 0-9 . _ -");

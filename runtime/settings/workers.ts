@@ -1,4 +1,4 @@
-import { duration, integer, kafkaName, listOf, oneOf, port } from "./schemas.ts";
+import { duration, integer, eventLogName, listOf, oneOf, port } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** The roles that a worker process may have. */
@@ -38,7 +38,7 @@ export const WORKERS: Group<WorkersConfig> = {
     },
     persistGroup: {
       name: "WEIR_PERSIST_GROUP",
-      schema: kafkaName,
+      schema: eventLogName,
       default: "weir.persist.v1",
       unit: "consumer group",
       description: "The consumer group of the persist role.",

@@ -15,5 +15,5 @@ export function accountingFeature(context: ServerContext): FeatureParts {
     admin: context.eventLog.admin,
     logName: context.eventLog.name,
   });
-  return { rpcServices: [rpcService(AccountingService, ["kafka", "postgresql", "opensearch"], service)] };
+  return { rpcServices: [rpcService(AccountingService, ["event_log", "postgresql", "opensearch"], service)] };
 }

@@ -74,7 +74,7 @@ export function observedState(
 }
 
 /**
- * The members of the consumer group that are not Weir workers. Kafka lists a joining worker before the worker knows its
+ * The members of the consumer group that are not Weir workers. The log lists a joining worker before the worker knows its
  * member id, so each starting worker accounts for one member with Weir's client id.
  */
 export function findForeignMembers<T extends Pick<JoinedMember, "id" | "clientId">>(

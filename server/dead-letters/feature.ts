@@ -20,5 +20,5 @@ export function deadLettersFeature(context: ServerContext): FeatureParts {
     withPermit: context.adminLimiter,
     log: context.log.scope("dead letters"),
   });
-  return { rpcServices: [rpcService(DeadLetterAdminService, ["kafka", "postgresql"], service)] };
+  return { rpcServices: [rpcService(DeadLetterAdminService, ["event_log", "postgresql"], service)] };
 }

@@ -58,7 +58,7 @@ function toDeadRecord({ key, value, headers }: RecordParts): MessageInitShape<ty
   return {
     ...(key !== null && { key }),
     ...(value !== null && { value }),
-    // Kafka allows any bytes in a header name, but a protobuf string must be valid Unicode.
+    // A record can have any bytes in a header name, but a protobuf string must be valid Unicode.
     headers: headers.map(([name, content]) => ({
       name: name.toWellFormed(),
       ...(content !== null && { value: content }),

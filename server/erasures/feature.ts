@@ -16,5 +16,5 @@ export function erasuresFeature(context: ServerContext): FeatureParts {
     scanMs: context.config.admin.deadLetterScanMs,
     withPermit: context.adminLimiter,
   });
-  return { rpcServices: [rpcService(ErasureService, ["kafka", "postgresql", "opensearch"], service)] };
+  return { rpcServices: [rpcService(ErasureService, ["event_log", "postgresql", "opensearch"], service)] };
 }

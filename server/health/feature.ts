@@ -3,7 +3,7 @@ import { Health } from "#gen/health/v1/health_pb.ts";
 import { probeWrites } from "#postgres/db/probe.ts";
 import { findReadOnlyCause } from "#postgres/db/read-only.ts";
 import { type Dependency, dependencyName } from "#runtime/dependency.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { type TokenKeys } from "../auth/token-keys.ts";
 import { type ServerContext } from "../context.ts";
 import { type RpcService } from "../feature.ts";
@@ -57,7 +57,7 @@ export function createHealth(
   const readiness = createReadiness({
     dependencies: {
       // Until the first topic check has finished, the other probes give a more useful reason.
-      [nameOf("kafka")]: async () =>
+      [nameOf("event_log")]: async () =>
         (topics.checked ? topics.unhealthyReason : undefined) ??
         producer.unhealthyReason ??
         (await eventLog.admin.probe([eventsTopic.name])) ??
@@ -75,7 +75,7 @@ export function createHealth(
     services: Object.fromEntries(
       rpcServices.map(({ name, dependencies }) => [name, dependencies.filter(isUsed).map(nameOf)]),
     ),
-    notes: { [nameOf("kafka")]: () => topics.note, opensearch: () => opensearch?.note() },
+    notes: { [nameOf("event_log")]: () => topics.note, opensearch: () => opensearch?.note() },
     problems: { postgresql: () => writeProblem },
     generalNotes: notes,
     stopping: context.stopping,
@@ -86,7 +86,7 @@ export function createHealth(
   context.resources.use(
     context.telemetry.observe("weir.dependency.up", () => [
       [{ dependency: "postgresql" }, isUp("postgresql")],
-      [{ dependency: "event_log" }, isUp("kafka")],
+      [{ dependency: "event_log" }, isUp("event_log")],
     ]),
   );
   return {

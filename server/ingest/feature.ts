@@ -33,7 +33,7 @@ export function ingestFeature(context: ServerContext): FeatureParts {
   const validate = createValidator(admission, createWarningFinder(context));
   const ingest = createIngest({ admission, validate, limits, stored, stopping: streamsEnd });
   return {
-    rpcServices: [rpcService(IngestService, ["kafka"], ingest.service)],
+    rpcServices: [rpcService(IngestService, ["event_log"], ingest.service)],
     httpRoutes: createEventRoutes({ admission, validate, limits, maxBodyBytes: config.http.readLimitBytes }),
     fastPath: { service: IngestService, fromBytes: ingest.fromBytes },
     drains: [IngestService.method.streamEvents],

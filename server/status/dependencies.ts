@@ -4,7 +4,7 @@ import { FULL_DISK, NO_SLOTS } from "#postgres/db/errors.ts";
 import { outageOf } from "#postgres/db/probe.ts";
 import { type Outage } from "#runtime/dependency.ts";
 import { weirCommand } from "#runtime/installation.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { type ServerContext } from "../context.ts";
 import { type Readiness } from "../health/readiness.ts";

@@ -3,7 +3,7 @@ import { DISK_REMEDY, hasFullDisk } from "#postgres/db/disk.ts";
 import { FULL_DISK, NO_SLOTS } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { findReadOnlyCause } from "#postgres/db/read-only.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { type Finding } from "./finding.ts";
 

@@ -2,7 +2,7 @@ import { type ServiceImpl } from "@connectrpc/connect";
 
 import { Severity, type StatusService } from "#gen/weir/admin/v1/status_pb.ts";
 import { createSemaphore } from "#runtime/semaphore.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { callerOf, hasScope } from "../auth/auth.ts";
 import { type ServerContext } from "../context.ts";

@@ -7,7 +7,7 @@ import { parseAllDocuments, stringify } from "yaml";
 
 import { groupsInUse, loadConfig } from "#runtime/config.ts";
 import { SETTINGS } from "#runtime/settings.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { type AnyGroup } from "#runtime/settings/setting.ts";
 import { SETTINGS as SERVER } from "../../server/context.ts";
 import { SETTINGS as WORKERS } from "../../workers/context.ts";

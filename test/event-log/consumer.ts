@@ -1,6 +1,6 @@
 import { describe, test } from "vitest";
 
-import { asReceived } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/record-message.ts";
 import { type ConsumerHandler, type OutgoingHeader, type OutgoingRecord } from "#event-log/log.ts";
 
 import { consume } from "./consuming.ts";

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import { type EventLog, type OutgoingRecord } from "#event-log/log.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 /** What the suite needs from an implementation of the event log, apart from its interface. */

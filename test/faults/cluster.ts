@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { WEIR_PRINCIPAL } from "#core/own-events.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { createRandom } from "../server/fuzz/random.ts";
 import { type Audit, auditLog, untilStored } from "./audit.ts";

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { SignJWT } from "jose";
 import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { loadConfig } from "#runtime/config.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { describeExit, untilReady, type Child } from "../../dev/process/child.ts";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
 import { startKafka } from "../../dev/broker/kafka.ts";

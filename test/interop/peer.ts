@@ -1,4 +1,4 @@
-import { type KafkaMessage } from "#core/cloudevents/kafka-binary.ts";
+import { type RecordMessage } from "#core/cloudevents/kafka-binary.ts";
 
 /** A binding and content mode. Not every SDK supports all of them. */
 export type Mode =
@@ -35,13 +35,13 @@ export interface Sending {
 /** The result of sending: an HTTP response, a record to publish, or the SDK's error. */
 export type Sent =
   | { readonly status: number; readonly body: string }
-  | { readonly record: KafkaMessage & { readonly key: Uint8Array | null } }
+  | { readonly record: RecordMessage & { readonly key: Uint8Array | null } }
   | { readonly error: string };
 
 /** A message with one event or a batch. Header values are bytes, also for HTTP. */
 export interface Message {
   readonly binding: "http" | "kafka";
-  readonly headers: KafkaMessage["headers"];
+  readonly headers: RecordMessage["headers"];
   /** null over HTTP. */
   readonly key: Uint8Array | null;
   /** On Kafka, null is a tombstone. */

@@ -7,7 +7,7 @@ import { decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { type CloudEvent } from "#core/event.ts";
 import { encodeHttpBinary } from "#core/cloudevents/http-binary.ts";
 import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
-import { asReceived } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/record-message.ts";
 import { decodeStructuredJson, encodeStructuredJson } from "#core/cloudevents/structured-json.ts";
 import { encodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
 import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";

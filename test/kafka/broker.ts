@@ -9,7 +9,7 @@ import { kafkajs } from "#event-log/kafka/kafkajs/library.ts";
 import { type EventLog } from "#event-log/log.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 
 import { type LogHarness, uniqueName } from "../event-log/harness.ts";

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { type KafkaAdmin } from "#event-log/kafka/admin/kafka-admin.ts";
 import { ensureTopics, findTopics, describeUnderReplication } from "#event-log/kafka/admin/topics.ts";
 import { loadConfig } from "#runtime/config.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
 import { type Broker, CLIENTS } from "./broker.ts";
 import { killLeader } from "./cluster-fixture.ts";

@@ -10,7 +10,7 @@ import {
 } from "@platformatic/kafka";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { asReceived } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/record-message.ts";
 import { type KafkaClientName } from "#event-log/kafka/client.ts";
 import { openProduceSession } from "#event-log/kafka/platformatic/produce-session.ts";
 import { type OutgoingRecord, type Producer } from "#event-log/log.ts";

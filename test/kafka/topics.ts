@@ -4,7 +4,7 @@ import { describeConfigs, ensureTopics } from "#event-log/kafka/admin/topics.ts"
 import { diagnoseKafka } from "#event-log/kafka/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
 import { type Broker } from "./broker.ts";
 

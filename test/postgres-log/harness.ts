@@ -9,7 +9,7 @@ import { postgresTopicTable } from "#event-log/topics.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Logger, silentLogger } from "#runtime/log.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { type LogHarness, uniqueName } from "../event-log/harness.ts";

@@ -5,7 +5,7 @@ import { type EventLog } from "#event-log/log.ts";
 import { diagnosePostgresLog } from "#event-log/postgres/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
 import { publishAll, textRecord, uniqueName } from "../event-log/harness.ts";
 import { createTestDatabase } from "../support/database.ts";

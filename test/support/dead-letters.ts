@@ -1,5 +1,5 @@
 import { deadLetterId, encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
-import { asReceived } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/record-message.ts";
 import { partitionFor } from "#core/partition-key.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { type OutgoingRecord, type Producer } from "#event-log/log.ts";

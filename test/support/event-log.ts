@@ -4,7 +4,7 @@ import { type EventLog, type ReceivedRecord } from "#event-log/log.ts";
 import { LOG_SETTINGS, openEventLog } from "#event-log/open.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { silentLogger } from "#runtime/log.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { hasKafkaTag } from "./kafka.ts";
 import { readTopic } from "./topic.ts";

@@ -1,5 +1,5 @@
 import { type KafkaClient, loadKafkaClient } from "#event-log/kafka/client.ts";
-import { KAFKA } from "#runtime/settings/kafka/connection.ts";
+import { KAFKA } from "#runtime/settings/event-log/kafka.ts";
 
 const { name, schema, default: fallback } = KAFKA.settings.client;
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { SignJWT } from "jose";
 
 import { POSTGRES_TOPICS } from "#core/postgres-topics.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { type Child, untilReady } from "../../dev/process/child.ts";
 import { createTestDatabase } from "./database.ts";

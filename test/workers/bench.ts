@@ -7,7 +7,7 @@ import { type OutgoingRecord, type ReceivedRecord } from "#event-log/log.ts";
 import { encodeRecord } from "#event-log/record.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
-import { type EventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { type EventLogKind } from "#runtime/settings/event-log/kind.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createPersistRole } from "../../workers/persist/role.ts";

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
-import { asReceived } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/record-message.ts";
 import { type OutgoingRecord, type RecordHeader } from "#event-log/log.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";

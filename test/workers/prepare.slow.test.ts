@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 import { loadConfig } from "#runtime/config.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
 import { prepare } from "../../workers/prepare.ts";
 import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../kafka/broker.ts";

@@ -160,7 +160,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
   return {
     name: "redrive",
     ready: Promise.resolve(),
-    dependencies: ["kafka", "postgresql"],
+    dependencies: ["event_log", "postgresql"],
     get unhealthyReason() {
       return lastError;
     },

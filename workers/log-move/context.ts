@@ -2,7 +2,7 @@ import { type EventLog } from "#event-log/log.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
-import { type ProducerConfig } from "#runtime/settings/kafka/producer.ts";
+import { type ProducerConfig } from "#runtime/settings/event-log/producer.ts";
 
 /** What `weir log move` works with. */
 export interface MoveContext {

@@ -3,7 +3,7 @@ import { createDatabase } from "#postgres/db/pool.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { moveLog } from "./move.ts";
 

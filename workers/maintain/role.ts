@@ -80,7 +80,7 @@ export function createMaintain(options: MaintainOptions): Role {
   return {
     name: "maintain",
     ready: Promise.resolve(),
-    dependencies: reconcile === undefined ? ["postgresql"] : ["kafka", "postgresql"],
+    dependencies: reconcile === undefined ? ["postgresql"] : ["event_log", "postgresql"],
     get unhealthyReason() {
       return (
         [lastError, store.upkeep.unhealthyReason].filter((each) => each !== undefined).join("; ") || undefined

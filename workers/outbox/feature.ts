@@ -50,7 +50,7 @@ export function relayFeature(context: WorkerContext): Role {
   return {
     name: "relay",
     ready: Promise.resolve(),
-    dependencies: relays.length === 0 ? [] : ["kafka"],
+    dependencies: relays.length === 0 ? [] : ["event_log"],
     unhealthyReason: undefined,
     failed: false,
     get note() {

@@ -4,7 +4,7 @@ import { traceHandler, traceProducer } from "#event-log/tracing.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { throttleHints } from "#postgres/log/progress-demand.ts";
 import { createProgressHints } from "#postgres/log/progress-hints.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { type Role } from "../role.ts";

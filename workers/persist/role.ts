@@ -67,7 +67,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
   return {
     name: "persist",
     ready: Promise.resolve(),
-    dependencies: ["kafka", "postgresql", "opensearch"],
+    dependencies: ["event_log", "postgresql", "opensearch"],
     get unhealthyReason() {
       return describeFailures(persist) ?? stalls.unhealthyReason ?? member.unhealthyReason;
     },

@@ -1,5 +1,5 @@
 import { type Logger } from "#runtime/log.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
 import { RequestRefusedError } from "../../errors.ts";
 import { type EventLog } from "../../log.ts";

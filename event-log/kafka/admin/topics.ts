@@ -1,5 +1,5 @@
 import { weirCommand } from "#runtime/installation.ts";
-import { type TopicsConfig } from "#runtime/settings/kafka/topics.ts";
+import { type TopicsConfig } from "#runtime/settings/event-log/topics.ts";
 
 import { TopicMismatchError, TopicsMissingError } from "../../errors.ts";
 import { isRefusal, KafkaError } from "../errors.ts";

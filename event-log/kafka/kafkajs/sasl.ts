@@ -1,6 +1,6 @@
 import type { Mechanism, SASLOptions } from "kafkajs";
 
-import { type SaslLogin } from "#runtime/settings/kafka/login.ts";
+import { type SaslLogin } from "#runtime/settings/event-log/kafka-login.ts";
 
 import { bearerToken, extensionsOf, rejectionOf } from "../login/bearer.ts";
 

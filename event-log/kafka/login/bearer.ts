@@ -1,4 +1,4 @@
-import { type IamLogin, type OAuthLogin } from "#runtime/settings/kafka/login.ts";
+import { type IamLogin, type OAuthLogin } from "#runtime/settings/event-log/kafka-login.ts";
 
 import { within } from "../../waiting.ts";
 import { requestOAuthToken } from "./oauth.ts";

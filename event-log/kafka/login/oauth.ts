@@ -1,5 +1,5 @@
 import { readText } from "#runtime/http.ts";
-import { type OAuthLogin } from "#runtime/settings/kafka/login.ts";
+import { type OAuthLogin } from "#runtime/settings/event-log/kafka-login.ts";
 
 import { publicErrorText } from "../../errors.ts";
 import { type Token } from "./token-cache.ts";

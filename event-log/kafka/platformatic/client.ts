@@ -10,7 +10,7 @@ import {
   type SASLOptions,
 } from "@platformatic/kafka";
 
-import { type SaslLogin } from "#runtime/settings/kafka/login.ts";
+import { type SaslLogin } from "#runtime/settings/event-log/kafka-login.ts";
 
 import { type ConnectionOptions, tlsOptions } from "../connection.ts";
 import { bearerToken, extensionsOf, rejectionOf } from "../login/bearer.ts";

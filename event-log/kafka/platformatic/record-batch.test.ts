@@ -2,7 +2,7 @@ import { Reader, readRecordsBatch } from "@platformatic/kafka";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { asReceived } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/record-message.ts";
 import { BATCH_OVERHEAD, recordSize, SHARED_OVERHEAD } from "#core/record-size.ts";
 
 import { readBatches } from "./batch-reader.ts";

@@ -1,5 +1,5 @@
 import { type Config } from "#runtime/config.ts";
-import { eventLogKind } from "#runtime/settings/kafka/connection.ts";
+import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
 import { WITHOUT_MAINTAIN } from "../maintainers.ts";
 import { type DatabaseOptions } from "../pool.ts";

@@ -1,4 +1,4 @@
-import { duration, integer, kafkaName, oneOf, size } from "../schemas.ts";
+import { duration, integer, eventLogName, oneOf, size } from "../schemas.ts";
 import { type Group } from "../setting.ts";
 
 /**
@@ -44,7 +44,7 @@ export const TOPICS: Group<TopicsConfig> = {
     },
     events: {
       name: "WEIR_TOPIC_EVENTS",
-      schema: kafkaName,
+      schema: eventLogName,
       default: "weir.events.v1",
       unit: "topic",
       description: "The events topic.",
@@ -74,7 +74,7 @@ export const TOPICS: Group<TopicsConfig> = {
     },
     deadLetters: {
       name: "WEIR_TOPIC_DEAD_LETTERS",
-      schema: kafkaName,
+      schema: eventLogName,
       default: "weir.events.v1.dlq",
       unit: "topic",
       description: "The dead-letter topic.",

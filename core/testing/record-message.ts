@@ -1,4 +1,4 @@
-import { type KafkaHeader } from "../cloudevents/kafka-binary.ts";
+import { type RecordHeader } from "../cloudevents/kafka-binary.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 
 /** An outgoing record. String header values are written as UTF-8. */
@@ -9,8 +9,8 @@ interface WrittenRecord {
 /** Converts an outgoing record to the form in which a consumer would receive it. */
 export function asReceived<R extends WrittenRecord>(
   record: R,
-): Omit<R, "headers"> & { readonly headers: readonly KafkaHeader[] } {
-  const headers = record.headers.map(([name, value]): KafkaHeader => [
+): Omit<R, "headers"> & { readonly headers: readonly RecordHeader[] } {
+  const headers = record.headers.map(([name, value]): RecordHeader => [
     name,
     typeof value === "string" ? encodeUtf8(value) : value,
   ]);

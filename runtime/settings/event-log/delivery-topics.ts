@@ -1,4 +1,4 @@
-import { duration, integer, kafkaName } from "../schemas.ts";
+import { duration, integer, eventLogName } from "../schemas.ts";
 import { type Group } from "../setting.ts";
 
 /** The topics that report on deliveries. A topic that is turned off is null. Times are in milliseconds. */
@@ -24,7 +24,7 @@ const DEFAULTS = {
 const ifUnset = (kind: Kind): string =>
   `If unset, it is ${DEFAULTS[kind]} with Kafka. Without Kafka it must be unset or off.`;
 
-const nameOrOff = kafkaName.transform((name) => (name === "off" ? null : name));
+const nameOrOff = eventLogName.transform((name) => (name === "off" ? null : name));
 
 /** The settings behind {@link DeliveryTopicsConfig}. */
 export const DELIVERY_TOPICS: Group<Values, DeliveryTopicsConfig> = {

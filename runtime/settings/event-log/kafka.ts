@@ -6,8 +6,8 @@ import {
   type LoginValues,
   type SaslLogin,
   saslLoginOf,
-} from "./login.ts";
-import { duration, file, flag, hostPort, kafkaName, listOf, oneOf } from "../schemas.ts";
+} from "./kafka-login.ts";
+import { duration, file, flag, hostPort, eventLogName, listOf, oneOf } from "../schemas.ts";
 import { type Group } from "../setting.ts";
 
 /** How to connect to the brokers. Times are in milliseconds. */
@@ -30,14 +30,6 @@ export interface KafkaConfig {
   readonly connectTimeoutMs: number;
   /** How long a broker may take to respond to one request. */
   readonly requestTimeoutMs: number;
-}
-
-/** Where an installation keeps its event log. */
-export type EventLogKind = "kafka" | "postgres";
-
-/** Returns the event log that a configuration means: Kafka if brokers are set, and otherwise PostgreSQL. */
-export function eventLogKind(config: { readonly kafka: Pick<KafkaConfig, "brokers"> }): EventLogKind {
-  return config.kafka.brokers.length > 0 ? "kafka" : "postgres";
 }
 
 interface Values extends Omit<KafkaConfig, "brokers" | "tls" | "sasl">, LoginValues {
@@ -67,7 +59,7 @@ export const KAFKA: Group<Values, KafkaConfig> = {
     },
     clientId: {
       name: "WEIR_KAFKA_CLIENT_ID",
-      schema: kafkaName,
+      schema: eventLogName,
       default: "weir",
       unit: "text",
       description: "The client id that brokers use for logs and quotas.",
