@@ -2,7 +2,10 @@ import { type CloudEvent } from "../event.ts";
 import { type Filter } from "../filter/tree.ts";
 import { TENANT_EXTENSION } from "./tenant.ts";
 
-/** The events that a reader may see. */
+/**
+ * The events that a reader may see. The store's reads and the queries of subscriptions and deliveries require it as an
+ * argument. It is never added to a filter as text.
+ */
 export type Visibility = FullVisibility | LimitedVisibility;
 
 /** All that the operator or one tenant sees. A read that asks for this type cannot serve a limited reader. */
@@ -26,6 +29,7 @@ export interface TenantVisibility {
 /**
  * A part of what the operator or a tenant sees: the types of `events.read:TYPE`, or the matches of a viewer token's filter.
  * It has no `tenant`, so that code which takes a missing tenant for every event does not compile with it.
+ * No facet ignores it, no cursor widens it, and its tails share no matches with others.
  */
 export interface LimitedVisibility {
   readonly within: FullVisibility;
