@@ -1,4 +1,5 @@
 import { createWeirAdminClient } from "../../sdk/admin.ts";
+import { weirErrorOf } from "../../sdk/rpc/error.ts";
 import { openLogOf } from "../support/event-log.ts";
 import { poll } from "./kills.ts";
 import { type Platform } from "./platform.ts";
@@ -16,7 +17,17 @@ const AUDIT_COUNTS = [
 export type Audit = Readonly<Record<(typeof AUDIT_COUNTS)[number], number>>;
 
 /** Audits the whole log. */
-export async function auditLog({ baseUrl, token }: Platform): Promise<Audit> {
+export function auditLog(platform: Platform): Promise<Audit> {
+  return poll("the event log to be available for an audit", () =>
+    auditOnce(platform).catch((error: unknown) => {
+      // A restarted broker takes its partitions back some seconds later, and their offsets cannot be read meanwhile.
+      if (weirErrorOf(error)?.reason !== "KAFKA_UNAVAILABLE") throw error;
+      return undefined;
+    }),
+  );
+}
+
+async function auditOnce({ baseUrl, token }: Platform): Promise<Audit> {
   const admin = createWeirAdminClient({ baseUrl, token, timeoutMs: 600_000 });
   const sum = { stored: 0, duplicates: 0, deadLetters: 0, skipped: 0, unaccounted: 0, contradicted: 0 };
   for await (const partition of admin.accounting.auditLog({}))
