@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { track, type TrackedFinding } from "./tracking.ts";
+import { MORE_SUBSCRIPTIONS, track, type TrackedFinding } from "./tracking.ts";
 
 const START = Date.UTC(2027, 0, 1);
 
@@ -10,7 +10,7 @@ function createTracker() {
   const events: string[] = [];
   function observe(second: number, resources: readonly string[] | undefined, server = "one"): void {
     const found = resources?.map((resource) => ({
-      code: resource[0]!,
+      code: resource[0] ?? MORE_SUBSCRIPTIONS,
       severity: "",
       resource,
       title: "",
@@ -50,6 +50,13 @@ test("a finding that only one server has stays open until that server is gone", 
     observe(second + 1, [], "two");
   }
   expect(events).toEqual(["60 opened a", "781 resolved a"]);
+});
+
+test("a finding that a long list leaves out stays open until the list is complete", () => {
+  const { observe, events } = createTracker();
+  for (let second = 0; second < 900; second += 30)
+    observe(second, second < 300 ? ["a"] : second < 600 ? [""] : []);
+  expect(events.filter((event) => event.endsWith(" a"))).toEqual(["60 opened a", "660 resolved a"]);
 });
 
 test("a finding that comes and goes all day stays open, and is resolved and forgotten afterwards", () => {

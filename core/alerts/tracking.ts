@@ -35,6 +35,9 @@ export interface Announcement {
   readonly finding: PublishedFinding;
 }
 
+/** The code of the finding that counts the subscriptions which a long list leaves out. */
+export const MORE_SUBSCRIPTIONS = "MORE_SUBSCRIPTIONS";
+
 const LASTING_MS = 60_000;
 /** A server that has not seen a finding again within this time has probably stopped. */
 const STALE_MS = 120_000;
@@ -93,11 +96,15 @@ export function track(
       absent.delete(key);
     }
   }
-  for (const [key, old] of absent) if (findings.has(old.check)) tracked.set(key, whenAbsent(old));
+  for (const [key, old] of absent) if (isComplete(findings.get(old.check))) tracked.set(key, whenAbsent(old));
   return {
     tracked: [...tracked.values()].filter((each) => each.isPresent || isOpen(each) || isRecent(each)),
     announcements,
   };
+}
+
+function isComplete(found: readonly PublishedFinding[] | undefined): boolean {
+  return found !== undefined && !found.some(({ code }) => code === MORE_SUBSCRIPTIONS);
 }
 
 function keyOf({ code, resource }: PublishedFinding): string {
