@@ -123,6 +123,8 @@ it("a failing endpoint shows in the portal and the list of tenants, and a limit 
   await page.getByRole("link", { name: "1 failing" }).click();
   await page.getByRole("link", { name: "broken/production" }).waitFor();
   expect(await rows(page, "Subscriptions").count()).toBe(1);
+  // After a minute it would cause an alert, which a later test's subscription to all events would get.
+  await operator().subscriptions.deleteSubscription({ name });
 });
 
 it("a tenant is warned about a type that is not public", async () => {

@@ -112,7 +112,7 @@ test("a consumer whose errors exceed the burst is slowed down, and loses no leas
       if (attempt === 1) throw new Error(noise());
       if (attempts.push(attempt) === 180) done.abort();
     },
-    { signal: done.signal },
+    { signal: done.signal, onError() {} },
   );
 
   expect(attempts).toEqual(Array.from({ length: 180 }, () => 2));

@@ -1,6 +1,7 @@
 /** @module-tag kafka */
 import { expect, test, vi } from "vitest";
 
+import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { type Redrive, RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
 import { openDatabase } from "../../postgres/fixture.ts";
@@ -55,7 +56,8 @@ test("a redrive resumes by itself after a broker crash, and every event is store
     .poll(async () => (await seen(name)).state, { timeout: 90_000, interval: 100 })
     .toBe(RedriveState.COMPLETED);
   expect(await seen(name)).toMatchObject({ error: "", counts: { replayed: BigInt(LETTERS) } });
-  await expect.poll(() => count("events.event"), { timeout: 60_000, interval: 100 }).toBe(LETTERS);
+  const stored = () => count(`events.event where principal is distinct from '${WEIR_PRINCIPAL}'`);
+  await expect.poll(stored, { timeout: 60_000, interval: 100 }).toBe(LETTERS);
   expect(await count("consumer.dead_letter where replays = 1")).toBe(LETTERS);
 
   const again = (await readTopic(suite.weir.brokers, suite.weir.topic)).filter(({ headers }) =>

@@ -1,6 +1,7 @@
 /** @module-tag kafka */
 import { expect, test, vi } from "vitest";
 
+import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { ReplayOutcome } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
 import { openDatabase } from "../../postgres/fixture.ts";
@@ -64,7 +65,7 @@ test("a replay interrupted by a broker crash reports where it stopped, and a sec
     async () => {
       const [row] = await sql<{ count: number }>(
         suite.weir,
-        "select count(*)::int as count from events.event",
+        `select count(*)::int as count from events.event where principal is distinct from '${WEIR_PRINCIPAL}'`,
       );
       expect(row!.count).toBe(LETTERS);
     },

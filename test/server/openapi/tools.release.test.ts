@@ -100,7 +100,9 @@ describe("the commands in the document", () => {
 
   it("are valid requests, once their placeholders are replaced", async () => {
     const rejected = [];
-    for (const each of commands()) {
+    // It comes first, because other commands stop the consumer, and 503 is then the right answer.
+    const rank = ({ path }: { path: string }): number => (path === "/statusz" ? 0 : 1);
+    for (const each of commands().toSorted((a, b) => rank(a) - rank(b))) {
       if (each.source.startsWith("buf") || each.name === "TailEvents") continue;
       const { status, body } = await curl(each);
       const { code, end } = (body ?? {}) as { code?: string; end?: { error?: object } };
