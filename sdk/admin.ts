@@ -50,10 +50,10 @@ export {
 } from "./gen/weir/admin/v1/outbox_pb.ts";
 export {
   type Finding,
+  FindingSeverity,
   type GetStatusResponse,
   type PartSummary,
   type Problem,
-  Severity,
   StatusService,
 } from "./gen/weir/admin/v1/status_pb.ts";
 export { Provider } from "./gen/weir/v1/signature_pb.ts";

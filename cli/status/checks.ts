@@ -1,4 +1,4 @@
-import { type GetStatusResponse, type GetStorageResponse, Severity } from "../../sdk/admin.ts";
+import { type GetStatusResponse, type GetStorageResponse, FindingSeverity } from "../../sdk/admin.ts";
 import { toDate } from "../command/time.ts";
 import { formatBytes, plural } from "../output/progress.ts";
 
@@ -56,7 +56,12 @@ export function showStatus({ findings, summaries }: GetStatusResponse): Check[] 
   return [
     ...findings.map(({ part, severity, title, detail, lastError, code, resource }): Check => ({
       name: part,
-      status: severity === Severity.NOTE ? "note" : severity === Severity.WARNING ? "warning" : "problem",
+      status:
+        severity === FindingSeverity.NOTE
+          ? "note"
+          : severity === FindingSeverity.WARNING
+            ? "warning"
+            : "problem",
       detail: `${title}. ${lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}${detail}`,
       code,
       resource,

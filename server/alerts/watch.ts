@@ -51,6 +51,6 @@ function toPublished({ findings }: Judgement): Map<string, PublishedFinding[]> {
   const published = ({ code, severity, resource, title, detail }: Finding) =>
     severity === "note"
       ? []
-      : { code, severity: `SEVERITY_${severity.toUpperCase()}`, resource, title, detail };
+      : { code, severity: `FINDING_SEVERITY_${severity.toUpperCase()}`, resource, title, detail };
   return new Map(Array.from(findings, ([check, found]) => [check, found.flatMap(published)]));
 }

@@ -1,6 +1,6 @@
 import { type ServiceImpl } from "@connectrpc/connect";
 
-import { Severity, type StatusService } from "#gen/weir/admin/v1/status_pb.ts";
+import { FindingSeverity, type StatusService } from "#gen/weir/admin/v1/status_pb.ts";
 import { createSemaphore } from "#runtime/semaphore.ts";
 import { eventLogKind } from "#runtime/settings/event-log/kind.ts";
 
@@ -13,7 +13,11 @@ import { type Finding } from "./finding.ts";
 import { type Judge, NEEDS_POSTGRES, toReport } from "./judge.ts";
 import { checkPostgres } from "./postgresql.ts";
 
-const SEVERITIES = { problem: Severity.PROBLEM, warning: Severity.WARNING, note: Severity.NOTE } as const;
+const SEVERITIES = {
+  problem: FindingSeverity.PROBLEM,
+  warning: FindingSeverity.WARNING,
+  note: FindingSeverity.NOTE,
+} as const;
 
 /** Implements weir.admin.v1.StatusService. */
 export function createStatusService(

@@ -67,7 +67,7 @@ test("a webhook and a chat get a test, and each event once however many servers 
     "weir.problem.opened",
     "weir.problem.resolved",
   ]);
-  expect(events[1].data).toEqual({ ...FINDING, severity: "SEVERITY_WARNING" });
+  expect(events[1].data).toEqual({ ...FINDING, severity: "FINDING_SEVERITY_WARNING" });
   expect(events[1]).not.toHaveProperty("tenant");
   expect(chat.requests.map(({ body }) => JSON.parse(String(body)).text.trim())).toEqual([
     "weir.subscription.test: subscriptions/chat",

@@ -2,7 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { useQuery } from "@connectrpc/connect-query";
 import { Link } from "wouter";
 
-import { type Finding, FindingSchema, Severity, StatusService } from "#gen/weir/admin/v1/status_pb.ts";
+import { type Finding, FindingSchema, FindingSeverity, StatusService } from "#gen/weir/admin/v1/status_pb.ts";
 import { idOf } from "../admin/values.tsx";
 import { messageOf } from "../api/errors.ts";
 import { useMissingScope } from "../auth/session.ts";
@@ -101,11 +101,11 @@ function linkOf({ resource, part }: Finding): Pick<Problem, "page" | "href"> | u
 }
 
 function isNote({ severity }: Finding): boolean {
-  return severity === Severity.NOTE;
+  return severity === FindingSeverity.NOTE;
 }
 
 function toneOf({ severity }: Finding): Tone {
-  return severity === Severity.WARNING ? "warning" : "danger";
+  return severity === FindingSeverity.WARNING ? "warning" : "danger";
 }
 
 function textOf({ detail, lastError }: Finding): string {

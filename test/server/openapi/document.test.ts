@@ -54,6 +54,12 @@ describe("/openapi.json", () => {
     });
   });
 
+  it("has no value in two enums, because a generated Go client declares them all in one package", () => {
+    const schemas = Object.values(reference.document.components.schemas) as { enum?: string[] }[];
+    const values = schemas.flatMap((schema) => schema.enum ?? []);
+    expect(values.filter((value, index) => values.indexOf(value) < index)).toEqual([]);
+  });
+
   it("names the scope that the server asks for, or that it asks for no token", async () => {
     const headers = { authorization: `Bearer ${await weir.token({ scope: "openid" })}` };
     for (const { path, method, security, requestBody } of operationsOf(reference.document)) {

@@ -11,7 +11,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/status.proto.
  */
 export const file_weir_admin_v1_status: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkilQEKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIpCghzZXZlcml0eRgCIAEoDjIXLndlaXIuYWRtaW4udjEuU2V2ZXJpdHkSEAoIcmVzb3VyY2UYAyABKAkSDQoFdGl0bGUYBCABKAkSDgoGZGV0YWlsGAUgASgJEhIKCmxhc3RfZXJyb3IYBiABKAkSDAoEcGFydBgHIAEoCSI8CgtQYXJ0U3VtbWFyeRIMCgRwYXJ0GAEgASgJEg4KBmRldGFpbBgCIAEoCRIPCgdza2lwcGVkGAMgASgIIhUKE0xpc3RQcm9ibGVtc1JlcXVlc3QiQAoUTGlzdFByb2JsZW1zUmVzcG9uc2USKAoIcHJvYmxlbXMYASADKAsyFi53ZWlyLmFkbWluLnYxLlByb2JsZW0iNgoHUHJvYmxlbRIMCgRwYXJ0GAEgASgJEg0KBXRpdGxlGAIgASgJEg4KBmRldGFpbBgDIAEoCSpjCghTZXZlcml0eRIYChRTRVZFUklUWV9VTlNQRUNJRklFRBAAEhQKEFNFVkVSSVRZX1BST0JMRU0QARIUChBTRVZFUklUWV9XQVJOSU5HEAISEQoNU0VWRVJJVFlfTk9URRADMokCCg1TdGF0dXNTZXJ2aWNlEosBCglHZXRTdGF0dXMSHy53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1JlcXVlc3QaIC53ZWlyLmFkbWluLnYxLkdldFN0YXR1c1Jlc3BvbnNlIjuQAgGK5xgKYWRtaW4ucmVhZOrnGBJzdWJzY3JpcHRpb25zLnJlYWTq5xgMc291cmNlcy5yZWFk8OcYARJqCgxMaXN0UHJvYmxlbXMSIi53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RQcm9ibGVtc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZGIGcHJvdG8z", [file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL2FkbWluL3YxL3N0YXR1cy5wcm90bxINd2Vpci5hZG1pbi52MSISChBHZXRTdGF0dXNSZXF1ZXN0ImwKEUdldFN0YXR1c1Jlc3BvbnNlEigKCGZpbmRpbmdzGAEgAygLMhYud2Vpci5hZG1pbi52MS5GaW5kaW5nEi0KCXN1bW1hcmllcxgCIAMoCzIaLndlaXIuYWRtaW4udjEuUGFydFN1bW1hcnkinAEKB0ZpbmRpbmcSDAoEY29kZRgBIAEoCRIwCghzZXZlcml0eRgCIAEoDjIeLndlaXIuYWRtaW4udjEuRmluZGluZ1NldmVyaXR5EhAKCHJlc291cmNlGAMgASgJEg0KBXRpdGxlGAQgASgJEg4KBmRldGFpbBgFIAEoCRISCgpsYXN0X2Vycm9yGAYgASgJEgwKBHBhcnQYByABKAkiPAoLUGFydFN1bW1hcnkSDAoEcGFydBgBIAEoCRIOCgZkZXRhaWwYAiABKAkSDwoHc2tpcHBlZBgDIAEoCCIVChNMaXN0UHJvYmxlbXNSZXF1ZXN0IkAKFExpc3RQcm9ibGVtc1Jlc3BvbnNlEigKCHByb2JsZW1zGAEgAygLMhYud2Vpci5hZG1pbi52MS5Qcm9ibGVtIjYKB1Byb2JsZW0SDAoEcGFydBgBIAEoCRINCgV0aXRsZRgCIAEoCRIOCgZkZXRhaWwYAyABKAkqigEKD0ZpbmRpbmdTZXZlcml0eRIgChxGSU5ESU5HX1NFVkVSSVRZX1VOU1BFQ0lGSUVEEAASHAoYRklORElOR19TRVZFUklUWV9QUk9CTEVNEAESHAoYRklORElOR19TRVZFUklUWV9XQVJOSU5HEAISGQoVRklORElOR19TRVZFUklUWV9OT1RFEAMyiQIKDVN0YXR1c1NlcnZpY2USiwEKCUdldFN0YXR1cxIfLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVxdWVzdBogLndlaXIuYWRtaW4udjEuR2V0U3RhdHVzUmVzcG9uc2UiO5ACAYrnGAphZG1pbi5yZWFk6ucYEnN1YnNjcmlwdGlvbnMucmVhZOrnGAxzb3VyY2VzLnJlYWTw5xgBEmoKDExpc3RQcm9ibGVtcxIiLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVxdWVzdBojLndlaXIuYWRtaW4udjEuTGlzdFByb2JsZW1zUmVzcG9uc2UiEZACAYrnGAphZG1pbi5yZWFkYgZwcm90bzM", [file_weir_v1_options]);
 
 /**
  * The request of GetStatus.
@@ -73,9 +73,9 @@ export type Finding = Message<"weir.admin.v1.Finding"> & {
   /**
    * How urgent it is.
    *
-   * @generated from field: weir.admin.v1.Severity severity = 2;
+   * @generated from field: weir.admin.v1.FindingSeverity severity = 2;
    */
-  severity: Severity;
+  severity: FindingSeverity;
 
   /**
    * What it concerns, such as "subscriptions/orders". Empty for the whole installation.
@@ -230,34 +230,34 @@ export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
 /**
  * How urgent a finding is.
  *
- * @generated from enum weir.admin.v1.Severity
+ * @generated from enum weir.admin.v1.FindingSeverity
  */
-export const Severity = {
+export const FindingSeverity = {
   /**
    * Never returned.
    *
-   * @generated from enum value: SEVERITY_UNSPECIFIED = 0;
+   * @generated from enum value: FINDING_SEVERITY_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
    * Work has stopped or is failing.
    *
-   * @generated from enum value: SEVERITY_PROBLEM = 1;
+   * @generated from enum value: FINDING_SEVERITY_PROBLEM = 1;
    */
   PROBLEM: 1,
 
   /**
    * Someone must act soon.
    *
-   * @generated from enum value: SEVERITY_WARNING = 2;
+   * @generated from enum value: FINDING_SEVERITY_WARNING = 2;
    */
   WARNING: 2,
 
   /**
    * For information.
    *
-   * @generated from enum value: SEVERITY_NOTE = 3;
+   * @generated from enum value: FINDING_SEVERITY_NOTE = 3;
    */
   NOTE: 3,
 } as const;
@@ -265,14 +265,14 @@ export const Severity = {
 /**
  * How urgent a finding is.
  *
- * @generated from enum weir.admin.v1.Severity
+ * @generated from enum weir.admin.v1.FindingSeverity
  */
-export type Severity = (typeof Severity)[keyof typeof Severity] | UnknownEnum;
+export type FindingSeverity = (typeof FindingSeverity)[keyof typeof FindingSeverity] | UnknownEnum;
 
 /**
- * Describes the enum weir.admin.v1.Severity.
+ * Describes the enum weir.admin.v1.FindingSeverity.
  */
-export const SeveritySchema: GenEnum<Severity> = /*@__PURE__*/
+export const FindingSeveritySchema: GenEnum<FindingSeverity> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_status, 0);
 
 /**
