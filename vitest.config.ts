@@ -15,9 +15,6 @@ const filesOf = (tier: Tier): string[] => files.filter((file) => tierOf(file) ==
 /** The tests of SQL alone, and those that choose their log, would only do the same again on Kafka. */
 const SAME_ON_BOTH_LOGS = /^test\/(postgres|postgres-log|event-store)\//;
 
-/** Its receiver is as busy as it can be, so requests time out if other files take its CPU time. */
-const RUN_ALONE = ["test/deliveries/small-server.release.test.ts"];
-
 const noKafka = whyNoKafka();
 
 const common = {
@@ -51,8 +48,7 @@ export default defineConfig({
       { test: { ...common, name: "unit", include: filesOf("unit") } },
       { test: { ...common, name: "integration", include: filesOf("integration") } },
       { test: { ...isolated, name: "slow", include: filesOf("slow") } },
-      { test: { ...isolated, name: "release", include: filesOf("release"), exclude: RUN_ALONE } },
-      { test: { ...isolated, name: "release-alone", include: RUN_ALONE, sequence: { groupOrder: 2 } } },
+      { test: { ...isolated, name: "release", include: filesOf("release") } },
       {
         test: {
           ...common,
