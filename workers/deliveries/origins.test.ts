@@ -28,6 +28,7 @@ function server() {
       for (let holder = 0; holder < count; holder++) send(holder);
     },
     open: () => requests.map(({ holder }) => holder),
+    answerOne: (answer: Answer) => requests.shift()!.end(answer),
     answerAll: (answer: Answer | undefined) => {
       for (const { end } of requests.splice(0)) end(answer);
     },
@@ -51,11 +52,23 @@ it("a round of answers on reused connections adds only one request", () => {
   expect(open()).toHaveLength(8);
 });
 
-it.each(["slow", undefined] as const)("the answer %s frees its place, and adds none", (answer) => {
-  const { sendOneEach, open, answerAll } = server();
-  sendOneEach(1_000);
-  answerAll(answer);
-  expect(open()).toEqual([6, 7, 8, 9, 10, 11]);
+it.each(["slow", "queueing", undefined] as const)(
+  "the answer %s frees its place, and adds none",
+  (answer) => {
+    const { sendOneEach, open, answerAll } = server();
+    sendOneEach(1_000);
+    answerAll(answer);
+    expect(open()).toEqual([6, 7, 8, 9, 10, 11]);
+  },
+);
+
+it("the limit stays while one answer in ten is slow, and soon rises again when few are", () => {
+  const { sendOneEach, open, answerOne } = server();
+  sendOneEach(5_000);
+  for (let count = 0; count < 2_000; count++) answerOne(count % 10 === 0 ? "slow" : "quick");
+  expect(open()).toHaveLength(6);
+  for (let count = 0; count < 400; count++) answerOne(count % 100 === 0 ? "slow" : "quick");
+  expect(open().length).toBeGreaterThan(100);
 });
 
 it("a server that drops connections gets half as many for a second, and then one more each round", () => {
@@ -101,6 +114,15 @@ it("when a server has been silent for two seconds, those that wait start gradual
   expect(open()).toHaveLength(12);
   vi.advanceTimersByTime(1_000);
   expect(open()).toHaveLength(56);
+});
+
+it("a server also has two seconds for its first answer", () => {
+  const { sendOneEach, open } = server();
+  sendOneEach(100);
+  vi.advanceTimersByTime(1_900);
+  expect(open()).toHaveLength(6);
+  vi.advanceTimersByTime(100);
+  expect(open()).toHaveLength(12);
 });
 
 it("the limit lasts between bursts, and starts low again once the server has been unused for a while", () => {

@@ -22,10 +22,11 @@ export interface OriginClient {
 }
 
 /**
- * A quick answer raises the limit, a slow one leaves it, and one from a server that drops connections halves it. A quick one
- * on a reused connection raises it only a little, because it does not show that the server can take another connection.
+ * A quick answer raises the limit, a slow one cancels the next few rises, and one from a server that drops connections halves
+ * it. A quick one on a reused connection does not show that the server can take another connection. So it raises the limit
+ * only a little, and not at all while new connections are queueing.
  */
-export type Answer = "quick" | "reused" | "slow" | "overloaded";
+export type Answer = "quick" | "reused" | "queueing" | "slow" | "overloaded";
 
 interface Waiter {
   readonly holder: Holder;
@@ -40,6 +41,9 @@ interface OriginLimit {
 
 /** As many as a browser opens, and as fit in the smallest common listen queue. */
 const INITIAL_LIMIT = 6;
+/** A saturated server still answers many requests quickly, while the others get ever closer to their timeout. */
+const RISES_PER_SLOW_ANSWER = 20;
+const MAX_CANCELLED_RISES = 200;
 /** A connection that a full listen queue has dropped is tried again after this long. */
 const RECONNECT_MS = 1_000;
 const SILENCE_MS = 2 * RECONNECT_MS;
@@ -89,8 +93,9 @@ function createOriginLimit(forget: () => void): OriginLimit {
   const waiters = new Set<Waiter>();
   const usedBy = new Map<Holder, number>();
   let [used, limit] = [0, INITIAL_LIMIT];
-  let answeredAt = -Infinity;
+  let silentSince = performance.now();
   let halvedAt: number | undefined;
+  let cancelledRises = 0;
   let isGranting = false;
   /** Runs from the first wait on. Until then there is nothing to remember. */
   let checks: NodeJS.Timeout | undefined;
@@ -122,18 +127,22 @@ function createOriginLimit(forget: () => void): OriginLimit {
   }
 
   function adjust(answer: Answer): void {
-    answeredAt = performance.now();
+    const now = performance.now();
+    silentSince = now;
     // Only after that long does it show whether the server still drops connections. A quick server answers hundreds of
     // rounds meanwhile, which would raise the limit by more than the next halving lowers it.
-    if (halvedAt !== undefined && answeredAt < halvedAt + RECONNECT_MS) return;
-    if (answer === "overloaded") [limit, halvedAt] = [Math.max(INITIAL_LIMIT, limit / 2), answeredAt];
+    if (halvedAt !== undefined && now < halvedAt + RECONNECT_MS) return;
+    if (answer === "overloaded") [limit, halvedAt] = [Math.max(INITIAL_LIMIT, limit / 2), now];
+    else if (answer === "queueing" || waiters.size === 0) return;
+    else if (answer === "slow")
+      cancelledRises = Math.min(cancelledRises + RISES_PER_SLOW_ANSWER, MAX_CANCELLED_RISES);
+    else if (cancelledRises > 0) cancelledRises -= 1;
     // A whole round of answers adds one, or as many as it opened connections if there has been no overload.
-    else if (answer !== "slow" && waiters.size > 0)
-      limit += answer === "quick" && halvedAt === undefined ? 1 : 1 / limit;
+    else limit += answer === "quick" && halvedAt === undefined ? 1 : 1 / limit;
   }
 
   function check(): void {
-    const silentMs = performance.now() - answeredAt;
+    const silentMs = performance.now() - silentSince;
     // Requests that hang say nothing about the server's other paths, so those get their chance.
     if (waiters.size > 0 && silentMs >= SILENCE_MS) limit = used + INITIAL_LIMIT;
     grant();

@@ -210,6 +210,6 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
 function answerOf({ attempt, connection }: Sent, timeoutMs: number): Answer | undefined {
   if (attempt.httpStatus === undefined) return undefined;
   if (connection === "dropping") return "overloaded";
-  if (connection === "queueing" || attempt.durationMs > timeoutMs / 4) return "slow";
-  return connection === "reused" ? "reused" : "quick";
+  if (attempt.durationMs > timeoutMs / 4) return "slow";
+  return connection === "reused" || connection === "queueing" ? connection : "quick";
 }
