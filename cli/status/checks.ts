@@ -51,17 +51,17 @@ export function needsPostgres(name: string): Check {
   return { name, status: "skipped", detail: "needs PostgreSQL" };
 }
 
+const STATUSES: Readonly<Partial<Record<FindingSeverity, Check["status"]>>> = {
+  [FindingSeverity.NOTE]: "note",
+  [FindingSeverity.WARNING]: "warning",
+};
+
 /** Shows the server's judgement. A severity that a later server adds counts as a problem. */
 export function showStatus({ findings, summaries }: GetStatusResponse): Check[] {
   return [
     ...findings.map(({ part, severity, title, detail, lastError, code, resource }): Check => ({
       name: part,
-      status:
-        severity === FindingSeverity.NOTE
-          ? "note"
-          : severity === FindingSeverity.WARNING
-            ? "warning"
-            : "problem",
+      status: STATUSES[severity] ?? "problem",
       detail: `${title}. ${lastError && `Last error: ${lastError.replace(/\.?$/, ".")} `}${detail}`,
       code,
       resource,
