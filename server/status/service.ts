@@ -40,8 +40,11 @@ export function createStatusService(
         return hasScope(call, scope) ? undefined : `needs the scope ${scope}`;
       };
       const status = await withPermit(call.signal, () => judge(call.signal, whySkip));
+      // The error of a dependency or of a failed check can name Weir's own hosts.
+      const showsErrors = (check: string): boolean =>
+        hasScope(call, checks.find(({ name }) => name === check)?.scope ?? "admin.read");
       const findings = [...status.findings]
-        .flatMap(([check, found]) => withParts(check, found))
+        .flatMap(([check, found]) => withParts(check, showsErrors(check) ? found : found.map(withoutError)))
         .map((each) => ({ ...each, severity: SEVERITIES[each.severity] }))
         .toSorted((a, b) => a.severity - b.severity);
       // Nothing was checked, so an empty list would mislead.
@@ -78,6 +81,10 @@ async function findStoppedWork(
   );
   // Without free slots, a check that needs a new connection fails.
   return [...causes, ...(await (causes.length > 0 ? found.catch(() => []) : found)).flat()];
+}
+
+function withoutError(finding: Finding): Finding {
+  return { ...finding, lastError: "" };
 }
 
 function withParts(check: string, findings: readonly Finding[]): PartFinding[] {

@@ -17,6 +17,7 @@ test("with the log in PostgreSQL, a read-only or closed database is named as the
   await using database = await createTestDatabase();
   const WEIR_TOKEN = await createApiKey({ databaseUrl: database.url });
   const publisher = await createApiKey({ databaseUrl: database.url }, { scopes: ["events.write"] });
+  const reader = await createApiKey({ databaseUrl: database.url }, { scopes: ["sources.read"] });
   await using weir = await startWeir({ eventLog: "postgres", databaseUrl: database.url, env: WITHOUT_JWT });
   const cli = (...args: string[]) => runWithEnv({ WEIR_URL: weir.baseUrl, WEIR_TOKEN }, args);
   const status = async () => (await cli("status")).stdout;
@@ -58,6 +59,9 @@ test("with the log in PostgreSQL, a read-only or closed database is named as the
   const { findings, summaries } = await getStatus(WEIR_TOKEN);
   expect.soft(findings).toMatchObject([{ code: "DATABASE_UNAVAILABLE" }]);
   expect.soft(new Set(summaries.map(({ detail }) => detail))).toEqual(new Set(["needs PostgreSQL"]));
+  expect
+    .soft((await getStatus(reader)).findings)
+    .toMatchObject([{ code: "DATABASE_UNAVAILABLE", lastError: "" }]);
   await expect(getStatus(publisher)).rejects.toThrow("lacks the scope");
 
   const lines = (await status()).split("\n");
