@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { MORE_SUBSCRIPTIONS, track, type TrackedFinding } from "./tracking.ts";
+import { track, type TrackedFinding } from "./tracking.ts";
 
 const START = Date.UTC(2027, 0, 1);
 
@@ -8,16 +8,22 @@ const START = Date.UTC(2027, 0, 1);
 function createTracker() {
   let state: readonly TrackedFinding[] = [];
   const events: string[] = [];
-  function observe(second: number, resources: readonly string[] | undefined, server = "one"): void {
+  function observe(
+    second: number,
+    resources: readonly string[] | undefined,
+    server = "one",
+    leftOut: string[] = [],
+  ): void {
     const found = resources?.map((resource) => ({
-      code: resource[0] ?? MORE_SUBSCRIPTIONS,
+      code: resource[0]!,
       severity: "",
       resource,
       title: "",
       detail: `at ${second}`,
     }));
     const findings = new Map(found && [["check", found]]);
-    const { tracked, announcements } = track(state, { server, findings }, START + second * 1_000);
+    const omitted = new Map([["check", new Set(leftOut)]]);
+    const { tracked, announcements } = track(state, { server, findings, omitted }, START + second * 1_000);
     state = tracked;
     events.push(...announcements.map(({ kind, finding }) => `${second} ${kind} ${finding.resource}`));
   }
@@ -52,11 +58,11 @@ test("a finding that only one server has stays open until that server is gone", 
   expect(events).toEqual(["60 opened a", "781 resolved a"]);
 });
 
-test("a finding that a long list leaves out stays open until the list is complete", () => {
+test("a finding that its check leaves out stays open, while another is resolved", () => {
   const { observe, events } = createTracker();
   for (let second = 0; second < 900; second += 30)
-    observe(second, second < 300 ? ["a"] : second < 600 ? [""] : []);
-  expect(events.filter((event) => event.endsWith(" a"))).toEqual(["60 opened a", "660 resolved a"]);
+    observe(second, second < 300 ? ["a", "b"] : [], "one", second < 600 ? ["a"] : []);
+  expect(events).toEqual(["60 opened a", "60 opened b", "360 resolved b", "660 resolved a"]);
 });
 
 test("a finding that comes and goes all day stays open, and is resolved and forgotten afterwards", () => {

@@ -13,6 +13,8 @@ export interface PublishedFinding {
 export interface Observation {
   readonly server: string;
   readonly findings: ReadonlyMap<string, readonly PublishedFinding[]>;
+  /** The resources that may have findings which a check left out or could not see. Those are not resolved. */
+  readonly omitted: ReadonlyMap<string, ReadonlySet<string>>;
 }
 
 /** A finding that is waiting to be announced, is open, or was resolved within the last hour. It is stored as JSON. */
@@ -35,9 +37,6 @@ export interface Announcement {
   readonly finding: PublishedFinding;
 }
 
-/** The code of the finding that counts the subscriptions which a long list leaves out. */
-export const MORE_SUBSCRIPTIONS = "MORE_SUBSCRIPTIONS";
-
 const LASTING_MS = 60_000;
 /** A server that has not seen a finding again within this time has probably stopped. */
 const STALE_MS = 120_000;
@@ -48,7 +47,7 @@ const MAX_PER_CODE_AND_HOUR = 10;
 /** Applies an observation. Returns what to remember, and what to announce now. */
 export function track(
   before: readonly TrackedFinding[],
-  { server, findings }: Observation,
+  { server, findings, omitted }: Observation,
   now: number,
 ): { readonly tracked: readonly TrackedFinding[]; readonly announcements: readonly Announcement[] } {
   const tracked = new Map(before.map((each) => [keyOf(each.finding), each]));
@@ -96,15 +95,13 @@ export function track(
       absent.delete(key);
     }
   }
-  for (const [key, old] of absent) if (isComplete(findings.get(old.check))) tracked.set(key, whenAbsent(old));
+  for (const [key, old] of absent)
+    if (findings.has(old.check) && !omitted.get(old.check)?.has(old.finding.resource))
+      tracked.set(key, whenAbsent(old));
   return {
     tracked: [...tracked.values()].filter((each) => each.isPresent || isOpen(each) || isRecent(each)),
     announcements,
   };
-}
-
-function isComplete(found: readonly PublishedFinding[] | undefined): boolean {
-  return found !== undefined && !found.some(({ code }) => code === MORE_SUBSCRIPTIONS);
 }
 
 function keyOf({ code, resource }: PublishedFinding): string {

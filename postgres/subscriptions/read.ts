@@ -112,7 +112,7 @@ export async function listSubscriptions(
 }
 
 /** A subscription's condition, without the figures behind it. */
-export interface ConditionRow extends Pick<SubscriptionRow, "key" | "state"> {
+export interface ConditionRow extends Pick<SubscriptionRow, "key" | "id" | "state"> {
   readonly condition: ConditionCode;
 }
 
@@ -120,7 +120,12 @@ export interface ConditionRow extends Pick<SubscriptionRow, "key" | "state"> {
 export function listConditions(db: Database, signal: AbortSignal): Promise<readonly ConditionRow[]> {
   const isOwn = isNull(subscriptions.tenant);
   return ormRead(db, signal)
-    .select({ key: subscriptions.key, state: subscriptions.state, condition: conditionOf(isOwn, OPERATOR) })
+    .select({
+      key: subscriptions.key,
+      id: subscriptions.id,
+      state: subscriptions.state,
+      condition: conditionOf(isOwn, OPERATOR),
+    })
     .from(subscriptions)
     .leftJoin(queues, ITS_QUEUE)
     .leftJoin(failureSummaries, ITS_FAILURES)

@@ -28,11 +28,9 @@ export function createAlertWatch(
   return {
     async step(signal) {
       try {
-        const findings = toPublished(await judge(signal));
-        // Without the log, that check cannot see a stall, so its silence resolves nothing.
-        if (findings.get("dependencies")?.length && findings.get("storing")?.length === 0)
-          findings.delete("storing");
-        await recordObservation(database, { server, findings });
+        const judgement = await judge(signal);
+        const findings = toPublished(judgement);
+        await recordObservation(database, { server, findings, omitted: judgement.omitted });
         canAlert =
           NEEDED.every((check) => findings.get(check)?.length === 0) &&
           !findings.get("subscriptions")?.some(({ resource }) => ALERT_SUBSCRIPTION.test(resource));

@@ -2,7 +2,7 @@ import { formatApiKeyName } from "#core/api-keys.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type KeyRow, loadKeys } from "#postgres/keys/keys.ts";
 
-import { type Finding } from "../status/finding.ts";
+import { type Finding, type Report } from "../status/finding.ts";
 
 /** In microseconds, like the times of a key. */
 const HOUR = 3_600_000_000n;
@@ -14,20 +14,21 @@ const UNUSED_AFTER = 8n * DAY;
 const MAX_FINDINGS = 20;
 
 /** Warns of the keys in use that expire soonest. The warning outlasts the expiry, which resolves nothing. */
-export async function checkKeys(database: Database): Promise<Finding[]> {
+export async function checkKeys(database: Database): Promise<Report> {
   const keys = (await loadKeys(database)).map(({ key }) => key);
   const now = BigInt(Date.now()) * 1_000n;
-  return keys
+  const all = keys
     .filter((key) => isDue(key, now) && !keys.some((other) => hasReplaced(other, key, now)))
     .toSorted((a, b) => Number(a.expiresAt! - b.expiresAt!) || a.id.localeCompare(b.id))
-    .slice(0, MAX_FINDINGS)
-    .map(({ id, expiresAt }) => ({
+    .map(({ id, expiresAt }): Finding => ({
       code: "KEY_EXPIRING",
       severity: "warning",
       resource: formatApiKeyName(id),
       title: `API key ${id} ${expiresAt! > now ? "expires soon" : "has expired"}`,
       detail: `It was used recently, and is rejected from ${new Date(Number(expiresAt! / 1_000n)).toISOString()}. Give its users a new key, then run: weir keys delete ${id}`,
     }));
+  const omitted = all.slice(MAX_FINDINGS).map(({ resource }) => resource);
+  return { findings: all.slice(0, MAX_FINDINGS), omitted, summaries: [] };
 }
 
 function isDue({ createdAt, expiresAt, lastUsedAt }: KeyRow, now: bigint): boolean {

@@ -11,7 +11,7 @@ const LARGE_BACKLOG = 10_000n;
 /** Finds the outboxes that are not being relayed, or that have poisoned entries. */
 export async function checkOutboxes(outboxes: Outboxes): Promise<Report> {
   const all = Array.from(outboxes.databases, async ([id, db]) => [id, await read(outboxes, db)] as const);
-  const [findings, summaries]: [Finding[], Summary[]] = [[], []];
+  const [findings, summaries, omitted]: [Finding[], Summary[], string[]] = [[], [], []];
   for (const [id, check] of await Promise.all(all)) {
     const { relayState, pending = 0n, poisoned = 0n, lastError } = toOutboxMessage(id, check);
     const about = {
@@ -31,13 +31,15 @@ export async function checkOutboxes(outboxes: Outboxes): Promise<Report> {
         title: `Outbox ${id} is not being relayed`,
         detail,
       });
+      // Its poisoned entries are reported again once it is relayed.
+      omitted.push(about.resource);
     } else if (poisoned > 0n) {
       const title = `Outbox ${id}: ${poisoned.toLocaleString("en")} poisoned ${poisoned === 1n ? "entry" : "entries"}`;
       const detail = `Entries ${counts}. To see why they were not published, run: weir outbox entries ${id}`;
       findings.push({ ...about, code: "OUTBOX_POISONED", title, detail });
     } else summaries.push({ part: about.resource, detail: `relay running, ${counts}` });
   }
-  return { findings, summaries };
+  return { findings, summaries, omitted };
 }
 
 /** Where reading would be slow, the periodic check's result is recent enough. */

@@ -21,14 +21,18 @@ export interface Summary {
   readonly skipped?: boolean;
 }
 
-/** The result of a check that also describes what is in order. */
+/** The result of a check that has more to say than its findings. */
 export interface Report {
   readonly findings: readonly Finding[];
   readonly summaries: readonly Summary[];
+  /** The resources that may have a problem or warning which it left out or could not see. Their alerts stay open. */
+  readonly omitted?: readonly string[];
 }
 
 /** What the checks found. */
 export interface Judgement {
   /** The findings by the name of their check. A check that could not run is missing, and one that found nothing is empty. */
   readonly findings: ReadonlyMap<string, readonly Finding[]>;
+  /** Each check's {@link Report.omitted}, by its name. */
+  readonly omitted: ReadonlyMap<string, ReadonlySet<string>>;
 }

@@ -56,9 +56,10 @@ export function createJudge(
     }
 
     const outcomes = await Promise.all(checks.map(async (check) => [check, await attempt(check)] as const));
-    const { findings, summaries } = collect(outcomes);
+    const { findings, omitted, summaries } = collect(outcomes);
     return {
       findings: new Map([["postgresql", primary.findings], ["dependencies", dependencies], ...findings]),
+      omitted,
       summaries,
     };
   };
@@ -71,6 +72,7 @@ export function toReport(result: Finding[] | Report): Report {
 
 function collect(outcomes: readonly (readonly [Check, Outcome])[]): Status {
   const findings = new Map<string, readonly Finding[]>();
+  const omitted = new Map<string, ReadonlySet<string>>();
   const failures: Finding[] = [];
   // The checks of progress share one row.
   const summaries = new Map<string, Summary>([
@@ -86,10 +88,11 @@ function collect(outcomes: readonly (readonly [Check, Outcome])[]): Status {
     if ("failure" in outcome) failures.push({ ...describeFailure(name, outcome.failure), part });
     else {
       findings.set(name, outcome.findings);
+      omitted.set(name, new Set(outcome.omitted));
       for (const summary of outcome.summaries) summaries.set(summary.part, summary);
     }
   }
-  return { findings: findings.set("checks", failures), summaries: [...summaries.values()] };
+  return { findings: findings.set("checks", failures), omitted, summaries: [...summaries.values()] };
 }
 
 function describeFailure(check: string, lastError: string): Finding {

@@ -8,7 +8,7 @@ import { weirCommand } from "#runtime/installation.ts";
 import { type GroupSnapshot, type SnapshotSources, takeSnapshot } from "../consumers/snapshot.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type CheckpointAges } from "./checkpoint-ages.ts";
-import { type Finding } from "./finding.ts";
+import { type Finding, type Report } from "./finding.ts";
 import { formatWait, STOPPED_AFTER_MS } from "./problem.ts";
 
 /** What {@link checkStoring} reads. */
@@ -20,17 +20,19 @@ export interface StoringSources extends SnapshotSources {
 const LOG_TIMEOUT_MS = 1_000;
 
 /** Finds a deleted or replaced events topic, and partitions that store nothing although events wait. */
-export async function checkStoring(sources: StoringSources, signal: AbortSignal): Promise<Finding[]> {
+export async function checkStoring(sources: StoringSources, signal: AbortSignal): Promise<Report> {
   const { database, group, topic } = sources;
   const snapshot = await takeSnapshot(sources, group, signal);
   const state = await stateOfLog(sources, snapshot);
   const periods = await listLossPeriods(database, { topic, isLogGone: state !== "same" }, signal);
-  return [
+  const findings = [
     ...periods
       .filter(({ acknowledgedAt }) => acknowledgedAt === undefined)
       .map((period) => describeLoss(sources, period, state === "deleted")),
     ...findStalls(snapshot, await sources.checkpointAges(signal)),
   ];
+  // Without the log, a stall cannot be seen.
+  return { findings, omitted: snapshot.log === undefined ? [""] : [], summaries: [] };
 }
 
 /** Finds OpenSearch indices that are lost, reject writes or belong to another installation. */

@@ -1,4 +1,3 @@
-import { MORE_SUBSCRIPTIONS } from "#core/alerts/tracking.ts";
 import { type ConditionCode, CONDITIONS } from "#core/subscriptions/condition.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -38,9 +37,13 @@ export async function checkSubscriptions(database: Database, signal: AbortSignal
   if (severity !== undefined) {
     const title = "More subscriptions are not healthy";
     const detail = `Not listed: ${(reported.length - MAX_LISTED).toLocaleString("en")}. To see all, run: weir subscriptions list`;
-    findings.push({ code: MORE_SUBSCRIPTIONS, severity, resource: "", title, detail });
+    findings.push({ code: "MORE_SUBSCRIPTIONS", severity, resource: "", title, detail });
   }
-  return { findings, summaries: summarize(all, all.length - reported.length) };
+  const omitted = reported
+    .slice(MAX_LISTED)
+    .filter(({ condition }) => severityOf(condition) !== "note")
+    .map(({ id }) => formatSubscriptionName(id));
+  return { findings, omitted, summaries: summarize(all, all.length - reported.length) };
 }
 
 /** Counts the tenants' subscriptions that need attention. Their owners must fix them, so it is only a warning. */

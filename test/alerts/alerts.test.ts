@@ -47,7 +47,7 @@ test("a webhook and a chat get a test, and each event once however many servers 
     { ...FINDING, severity: "warning", lastError: "connect ECONNREFUSED 10.0.0.7" },
     { ...FINDING, code: "NOTE", severity: "note" },
   ];
-  const judge = async () => ({ findings: new Map([["test", found]]) });
+  const judge = async () => ({ findings: new Map([["test", found]]), omitted: new Map() });
   const servers = Array.from({ length: 4 }, () => createAlertWatch(database, judge));
   async function watchForAMinute(): Promise<void> {
     await Promise.all(servers.map(({ step }) => step(signal)));

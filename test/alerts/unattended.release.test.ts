@@ -3,9 +3,10 @@ import { test } from "vitest";
 import { runCli } from "../cli/status.ts";
 import { startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
+import { createApplication, record } from "../outbox/application.ts";
 
 const patiently = { timeout: 200_000, interval: 1_000 };
-const long = { timeout: 400_000, concurrent: true };
+const long = { timeout: 600_000, concurrent: true };
 
 test(
   "a real failure is announced without what the receiver said, and so is its end",
@@ -47,5 +48,32 @@ test(
     await runCli(fixture.weir, "alerts", "add", alerts.url);
     await (await fixture.webhook({ url: endpoint.url })).publish("one");
     await expect.poll(() => statusOf("/statusz"), patiently).toBe(503);
+  },
+);
+
+test(
+  "a poisoned entry is not announced as resolved while its outbox cannot be read",
+  long,
+  async ({ expect }) => {
+    await using shop = await createApplication();
+    await using fixture = await startDeliveryFixture({
+      env: { WEIR_OUTBOXES: `shop=${shop.relayUrl}`, WEIR_OUTBOX_RETRY_DELAY: "10ms" },
+    });
+    await using alerts = await startReceiver();
+    await runCli(fixture.weir, "alerts", "add", alerts.url);
+    const received = () =>
+      alerts.requests
+        .slice(1)
+        .map(({ body }) => JSON.parse(String(body)))
+        .map(({ type, data }) => `${type} ${data.code}`);
+    const opened = ["weir.problem.opened OUTBOX_POISONED", "weir.problem.opened OUTBOX_NOT_RELAYED"];
+
+    await record(shop.app, { id: "bad", extensions: { Bad: [1] } });
+    await expect.poll(received, patiently).toContain(opened[0]);
+    await shop.owner.query("alter schema weir rename to hidden");
+    await expect.poll(received, patiently).toContain(opened[1]);
+    await shop.owner.query("alter schema hidden rename to weir");
+    await expect.poll(() => received().length, patiently).toBeGreaterThan(2);
+    expect(received()).toEqual([...opened, "weir.problem.resolved OUTBOX_NOT_RELAYED"]);
   },
 );

@@ -7,6 +7,7 @@ import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createWeirAdminClient, Provider, type WeirAdminClient } from "../../sdk/admin.ts";
+import { checkKeys } from "../../server/keys/check.ts";
 import { checkVacuum } from "../../server/status/vacuum.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { CLOSED_ADDRESS } from "../support/closed-address.ts";
@@ -148,6 +149,16 @@ describe("with workers that do not deliver", () => {
       "API key daily expires soon",
     ]);
     expect(code).toBe(0);
+  });
+
+  test("the expiring keys that are not listed are named for their alerts", async () => {
+    await using database = openDatabase(fixture.weir.databaseUrl);
+    await db.query(`insert into admin.api_key (id, hash, description, scopes, created_at, expires_at, last_used_at)
+      select 'key-' || n, sha256(n::text::bytea), '', '{events.write}', now() - interval '80 days', now() + n * interval '1 hour', now()
+      from generate_series(1, 21) as n`);
+    const { findings, omitted } = await checkKeys(database);
+    await db.query("delete from admin.api_key");
+    expect([findings.length, omitted]).toEqual([20, ["apiKeys/key-21"]]);
   });
 
   test("a check that fails is a problem, and a key that cannot be confirmed is shown no check", async () => {
