@@ -6,6 +6,17 @@ import { type Holder } from "./slots.ts";
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
+const quick = { connection: "new", durationMs: 100, timeoutMs: 15_000 } as const;
+const ANSWERS = {
+  quick,
+  slow: { ...quick, durationMs: 5_000 },
+  slower: { ...quick, durationMs: 8_000 },
+  reused: { ...quick, connection: "reused" },
+  queueing: { ...quick, connection: "queueing" },
+  overloaded: { ...quick, connection: "dropping" },
+} as const;
+type Kind = keyof typeof ANSWERS;
+
 /** A server, with the holders of its open requests in the order in which they began. */
 function server() {
   const limiter = createOriginLimiter();
@@ -28,9 +39,9 @@ function server() {
       for (let holder = 0; holder < count; holder++) send(holder);
     },
     open: () => requests.map(({ holder }) => holder),
-    answerOne: (answer: Answer) => requests.shift()!.end(answer),
-    answerAll: (answer: Answer | undefined) => {
-      for (const { end } of requests.splice(0)) end(answer);
+    answerOne: (kind: Kind) => requests.shift()!.end(ANSWERS[kind]),
+    answerAll: (kind: Kind | undefined) => {
+      for (const { end } of requests.splice(0)) end(kind && ANSWERS[kind]);
     },
   };
 }
@@ -57,18 +68,39 @@ it.each(["slow", "queueing", undefined] as const)(
   (answer) => {
     const { sendOneEach, open, answerAll } = server();
     sendOneEach(1_000);
+    answerAll("queueing");
     answerAll(answer);
-    expect(open()).toEqual([6, 7, 8, 9, 10, 11]);
+    expect(open()).toEqual([12, 13, 14, 15, 16, 17]);
   },
 );
 
-it("the limit stays while one answer in ten is slow, and soon rises again when few are", () => {
+it("a server that is always slow gets more requests, until that makes it slower", () => {
+  const { sendOneEach, open, answerAll } = server();
+  sendOneEach(1_000);
+  answerAll("slow");
+  answerAll("slow");
+  expect(open()).toHaveLength(24);
+  answerAll("slower");
+  expect(open()).toHaveLength(24);
+});
+
+it("the limit rises slowly while one answer in ten is slow, and quickly again when few are", () => {
   const { sendOneEach, open, answerOne } = server();
   sendOneEach(5_000);
-  for (let count = 0; count < 2_000; count++) answerOne(count % 10 === 0 ? "slow" : "quick");
-  expect(open()).toHaveLength(6);
+  for (let count = 0; count < 2_000; count++) answerOne(count % 10 === 1 ? "slow" : "quick");
+  expect(open()).toHaveLength(60);
   for (let count = 0; count < 400; count++) answerOne(count % 100 === 0 ? "slow" : "quick");
   expect(open().length).toBeGreaterThan(100);
+});
+
+it("answers that take half of the timeout lower the limit, but not below 100", () => {
+  const { sendOneEach, open, answerAll } = server();
+  sendOneEach(1_000);
+  for (let round = 0; round < 5; round++) answerAll("quick");
+  answerAll("slow");
+  expect(open()).toHaveLength(192);
+  answerAll("slower");
+  expect(open()).toHaveLength(100);
 });
 
 it("a server that drops connections gets half as many for a second, and then one more each round", () => {
@@ -106,7 +138,7 @@ it("a tenant's hanging requests block neither other tenants nor other origins", 
 it("when a server has been silent for two seconds, those that wait start gradually, and reach their own limits", () => {
   const { send, sendOneEach, open, answerAll } = server();
   sendOneEach(12);
-  answerAll("slow");
+  answerAll("queueing");
   send("late", 50);
   vi.advanceTimersByTime(1_900);
   expect(open()).toHaveLength(6);
@@ -148,6 +180,6 @@ it("a permit goes past any number of subscriptions that no longer need it", () =
     client.acquire();
   }
   send("last");
-  answerAll("slow");
+  answerAll(undefined);
   expect(open()).toEqual(["last"]);
 });

@@ -1,3 +1,5 @@
+import { type ConnectionSignal } from "#destinations/connection-tracker.ts";
+
 import { type Holder } from "./slots.ts";
 
 /**
@@ -21,12 +23,12 @@ export interface OriginClient {
   readonly waiting: number;
 }
 
-/**
- * A quick answer raises the limit, a slow one cancels the next few rises, and one from a server that drops connections halves
- * it. A quick one on a reused connection does not show that the server can take another connection. So it raises the limit
- * only a little, and not at all while new connections are queueing.
- */
-export type Answer = "quick" | "reused" | "queueing" | "slow" | "overloaded";
+/** What an answer shows about its server's load. docs/reference/delivery-limits.md says how each changes the limit. */
+export interface Answer {
+  readonly connection: ConnectionSignal | undefined;
+  readonly durationMs: number;
+  readonly timeoutMs: number;
+}
 
 interface Waiter {
   readonly holder: Holder;
@@ -41,9 +43,14 @@ interface OriginLimit {
 
 /** As many as a browser opens, and as fit in the smallest common listen queue. */
 const INITIAL_LIMIT = 6;
+/** A share of the time until the timeout. The limit can double before the answers show it, so this leaves twice that room. */
+const SLOW = 1 / 4;
+const VERY_SLOW = 1 / 2;
+/** One tenant's slow path must not starve the others on its server. */
+const MIN_LOWERED_LIMIT = 100;
 /** A saturated server still answers many requests quickly, while the others get ever closer to their timeout. */
 const RISES_PER_SLOW_ANSWER = 20;
-const MAX_CANCELLED_RISES = 200;
+const MAX_REDUCED_RISES = 200;
 /** A connection that a full listen queue has dropped is tried again after this long. */
 const RECONNECT_MS = 1_000;
 const SILENCE_MS = 2 * RECONNECT_MS;
@@ -95,7 +102,8 @@ function createOriginLimit(forget: () => void): OriginLimit {
   let [used, limit] = [0, INITIAL_LIMIT];
   let silentSince = performance.now();
   let halvedAt: number | undefined;
-  let cancelledRises = 0;
+  let fastestMs = Infinity;
+  let reducedRises = 0;
   let isGranting = false;
   /** Runs from the first wait on. Until then there is nothing to remember. */
   let checks: NodeJS.Timeout | undefined;
@@ -126,19 +134,31 @@ function createOriginLimit(forget: () => void): OriginLimit {
     isGranting = false;
   }
 
-  function adjust(answer: Answer): void {
+  function adjust({ connection, durationMs, timeoutMs }: Answer): void {
     const now = performance.now();
     silentSince = now;
+    fastestMs = Math.min(fastestMs, durationMs);
     // Only after that long does it show whether the server still drops connections. A quick server answers hundreds of
     // rounds meanwhile, which would raise the limit by more than the next halving lowers it.
     if (halvedAt !== undefined && now < halvedAt + RECONNECT_MS) return;
-    if (answer === "overloaded") [limit, halvedAt] = [Math.max(INITIAL_LIMIT, limit / 2), now];
-    else if (answer === "queueing" || waiters.size === 0) return;
-    else if (answer === "slow")
-      cancelledRises = Math.min(cancelledRises + RISES_PER_SLOW_ANSWER, MAX_CANCELLED_RISES);
-    else if (cancelledRises > 0) cancelledRises -= 1;
-    // A whole round of answers adds one, or as many as it opened connections if there has been no overload.
-    else limit += answer === "quick" && halvedAt === undefined ? 1 : 1 / limit;
+    // The time that even the fastest answer took is not due to load.
+    const delay = (durationMs - fastestMs) / Math.max(1, timeoutMs - fastestMs);
+    if (connection === "dropping") [limit, halvedAt] = [Math.max(INITIAL_LIMIT, limit / 2), now];
+    else if (waiters.size === 0) return;
+    else if (delay > SLOW) slowDown(delay);
+    else if (connection !== "queueing") raise(connection);
+  }
+
+  function slowDown(delay: number): void {
+    reducedRises = Math.min(reducedRises + RISES_PER_SLOW_ANSWER, MAX_REDUCED_RISES);
+    if (delay > VERY_SLOW && limit >= MIN_LOWERED_LIMIT + 1) limit -= 1;
+  }
+
+  // A whole round of answers always adds one, because a server with room to spare can have slow answers too.
+  function raise(connection: Answer["connection"]): void {
+    const takesMore = connection !== "reused" && halvedAt === undefined && reducedRises === 0;
+    limit += takesMore ? 1 : 1 / limit;
+    reducedRises = Math.max(0, reducedRises - 1);
   }
 
   function check(): void {

@@ -206,10 +206,8 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
   };
 }
 
-/** The limit can double before the answers show it, so a quick one leaves twice that much room before the timeout. */
 function answerOf({ attempt, connection }: Sent, timeoutMs: number): Answer | undefined {
-  if (attempt.httpStatus === undefined) return undefined;
-  if (connection === "dropping") return "overloaded";
-  if (attempt.durationMs > timeoutMs / 4) return "slow";
-  return connection === "reused" || connection === "queueing" ? connection : "quick";
+  return attempt.httpStatus === undefined
+    ? undefined
+    : { connection, durationMs: attempt.durationMs, timeoutMs };
 }
