@@ -10,7 +10,7 @@ const quick = { connection: "new", durationMs: 100, timeoutMs: 15_000 } as const
 const ANSWERS = {
   quick,
   slow: { ...quick, durationMs: 5_000 },
-  slower: { ...quick, durationMs: 8_000 },
+  slower: { ...quick, durationMs: 11_000 },
   reused: { ...quick, connection: "reused" },
   queueing: { ...quick, connection: "queueing" },
   overloaded: { ...quick, connection: "dropping" },
@@ -63,7 +63,7 @@ it("a round of answers on reused connections adds only one request", () => {
   expect(open()).toHaveLength(8);
 });
 
-it.each(["slow", "queueing", undefined] as const)(
+it.each(["slower", "queueing", undefined] as const)(
   "the answer %s frees its place, and adds none",
   (answer) => {
     const { sendOneEach, open, answerAll } = server();
@@ -88,12 +88,20 @@ it("the limit rises slowly while one answer in ten is slow, and quickly again wh
   const { sendOneEach, open, answerOne } = server();
   sendOneEach(5_000);
   for (let count = 0; count < 2_000; count++) answerOne(count % 10 === 1 ? "slow" : "quick");
-  expect(open()).toHaveLength(60);
+  expect(open()).toHaveLength(63);
   for (let count = 0; count < 400; count++) answerOne(count % 100 === 0 ? "slow" : "quick");
   expect(open().length).toBeGreaterThan(100);
 });
 
-it("answers that take half of the timeout lower the limit, but not below 100", () => {
+it("one quick answer does not keep a slow server from getting up to 100 requests", () => {
+  const { sendOneEach, open, answerOne, answerAll } = server();
+  sendOneEach(10_000);
+  answerOne("quick");
+  for (let round = 0; round < 120; round++) answerAll("slow");
+  expect(open()).toHaveLength(100);
+});
+
+it("answers that take most of the timeout lower the limit, but not below 100", () => {
   const { sendOneEach, open, answerAll } = server();
   sendOneEach(1_000);
   for (let round = 0; round < 5; round++) answerAll("quick");

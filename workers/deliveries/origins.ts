@@ -46,8 +46,8 @@ const INITIAL_LIMIT = 6;
 /** A share of the time until the timeout. The limit can double before the answers show it, so this leaves twice that room. */
 const SLOW = 1 / 4;
 const VERY_SLOW = 1 / 2;
-/** One tenant's slow path must not starve the others on its server. */
-const MIN_LOWERED_LIMIT = 100;
+/** Slow answers move the limit towards this. A server with room to spare can be slow too, and must not be starved. */
+const SLOW_SERVER_LIMIT = 100;
 /** A saturated server still answers many requests quickly, while the others get ever closer to their timeout. */
 const RISES_PER_SLOW_ANSWER = 20;
 const MAX_REDUCED_RISES = 200;
@@ -145,18 +145,19 @@ function createOriginLimit(forget: () => void): OriginLimit {
     const delay = (durationMs - fastestMs) / Math.max(1, timeoutMs - fastestMs);
     if (connection === "dropping") [limit, halvedAt] = [Math.max(INITIAL_LIMIT, limit / 2), now];
     else if (waiters.size === 0) return;
-    else if (delay > SLOW) slowDown(delay);
-    else if (connection !== "queueing") raise(connection);
+    else if (delay > SLOW) onSlowAnswer(connection, delay);
+    else if (connection !== "queueing") onQuickAnswer(connection);
   }
 
-  function slowDown(delay: number): void {
+  function onSlowAnswer(connection: Answer["connection"], delay: number): void {
     reducedRises = Math.min(reducedRises + RISES_PER_SLOW_ANSWER, MAX_REDUCED_RISES);
-    if (delay > VERY_SLOW && limit >= MIN_LOWERED_LIMIT + 1) limit -= 1;
+    if (delay > VERY_SLOW && limit >= SLOW_SERVER_LIMIT + 1) limit -= 1;
+    if (delay <= VERY_SLOW && limit < SLOW_SERVER_LIMIT && connection !== "queueing") limit += 1 / limit;
   }
 
-  // A whole round of answers always adds one, because a server with room to spare can have slow answers too.
-  function raise(connection: Answer["connection"]): void {
+  function onQuickAnswer(connection: Answer["connection"]): void {
     const takesMore = connection !== "reused" && halvedAt === undefined && reducedRises === 0;
+    // Otherwise a whole round of answers adds one.
     limit += takesMore ? 1 : 1 / limit;
     reducedRises = Math.max(0, reducedRises - 1);
   }
