@@ -675,7 +675,7 @@ export const COMMENTS: Readonly<Record<string, string>> = {
   "weir.admin.v1.Finding.resource": "What it concerns, such as \"subscriptions/orders\". Empty for the whole installation.",
   "weir.admin.v1.Finding.title": "What was found, in a few words and without a full stop.",
   "weir.admin.v1.Finding.detail": "The facts and what to do, in sentences. It contains no payload, address or text from another system.",
-  "weir.admin.v1.Finding.last_error": "The error behind it, if there is one. It can name hosts, and quote another system, such as a webhook's receiver.",
+  "weir.admin.v1.Finding.last_error": "The error behind it, if there is one. It can name hosts, and quote another system, such as a webhook's receiver.\nFor a dependency or a failed check, it is empty unless the token has admin.read.",
   "weir.admin.v1.Finding.part": "Its row in `weir status`, such as \"postgresql\" or \"subscriptions/orders\".",
   "weir.admin.v1.PartSummary": "The state of a part of Weir that has no finding.",
   "weir.admin.v1.PartSummary.part": "Its row in `weir status`, such as \"dead letters\".",

@@ -100,6 +100,7 @@ export type Finding = Message<"weir.admin.v1.Finding"> & {
 
   /**
    * The error behind it, if there is one. It can name hosts, and quote another system, such as a webhook's receiver.
+   * For a dependency or a failed check, it is empty unless the token has admin.read.
    *
    * @generated from field: string last_error = 6;
    */
