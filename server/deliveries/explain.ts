@@ -178,6 +178,9 @@ async function describeDuplicates(
     ];
   // A provider's ids are not the user's to choose.
   const fresh = own.some(({ first }) => first !== undefined) ? "idempotency key" : "id";
-  const advice = sourceIdIn(key.source) === undefined ? `Give it a new ${fresh}.` : "Use a recovery instead.";
+  const advice =
+    sourceIdIn(key.source) === undefined
+      ? `If you meant it as another event, give it a new ${fresh}.`
+      : "Use a recovery instead.";
   return [`The event was sent again, but a duplicate is never delivered. ${advice}`];
 }

@@ -122,6 +122,16 @@ describe("ExplainDelivery", () => {
     expect((await explainOwn(queue, "1", second)).delivery).toBeDefined();
   });
 
+  test("advises a new id for a duplicate only if it was meant as another event", async () => {
+    const queue = await fixture.pull({}, { filter: 'subject = "other"' });
+    const event = { source: queue.source, id: "1", time: new Date().toISOString() };
+    await publish(event);
+    await publish(event);
+    expect((await explainOwn(queue, "1")).message).toContain(
+      "a duplicate is never delivered. If you meant it as another event, give it a new id.",
+    );
+  });
+
   test("names an erasure", async () => {
     const queue = await fixture.pull({}, { filter: "data.a = 1" });
     await queue.publish({ id: "1", data: '{"a":"secret"}' });
