@@ -3,9 +3,9 @@ import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { test } from "vitest";
 
-import { INSTALL_MS } from "../dev/installed.ts";
 import { copyRepository, shell, USER_ENV } from "../dev/package.ts";
 import { expectFirstWebhook } from "../serve/first-webhook.ts";
+import { INSTALL_MS } from "../support/install-limit.ts";
 import { read } from "./files.ts";
 
 const NPM = { npm_config_prefer_offline: "true", npm_config_audit: "false" };

@@ -3,9 +3,9 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { test } from "vitest";
 
-import { INSTALL_MS } from "../dev/installed.ts";
 import { copyRepository, shell, USER_ENV } from "../dev/package.ts";
 import { expectFirstWebhook } from "../serve/first-webhook.ts";
+import { INSTALL_MS } from "../support/install-limit.ts";
 import { read } from "./files.ts";
 
 test("the Procfile serves after the steps of a Node.js buildpack", { timeout: INSTALL_MS }, async () => {

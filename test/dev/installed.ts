@@ -6,8 +6,6 @@ import { shell, USER_ENV } from "./package.ts";
 
 /** The command, in a project that has installed the package. */
 export const WEIR = "node_modules/.bin/weir";
-/** The time limit for building and installing the package. Dependencies come from npm's cache or the registry. */
-export const INSTALL_MS = 1_200_000;
 /** The time limit for starting or stopping a process. */
 export const START_MS = 120_000;
 

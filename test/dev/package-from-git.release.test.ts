@@ -10,8 +10,9 @@ import { untilReady } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { kafkaBrokers } from "../support/event-log.ts";
+import { INSTALL_MS } from "../support/install-limit.ts";
 import { deleteTopics } from "../support/topic.ts";
-import { expectEventually, INSTALL_MS, start, START_MS, WEIR } from "./installed.ts";
+import { expectEventually, start, START_MS, WEIR } from "./installed.ts";
 import { copyRepository, install, shell, USER_ENV } from "./package.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));

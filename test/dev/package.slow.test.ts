@@ -4,7 +4,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { expectFirstWebhook } from "../serve/first-webhook.ts";
-import { INSTALL_MS, START_MS, WEIR } from "./installed.ts";
+import { INSTALL_MS } from "../support/install-limit.ts";
+import { START_MS, WEIR } from "./installed.ts";
 import { installTarball, shell } from "./package.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));

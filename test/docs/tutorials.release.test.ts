@@ -5,10 +5,10 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { freePort } from "../../dev/process/ports.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { findPgDump } from "../deploy/programs.ts";
-import { INSTALL_MS } from "../dev/installed.ts";
 import { copyRepository, ROOT, shell, USER_ENV } from "../dev/package.ts";
 import { queryOnce } from "../faults/query.ts";
 import { createEmptyDatabase } from "../support/database.ts";
+import { INSTALL_MS } from "../support/install-limit.ts";
 import { createServiceFolder, startDurablePostgres } from "../support/local-services.ts";
 import { openTutorial, type Tutorial } from "./tutorial.ts";
 

@@ -3,14 +3,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPython, need, offer, run } from "./program.ts";
 
 // Follows docs/getting-started/clients.md: generates each client, and runs a program with it against a server.
 
 const ROOT = join(import.meta.dirname, "../..");
-/** With an empty cache, Go compiles its standard library and both generators. */
-const TIMEOUT_MS = 600_000;
 
 const folder = mkdtempSync(join(tmpdir(), "weir-clients-"));
 cpSync(join(ROOT, "examples/clients"), folder, { recursive: true });
@@ -53,6 +52,6 @@ for (const [language, offered, out, example] of [
       const name = /^published (events\/%2Fexamples%2F\S+)/.exec(stdout)?.[1];
       expect(stdout).toBe(`published ${name}\nfound ${name}\ntailed ${name} {"amount":120}\n`);
     },
-    TIMEOUT_MS,
+    INSTALL_MS,
   );
 }

@@ -3,10 +3,9 @@ import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
+import { INSTALL_MS } from "../support/install-limit.ts";
 import { type Message, type Peer, type Read, type Sent } from "./peer.ts";
 
-/** The time limit for each install or build, in milliseconds. The Go build can take minutes on a busy machine. */
-const INSTALL_MS = 300_000;
 /** The time limit for a peer's response. */
 const RESPONSE_MS = 25_000;
 

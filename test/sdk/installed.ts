@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
+import { INSTALL_MS } from "../support/install-limit.ts";
+
 const run = promisify(execFile);
 const ROOT = join(import.meta.dirname, "../..");
-
-const TIMEOUT_MS = 120_000;
 
 /** A customer's project, with the SDK as it would be published. */
 export interface ScratchProject extends Disposable {
@@ -39,7 +39,7 @@ export async function installPackedSdk(packages: readonly string[] = []): Promis
     const { stdout } = await run(command, args, {
       cwd: folder,
       env: { ...process.env, PATH: `${join(ROOT, "node_modules/.bin")}:${process.env["PATH"]}`, ...env },
-      timeout: TIMEOUT_MS,
+      timeout: INSTALL_MS,
       maxBuffer: 16 * 1024 * 1024,
     });
     return stdout;

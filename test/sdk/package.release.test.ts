@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { createWeirClient } from "../../sdk/index.ts";
+import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPackedSdk, JEST, nodePackage, type ScratchProject } from "./installed.ts";
 import { untilConsuming } from "./running-consumer.ts";
@@ -20,20 +21,18 @@ const RUNTIMES = [
 ];
 const TS_JEST = [JEST, "ts-jest@29.4.15", "typescript@5.9.3"];
 
+const stack = new AsyncDisposableStack();
 let project: ScratchProject;
 let weir: Weir;
 let env: Record<"WEIR_URL" | "WEIR_TOKEN", string>;
 beforeAll(async () => {
-  weir = await startWeir({ workers: true });
-  project = await installPackedSdk([...RUNTIMES, ...TS_JEST]);
+  project = stack.use(await installPackedSdk([...RUNTIMES, ...TS_JEST]));
+  weir = stack.use(await startWeir({ workers: true }));
   await untilConsuming(weir);
   const scope = "events.write events.read subscriptions.write deliveries.pull";
   env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope }) };
-}, 300_000);
-afterAll(async () => {
-  await weir[Symbol.asyncDispose]();
-  project[Symbol.dispose]();
-});
+}, INSTALL_MS);
+afterAll(() => stack.disposeAsync());
 
 /** Runs the installed program that matches the pattern. Bun and Deno have a package for each platform. */
 function run(pattern: string, ...args: readonly string[]): Promise<string> {
@@ -103,6 +102,7 @@ test("an invalid filter ends a tail", async () => {
       numPassedTests: 1,
     });
   },
+  INSTALL_MS,
 );
 
 describe("on workerd, with one client for all requests", () => {

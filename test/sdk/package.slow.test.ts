@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createRequestSigner, generateSigningKey } from "#destinations/webhook/signing.ts";
 
 import { blocksOf } from "../docs/markdown.ts";
+import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPackedSdk, JEST, nodePackage, readmeSnippets, type ScratchProject } from "./installed.ts";
 import { untilConsuming } from "./running-consumer.ts";
@@ -19,18 +20,14 @@ const guideBlocks = (language: string): string[] =>
 
 const NODE_20 = "node_modules/node20/bin/node";
 
+const stack = new AsyncDisposableStack();
 let project: ScratchProject;
 let weir: Weir;
 beforeAll(async () => {
-  await Promise.all([
-    installPackedSdk([nodePackage("20.20.2"), JEST]).then((installed) => (project = installed)),
-    startWeir({ workers: true }).then((started) => (weir = started)),
-  ]);
-}, 180_000);
-afterAll(async () => {
-  await weir[Symbol.asyncDispose]();
-  project[Symbol.dispose]();
-});
+  project = stack.use(await installPackedSdk([nodePackage("20.20.2"), JEST]));
+  weir = stack.use(await startWeir({ workers: true }));
+}, INSTALL_MS);
+afterAll(() => stack.disposeAsync());
 
 test("the tarball contains only the build, the README and the licence", () => {
   const outside = project.packed.filter(

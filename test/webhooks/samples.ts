@@ -18,6 +18,7 @@ import { Signature, type Webhook, type WebhookFormat } from "#gen/weir/v1/subscr
 import { freePort } from "../../dev/process/ports.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { installPython, need, offer, run } from "../interop/program.ts";
+import { INSTALL_MS } from "../support/install-limit.ts";
 
 // Runs the portal's sample code as it is, against requests that Weir signs.
 
@@ -215,7 +216,7 @@ export function describeSamples(tier: "slow" | "release"): void {
           await rotate(0);
           expect(await send()).toBe(401);
         },
-        180_000,
+        INSTALL_MS,
       );
     });
   }

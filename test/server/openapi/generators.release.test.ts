@@ -10,14 +10,13 @@ import { type Download, fetchWithMaven } from "../../../dev/process/maven.ts";
 import { blocksOf, ROOT } from "../../docs/markdown.ts";
 import { installPython, need, offer, run } from "../../interop/program.ts";
 import { CLOSED_ADDRESS } from "../../support/closed-address.ts";
+import { INSTALL_MS } from "../../support/install-limit.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { loadReference } from "./reference.ts";
 
 // Follows docs/getting-started/clients.md: generates each client from the OpenAPI document, and runs a program with it.
 
 const CLIENTS = join(import.meta.dirname, "clients");
-/** With an empty cache, Go compiles its standard library. */
-const TIMEOUT_MS = 300_000;
 
 const OPENAPI_GENERATOR: Download = {
   prefix: "openapi-generator",
@@ -80,11 +79,7 @@ async function createProject(source: string, own: Readonly<Record<string, string
   return {
     folder,
     async sh(command) {
-      const { code, output } = await run("sh", ["-c", `exec ${command}`], {
-        cwd: folder,
-        env,
-        timeout: TIMEOUT_MS / 2,
-      });
+      const { code, output } = await run("sh", ["-c", `exec ${command}`], { cwd: folder, env });
       if (code !== 0) throw new Error(`${command}\n${output}`);
       return output;
     },
@@ -153,7 +148,7 @@ test(
     );
     expect(JSON.parse(await project.sh("node main.js"))).toEqual(PRINTED);
   },
-  TIMEOUT_MS,
+  INSTALL_MS,
 );
 
 test.skipIf("missing" in python)(
@@ -169,7 +164,7 @@ test.skipIf("missing" in python)(
       operations: Object.values(document.paths).flatMap((methods) => Object.keys(methods)).length,
     });
   },
-  TIMEOUT_MS,
+  INSTALL_MS,
 );
 
 /** Any document in OpenAPI 3.1 with a relative server URL gets these. */
@@ -196,5 +191,5 @@ test.skipIf("missing" in go).each([
     await project.sh("go build -o main .");
     expect(JSON.parse(await project.sh("./main"))).toEqual(PRINTED);
   },
-  TIMEOUT_MS,
+  INSTALL_MS,
 );
