@@ -15,6 +15,11 @@ const filesOf = (tier: Tier): string[] => files.filter((file) => tierOf(file) ==
 /** The tests of SQL alone, and those that choose their log, would only do the same again on Kafka. */
 const SAME_ON_BOTH_LOGS = /^test\/(postgres|postgres-log|event-store)\//;
 
+/** These release tests saturate the machine by themselves. Beside other files, Weir's requests and leases would time out. */
+const RUN_ALONE = filesOf("release").filter((file) =>
+  /^test\/(faults\/|deliveries\/small-server)/.test(file),
+);
+
 const noKafka = whyNoKafka();
 
 const common = {
@@ -30,6 +35,7 @@ const common = {
   isolate: false,
   // More than the cores of a small machine, because most suites also wait.
   maxWorkers: 4,
+  sequence: { groupOrder: 2 },
   // These only end a test that hangs. They allow for a machine that is several times slower for a while.
   expect: { poll: { timeout: 30_000 } },
   testTimeout: 60_000,
@@ -37,7 +43,8 @@ const common = {
 };
 
 // These files replace more of their process's state, and start whole clusters.
-const isolated = { ...common, isolate: true, sequence: { groupOrder: 1 } };
+const isolated = { ...common, isolate: true, sequence: { groupOrder: 3 } };
+const alone = { ...isolated, maxWorkers: 1, sequence: { groupOrder: 1 } };
 
 export default defineConfig({
   test: {
@@ -48,7 +55,8 @@ export default defineConfig({
       { test: { ...common, name: "unit", include: filesOf("unit") } },
       { test: { ...common, name: "integration", include: filesOf("integration") } },
       { test: { ...isolated, name: "slow", include: filesOf("slow") } },
-      { test: { ...isolated, name: "release", include: filesOf("release") } },
+      { test: { ...isolated, name: "release", include: filesOf("release"), exclude: RUN_ALONE } },
+      { test: { ...alone, name: "release-alone", include: RUN_ALONE } },
       {
         test: {
           ...common,

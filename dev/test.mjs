@@ -14,7 +14,7 @@ if (needs !== 0) process.exit(needs);
 const args = process.argv.slice(2);
 if (!args.some((arg) => arg.startsWith("--project"))) {
   const hasFilter = args.some((arg) => !arg.startsWith("-"));
-  const tiers = ["unit", "integration", ...(hasFilter ? ["slow", "release"] : [])];
+  const tiers = ["unit", "integration", ...(hasFilter ? ["slow", "release", "release-alone"] : [])];
   args.push(...tiers.map((tier) => `--project=${tier}`));
 }
 process.exitCode = await run(node, [join(root, "node_modules", "vitest", "vitest.mjs"), "run", ...args]);

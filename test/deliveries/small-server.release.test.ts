@@ -68,7 +68,7 @@ it.runIf(hasPython).each([
     await sendBacklog(clients, { prefix: "c", count: WEBHOOKS }, EVENTS);
 
     const count = async (from: string) => (await queryOnce(weir.databaseUrl, `select from ${from}`)).length;
-    // The busy receiver needs a minute of CPU time, and gets a small share of it beside the other files.
+    // The busy receiver needs a minute of CPU time.
     await expect.poll(() => new Set(ids).size, { timeout: 600_000, interval: 250 }).toBe(EVENTS);
     await expect
       .poll(() => count("delivery.delivery where state = 'DELIVERED'"), { timeout: 60_000 })
