@@ -127,7 +127,8 @@ async function run(
     `${ledger.acknowledgedCount} acknowledged, ${tailed().complete} tailed, ${all.counts.accepted} pulled, ${ordered.counts.accepted} posted`;
   const delivered = (): number =>
     Math.min(...[all, ordered].map(({ counts }) => counts.accepted / counts.expected));
-  using _watching = watchProgress(describe, failed);
+  // Isolated deliveries come back one at a time, so for minutes a consumer may get only repeats. Their number is limited.
+  using _watching = watchProgress(() => `${describe()}, ${all.counts.repeats} pulled again`, failed);
   const killer = createKiller({ ...options, say: (line) => say(`${line}; ${describe()}`) }, 0, signal);
   const isPoisonDue = (index: number): boolean => ledger.acknowledgedCount / events >= index / options.poison;
   const killed = await runTogether(
