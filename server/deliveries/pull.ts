@@ -27,7 +27,6 @@ import { readSubscriptionName } from "../subscriptions/names.ts";
 import { RETRY_DELAY_RANGE } from "../subscriptions/retry-policy.ts";
 import { LEASE_RANGE } from "../subscriptions/validation.ts";
 import { workOf } from "../tenants/work.ts";
-import { createPrefetchGate } from "./prefetch-gate.ts";
 import { type PullWaiters } from "./pull-waiters.ts";
 
 export interface PullOptions {
@@ -77,7 +76,6 @@ export function pullCapacityReached(): ConnectError {
 export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   const { database, store, withPermit, waiters, stopping } = options;
   const rejectIfHeld = createHoldCheck();
-  const isPrefetchSupported = createPrefetchGate(database);
 
   function withPullQueue<T>(
     ref: SubscriptionRef,
@@ -94,17 +92,16 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
     );
   }
 
-  async function pullOnce(
+  function pullOnce(
     ref: SubscriptionRef,
     { count, prefetchCount }: Demand,
     context: HandlerContext,
   ): Promise<Pulled & { key: number; leaseMs: number; mayPrefetch: boolean }> {
-    const isSupported = await isPrefetchSupported();
     return withPullQueue(ref, context, async (locked, { leaseMs, coalesce }) => {
       await rejectIfHeld(locked.tx);
       const { key, state, retry } = locked.subscription;
       // While a delivery waits in a client, it could become too old or be replaced.
-      const mayPrefetch = isSupported && retry.maxAgeMs === undefined && !coalesce;
+      const mayPrefetch = retry.maxAgeMs === undefined && !coalesce;
       const limit = Math.min(count + (mayPrefetch ? prefetchCount : 0), MAX_COUNT);
       workOf(context).charge();
       const pulled =
