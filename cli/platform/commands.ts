@@ -157,8 +157,8 @@ function defineLog(log: WeirCommand): void {
   log
     .command("decompress")
     .description(
-      "Rewrite the compressed batches of the log in PostgreSQL, so that Weir 0.5.0 can read them after a rollback. Run it once the " +
-        "last newer process has stopped. 0.5.0 may be running. After an interruption, run it again.",
+      "Rewrite the compressed batches of the log in PostgreSQL as plain ones. Only a rollback from Weir 0.6.0 to 0.5.0 needs this. " +
+        "After an interruption, run it again.",
     )
     .exitCodes({ 0: "done", 1: "invalid settings, or a failure" })
     .handler(() => execScript("log", "event-log/postgres/decompress-command.ts", []));

@@ -26,13 +26,6 @@ export function locatableOf(provider: ProviderName): readonly (keyof AttributeLo
   return PROVIDERS[provider].inbound.id.length === 0 ? ["id", "subject"] : ["subject"];
 }
 
-/** Whether Weir 0.5 could read a source's locations differently: those of a named provider, or an array's index. */
-export function hasNewerLocations(provider: ProviderName, locations: AttributeLocations): boolean {
-  return LOCATED_ATTRIBUTES.map((name) => locations[name]).some(
-    (location) => location && (isNamedProvider(provider) || /[:.]\d+(\.|$)|\[\d+\]/.test(location)),
-  );
-}
-
 /**
  * How a source reads requests: at `locations` first, and then at the provider's. A header that `locations` names is kept,
  * as `providerid`, `providertype` or `providersubject` unless the provider has an extension for it.

@@ -1,12 +1,8 @@
 import { constants, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 
-import { type Database } from "#postgres/db/pool.ts";
-import { findOlderProcesses } from "#postgres/db/version-gate.ts";
-
 import { errorText } from "../errors.ts";
 
 // A compressed batch is a version byte, the length of the plain batch (int32, big-endian), and the plain batch as a zstd frame.
-// Weir 0.5.0 stops at that version.
 
 const VERSION = 2;
 const HEADER_BYTES = 5;
@@ -15,10 +11,6 @@ const MIN_BYTES = 4_096;
 /** The largest share of its size at which a batch is worth decompressing on every read. */
 const MAX_SHARE = 0.8;
 const PARAMS = { [constants.ZSTD_c_compressionLevel]: 1, [constants.ZSTD_c_checksumFlag]: 1 };
-
-const RECHECK_MS = 5_000;
-/** How long after a check a process relies on having found no older one. */
-const VALID_MS = 10_000;
 
 /** SQL: whether the column `records` is compressed. */
 export const IS_COMPRESSED: string = `get_byte(substring(records for 1), 0) = ${VERSION}`;
@@ -30,29 +22,9 @@ export const PLAIN_BYTES: string = `case when ${IS_COMPRESSED}
 /** Turns an encoded batch into the bytes to store. */
 export type Compressor = (plain: Buffer) => Buffer;
 
-/**
- * Compresses the batches for which that pays, while no older process runs. It checks that in the background, so an append
- * never waits for it, and the first batch after a pause stays plain.
- */
-export function createCompressor({ pool }: Database): Compressor {
-  let [checkAt, allowedUntil] = [0, 0];
-
-  async function check(now: number): Promise<void> {
-    checkAt = Infinity;
-    const older = await findOlderProcesses(pool, "compressed batches").catch(() => undefined);
-    allowedUntil = older?.length === 0 ? now + VALID_MS : 0;
-    checkAt = now + RECHECK_MS;
-  }
-
-  return (plain) => {
-    if (plain.length < MIN_BYTES) return plain;
-    const now = performance.now();
-    if (now >= checkAt) void check(now);
-    return now < allowedUntil ? compress(plain) : plain;
-  };
-}
-
-function compress(plain: Buffer): Buffer {
+/** Compresses a batch if that pays, and otherwise returns it as it is. */
+export function compress(plain: Buffer): Buffer {
+  if (plain.length < MIN_BYTES) return plain;
   const frame = zstdCompressSync(plain, { params: PARAMS });
   if (frame.length > plain.length * MAX_SHARE) return plain;
   const header = Buffer.allocUnsafe(HEADER_BYTES);

@@ -1,6 +1,5 @@
 import { encodeArray } from "#postgres/db/encoding/binary-format.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { findOlderProcesses } from "#postgres/db/version-gate.ts";
 import { IS_UNRESOLVED } from "#postgres/dead-letters/resolution.ts";
 
 import { type ReceivedRecord, type TopicPartition } from "../log.ts";
@@ -35,7 +34,7 @@ select $1, $2, letter_offset, written_at, ($5::bytea[])[letter_offset - $3 + 1] 
 
 /**
  * Copies the unresolved dead letters among a partition's expired records, and returns the offset before which the log may
- * delete. While an older process runs, which could neither read nor erase a copy, that is `start`.
+ * delete.
  */
 export async function copyUnresolved(
   db: Database,
@@ -47,7 +46,7 @@ export async function copyUnresolved(
   for (let fetches = 0; fetches < MAX_FETCHES && !signal.aborted; fetches += 1) {
     const { rows } = await db.pool.query<{ end: string | null }>(EXPIRED_END, [topic, partition, from]);
     const { end } = rows[0]!;
-    if (end === null || (await findOlderProcesses(db.pool, "copies of dead letters")).length > 0) break;
+    if (end === null) break;
     const fetched = await fetchRecords(db, topic, new Map([[partition, from]]), FETCH_BYTES);
     const expired = fetched.get(partition)!.records.filter(({ offset }) => offset < BigInt(end));
     // Another worker has deleted them.

@@ -6,7 +6,7 @@ import { silentLogger } from "#runtime/log.ts";
 import { decompress, IS_COMPRESSED } from "./compression.ts";
 import { openConnections, request } from "./connections.ts";
 
-// `weir log decompress`, which makes the log readable for Weir 0.5.0. Readers get the same records before and after.
+// `weir log decompress`. Readers get the same records before and after.
 
 /** How many rows one statement looks at. A row can have megabytes. */
 const CHUNK = 32;

@@ -10,7 +10,7 @@ import { type EventLog } from "../log.ts";
 import { createQueuedProducer } from "../producer/producer.ts";
 import { type ProducerBackend } from "../producer/sender.ts";
 import { createPostgresAdmin } from "./admin.ts";
-import { createCompressor } from "./compression.ts";
+import { compress } from "./compression.ts";
 import { openConnections, request } from "./connections.ts";
 import { openMember } from "./member.ts";
 import { applyRetention } from "./retention.ts";
@@ -29,7 +29,6 @@ export function openPostgresLog(
   const log = parentLog.scope("event-log");
   const connections = openConnections(config, log, budget);
   const admin = createPostgresAdmin(connections);
-  const compress = createCompressor(connections.requests);
   const [, deadLetters] = topics;
   const producers: ProducerBackend = {
     name: "PostgreSQL",

@@ -7,21 +7,14 @@ import { queryRow } from "./connection.ts";
 // and the lock ends with the session. Weir 0.3 and older take none, which is level 0 whatever version they report.
 
 /** The oldest release that may run beside this code. The migrations record the same in migration.minimum_version. */
-export const MINIMUM = { version: "0.5.0", level: 13 } as const;
+export const MINIMUM = { version: "0.6.0", level: 21 } as const;
 
 /**
  * What an older process would mishandle, named so that "Cannot use NAME" reads well. The levels count on from the
  * minimum's, so only append, and do so in the commit that implements the feature.
  */
 const FEATURES = [
-  "a provider's id or subject location, array indexes and GitLab's signing tokens", // level 14
-  "new sources that sign their URL", // level 15
-  "an undo that keeps places and ages", // level 16
-  "prefetching", // level 17
-  "viewer tokens", // level 18
-  "copies of dead letters", // level 19
-  "compressed batches", // level 20
-  "progress hints on demand", // level 21
+  "runs of an ordered key", // level 22
 ] as const;
 
 /** A feature that needs every process to know it. */

@@ -1,5 +1,4 @@
 import { type Database } from "../db/pool.ts";
-import { findOlderProcesses } from "../db/version-gate.ts";
 import { type ProgressHints } from "./progress-hints.ts";
 
 /** The channel on which a server says that a tail or receipt is waiting for progress. */
@@ -9,7 +8,6 @@ export const DEMAND_INTERVAL_MS = 1_000;
 
 const DEMAND_LASTS_MS = 3 * DEMAND_INTERVAL_MS;
 const HINT_INTERVAL_MS = 1_000;
-const VERSION_CHECK_MS = 5_000;
 
 /**
  * Passes hints on at once while a server may be waiting for them, and otherwise once a second. The first after a pause is
@@ -17,28 +15,17 @@ const VERSION_CHECK_MS = 5_000;
  */
 export function throttleHints(
   hints: ProgressHints,
-  { listener, probes }: Pick<Database, "listener" | "probes">,
+  { listener }: Pick<Database, "listener">,
 ): ProgressHints & Disposable {
   const deferred = new Map<number, bigint>();
   let timer: NodeJS.Timeout | undefined;
   let wantedUntil = -Infinity;
-  /** An older server waits without saying so. */
-  let mayHaveOlder = true;
-  let nextCheckAt = -Infinity;
 
   function flush(): void {
     clearTimeout(timer);
     timer = deferred.size > 0 ? setTimeout(flush, HINT_INTERVAL_MS).unref() : undefined;
     for (const [partition, nextOffset] of deferred) hints.passed(partition, nextOffset);
     deferred.clear();
-  }
-
-  async function checkVersions(): Promise<void> {
-    nextCheckAt = Infinity;
-    const older = await findOlderProcesses(probes, "progress hints on demand").catch(() => undefined);
-    mayHaveOlder = older?.length !== 0;
-    nextCheckAt = performance.now() + VERSION_CHECK_MS;
-    if (mayHaveOlder) flush();
   }
 
   const listening = listener.on(DEMAND_CHANNEL, () => {
@@ -49,10 +36,8 @@ export function throttleHints(
   return {
     passed(partition, nextOffset) {
       deferred.set(partition, nextOffset);
-      const now = performance.now();
-      const isWanted = now < wantedUntil || listener.quietSince === Infinity;
-      if (timer === undefined || isWanted || mayHaveOlder) flush();
-      if (!isWanted && now >= nextCheckAt) void checkVersions();
+      const isWanted = performance.now() < wantedUntil || listener.quietSince === Infinity;
+      if (timer === undefined || isWanted) flush();
     },
     [Symbol.dispose]() {
       clearTimeout(timer);

@@ -13,7 +13,6 @@ import {
   RecoveryState,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
-import { findOlderProcesses } from "#postgres/db/version-gate.ts";
 import { type PlanCursor } from "#postgres/recoveries/listing.ts";
 import { addToCounts, planPage, type PlanPage, searchPage } from "#postgres/recoveries/plan.ts";
 import {
@@ -40,7 +39,6 @@ import { type ServerContext } from "../context.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/fields/page-size.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 import { failedPrecondition, found } from "../subscriptions/errors.ts";
 import { readChildName, readParents } from "../subscriptions/names.ts";
 import { tenantLimitReached } from "../tenants/limiter.ts";
@@ -60,9 +58,6 @@ const MAX_DRY_RUN_MS = 10_000;
 /** It holds one of the few permits that all admin calls share. */
 const MAX_TENANT_DRY_RUN_MS = 2_000;
 
-/** The versions that lack it also know nothing of a cancellation's log ends. */
-const FEATURE = "an undo that keeps places and ages";
-
 const PACED = "It is slowed down by the limit requests_per_second, and continues by itself.";
 
 /** The methods of DeliveryService for recoveries. */
@@ -74,7 +69,6 @@ export function createRecoveryMethods(
 
   /** A cancellation is urgent, so without these it goes ahead for what is stored, and says so. */
   async function readLogEnds(): Promise<LogEnds | null> {
-    if ((await findOlderProcesses(database.pool, FEATURE)).length > 0) return null;
     try {
       const ranges = [...(await server.eventLog.admin.logRanges(persist.topic))];
       const offsets = ranges.flatMap(([partition, log]) =>
@@ -134,10 +128,6 @@ export function createRecoveryMethods(
     range: RecoveryRange,
     context: HandlerContext,
   ): Promise<Recovery> {
-    if (range.mode === "UNDO_CANCEL") {
-      const { ordered, retry } = found(await findSubscription(database, ref, context.signal), ref);
-      if (ordered || retry.maxAgeMs !== undefined) await requireFeature(server, FEATURE, context);
-    }
     const tenant = ownerOf(ref.id);
     const limit = tenant === undefined ? Infinity : (await tenantLimits(tenant, context.signal)).recoveries;
     const started = await transaction(database, async (tx) =>

@@ -5,7 +5,6 @@ import { saveActivity } from "#postgres/sources/activity.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { openAdmission } from "../ingest/feature.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 import { createActivityLog } from "./activity.ts";
 import { createInboundRoute } from "./inbound.ts";
 import { createSourceService } from "./service.ts";
@@ -35,7 +34,6 @@ export function sourcesFeature(context: ServerContext): FeatureParts {
     publicUrl: config.tenants.publicUrl,
     // The change is made even if this fails, and the next load applies it.
     refresh: () => sources.reload().catch(() => {}),
-    passGate: (feature, call) => requireFeature(context, feature, call),
   });
   return {
     rpcServices: [rpcService(SourceService, ["postgresql"], service)],

@@ -3,22 +3,13 @@ import { isDeepStrictEqual } from "node:util";
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { checkKey } from "#core/signatures/key-pair.ts";
-import {
-  checkSecret,
-  formatOf,
-  isSigningToken,
-  readScheme,
-  type Scheme,
-  signsUrl,
-} from "#core/signatures/scheme.ts";
-import { hasNewerLocations } from "#core/sources/locations.ts";
+import { checkSecret, formatOf, readScheme, type Scheme, signsUrl } from "#core/signatures/scheme.ts";
 import { isSourceId, parseSourceName, sourceName } from "#core/sources/name.ts";
 import { warnOfSecret } from "#core/sources/secret-warning.ts";
 import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
 import { type Keyring, SecretKeyError } from "#destinations/keyring.ts";
 import { type Source, SourceSchema, type SourceService } from "#gen/weir/v1/source_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type GatedFeature } from "#postgres/db/version-gate.ts";
 import { listRejections } from "#postgres/sources/activity.ts";
 import {
   createSource,
@@ -50,21 +41,13 @@ export interface SourceServiceOptions {
   readonly linkBaseOf: LinkBaseOf;
   /** Applies a change in this process at once. Others notice it by themselves. Never rejects. */
   readonly refresh: () => Promise<unknown>;
-  /** Rejects while a process that lacks the feature is running. */
-  readonly passGate: (feature: GatedFeature, context: HandlerContext) => Promise<void>;
 }
 
 const DAY_MS = 24 * 60 * 60_000;
 
-/** An older server would give events another id or subject, or reject what GitLab never sends again. */
-const LOCATIONS_AND_SIGNING_TOKENS: GatedFeature =
-  "a provider's id or subject location, array indexes and GitLab's signing tokens";
-/** An older server would give a request another id, so that a redelivery could be a second event. */
-const QUERY_IN_IDS: GatedFeature = "new sources that sign their URL";
-
 /** Implements weir.v1.SourceService. */
 export function createSourceService(options: SourceServiceOptions): ServiceImpl<typeof SourceService> {
-  const { database, withPermit, keyring, publicUrl, refresh, passGate } = options;
+  const { database, withPermit, keyring, publicUrl, refresh } = options;
 
   function show(found: FoundSource, context: HandlerContext): Source {
     const { url, warning = "" } = options.linkBaseOf(context);
@@ -120,19 +103,12 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       const verifyToken = createVerifyToken(settings.scheme.provider);
       const secrets = encrypt({ ...(withoutSecret ? createPlaceholder() : { secret }), verifyToken }, id);
       checkScheme(settings.scheme);
-      if (
-        hasNewerLocations(settings.scheme.provider, settings.locations) ||
-        isSigningToken(formatOf(settings.scheme), secret)
-      )
-        await passGate(LOCATIONS_AND_SIGNING_TOKENS, context);
-      const idCoversQuery = signsUrl(formatOf(settings.scheme));
-      if (idCoversQuery) await passGate(QUERY_IN_IDS, context);
       const result = await change(id, context, async () => {
         const created = await createSource(database, {
           ...settings,
           id,
           secrets,
-          idCoversQuery,
+          idCoversQuery: signsUrl(formatOf(settings.scheme)),
           readsArrays: true,
         });
         if (created === "exists") {
@@ -170,9 +146,6 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
       // An invalid scheme is reported below.
       const scheme = changes.scheme && readScheme(changes.scheme, () => {});
       if (scheme?.provider === "custom") checkScheme(scheme);
-      const { provider } = (await find(id, context)).source.scheme;
-      if (hasNewerLocations(provider, changes.locations ?? {}))
-        await passGate(LOCATIONS_AND_SIGNING_TOKENS, context);
       return change(id, context, () =>
         updateSource(database, id, (current) => {
           checkEtag(changes.etag, current);
@@ -203,8 +176,6 @@ export function createSourceService(options: SourceServiceOptions): ServiceImpl<
     async rotateSourceSecret({ name, secret, overlap }, context) {
       requireScope(context, "events.write");
       const id = valueOf(parseSourceName(name, "name"));
-      const { scheme } = (await find(id, context)).source;
-      if (isSigningToken(formatOf(scheme), secret)) await passGate(LOCATIONS_AND_SIGNING_TOKENS, context);
       const result = await change(id, context, () =>
         updateSource(database, id, (current) => {
           const violations = createViolationCollector();

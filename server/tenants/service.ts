@@ -94,7 +94,7 @@ export function createTenantService(options: TenantServiceOptions): ServiceImpl<
       const canonical = violations.take(readViewerFilter(request.filter));
       const ttlMs = readDuration(request.ttl, "ttl", VIEWER_TTL_RANGE, violations) ?? VIEWER_TTL_MS;
       const { tenant, filter } = valueOf(violations.result(() => ({ tenant: parent!, filter: canonical! })));
-      const key = await options.signingKeyOf(tenant, context);
+      const key = await options.signingKeyOf(tenant);
       const expiresAt = Date.now() + ttlMs;
       return { secret: signViewerSecret(key, filter, expiresAt), expireTime: fromMillis(expiresAt) };
     },

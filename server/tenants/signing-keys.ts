@@ -1,15 +1,13 @@
-import { type HandlerContext } from "@connectrpc/connect";
 import { createSigningKeys, findSigningKeys, type ViewerKey } from "#postgres/tenants/viewer-keys.ts";
 import { createSharedQuery } from "../auth/shared-query.ts";
 import { type ServerContext } from "../context.ts";
-import { requireFeature } from "../rpc/version-gate.ts";
 
 /**
  * Returns the key that signs a tenant's next viewer token, and creates one if necessary.
  *
- * @throws ConnectError UNAVAILABLE, or OLDER_VERSION_RUNNING.
+ * @throws ConnectError UNAVAILABLE.
  */
-export type SigningKeyOf = (tenant: string, call: HandlerContext) => Promise<ViewerKey>;
+export type SigningKeyOf = (tenant: string) => Promise<ViewerKey>;
 
 const PAUSE_MS = 5;
 
@@ -29,14 +27,6 @@ export function createSigningKeyOf(context: ServerContext): SigningKeyOf {
     });
   const find = share(findSigningKeys);
   const create = share(createSigningKeys);
-  let gate: Promise<void> | undefined;
 
-  return async (tenant, call) => {
-    const current = (await find(tenant)).get(tenant);
-    if (current !== undefined) return current;
-    // DeleteTenantTokens on an older server would leave the key.
-    gate ??= requireFeature(context, "viewer tokens", call).finally(() => (gate = undefined));
-    await gate;
-    return (await create(tenant)).get(tenant)!;
-  };
+  return async (tenant) => (await find(tenant)).get(tenant) ?? (await create(tenant)).get(tenant)!;
 }

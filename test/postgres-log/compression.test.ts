@@ -23,17 +23,14 @@ async function formatsOf(topic: string): Promise<number[]> {
   return (await db.pool.query<{ format: number }>(text, [topic])).rows.map(({ format }) => format);
 }
 
-/** Appends each value as a batch of its own, once the log compresses. A record's timestamp is its offset. */
+/** Appends each value as a batch of its own. A record's timestamp is its offset. */
 async function append(values: readonly Buffer[], name?: string): Promise<{ topic: string; partition: 0 }> {
-  const [probe, topic] = [await harness.topic(1), await harness.topic(1, name === undefined ? {} : { name })];
+  const topic = await harness.topic(1, name === undefined ? {} : { name });
   onTestFinished(() => harness.deleteRecords(topic, 0, BigInt(values.length)));
-  const topics = [probe, topic].map((each) => ({ name: each, maxMessageBytes: 1_048_576 }));
+  const topics = [{ name: topic, maxMessageBytes: 1_048_576 }];
   await using producer = eventLog.createProducer({ topics, telemetry });
-  const publish = (to: string, value: Buffer, timestamp: number) =>
-    producer.publish({ topic: to, partition: 0, key: null, value, headers: [], timestamp });
-  await expect.poll(() => publish(probe, repetitive(), 0).then(() => formatsOf(probe))).toContain(2);
-  await harness.deleteRecords(probe, 0, 1_000_000n);
-  for (const [offset, value] of values.entries()) await publish(topic, value, offset);
+  for (const [timestamp, value] of values.entries())
+    await producer.publish({ topic, partition: 0, key: null, value, headers: [], timestamp });
   return { topic, partition: 0 };
 }
 

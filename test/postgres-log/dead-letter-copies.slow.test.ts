@@ -118,21 +118,15 @@ test("a dead letter that is being erased is not copied", async () => {
   expect(await kept()).toEqual({ isInLog: false, copies: 0 });
 });
 
-test("an older worker delays the copy, and can neither delete the dead letter nor erase without the copy", async () => {
+test("a forgotten worker of 0.5.0 can neither delete a dead letter that has no copy nor run an erasure", async () => {
   await poison("old");
-  {
-    await using old = await connectOldWorker();
-    await passDays(31);
-    await applyRetention();
-    expect(await kept()).toEqual({ isInLog: true, copies: 0 });
-    const advance = "update event_log.partition set start_offset = start_offset + 1 where topic = $1";
-    await expect(old.query(advance, [POSTGRES_TOPICS.deadLetters])).rejects.toThrow(
-      "would delete unresolved",
-    );
-  }
-  await expect.poll(() => applyRetention().then(kept)).toEqual({ isInLog: false, copies: 1 });
+  await passDays(31);
   await using old = await connectOldWorker();
-  await expect(old.query("update admin.erasure set owner = 'old'")).rejects.toThrow("cannot erase");
+  const advance = "update event_log.partition set start_offset = start_offset + 1 where topic = $1";
+  await expect(old.query(advance, [POSTGRES_TOPICS.deadLetters])).rejects.toThrow("would delete unresolved");
+  await applyRetention();
+  expect(await kept()).toEqual({ isInLog: false, copies: 1 });
+  await expect(old.query("update admin.erasure set owner = 'old'")).rejects.toThrow("Stop this process");
 });
 
 test("a retention that the operator sets also deletes copies, and its deadline is shown and warned of", async () => {

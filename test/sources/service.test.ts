@@ -1,4 +1,3 @@
-import pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
@@ -97,29 +96,6 @@ test("a named provider takes a subject that is no signature, and an id only if i
   expect(await refused(Provider.ZOOM, "header:X-Room")).toEqual([type]);
   expect(await refused(Provider.META, "header:X-Hub-Signature")).toEqual([type, subject]);
   expect(await refused(Provider.GITLAB, "header:Webhook-Signature")).toEqual([id, type, subject]);
-});
-
-test("a provider's locations, a path into an array and a signing token wait for the last process of 0.5.0", async () => {
-  const gitlab = { scheme: { provider: Provider.GITLAB } };
-  const { name } = await createSource(operator, "waiting", gitlab);
-  const older = new pg.Client({ connectionString: weir.databaseUrl });
-  await older.connect();
-  await using _ = { [Symbol.asyncDispose]: () => older.end() };
-  await older.query(
-    "select pg_advisory_lock_shared(hashtext('weir.feature_level'), 13); set application_name = 'weir server'",
-  );
-  const scheme = { provider: Provider.TOKEN, header: "X-Token" };
-  const locations = { subject: "body:user.id" };
-  for (const call of [
-    () => createSource(operator, "too-early", gitlab),
-    () => createSource(operator, "too-early", { scheme: GITHUB, locations }),
-    () => createSource(operator, "too-early", { scheme, locations: { id: "body:items.0.id" } }),
-    () => operator.sources.updateSource({ source: { name, locations } }),
-    () => operator.sources.rotateSourceSecret({ name, secret: SECRET }),
-  ])
-    expect(await rejectionOf(call())).toMatchObject({ reason: "OLDER_VERSION_RUNNING" });
-  await operator.sources.rotateSourceSecret({ name, secret: "a token" });
-  await createSource(operator, "in-time", { scheme, locations });
 });
 
 test("a signed URL needs WEIR_PUBLIC_URL, and SendGrid a public key", async () => {

@@ -11,6 +11,7 @@ export const RELEASES = {
   "0.3.0": "441c2d69",
   "0.4.0": "4cb549ec",
   "0.5.0": "2937bc49",
+  "0.6.0": "06c70618",
 } as const;
 /** A released version. */
 export type Release = keyof typeof RELEASES;

@@ -1,9 +1,8 @@
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { DeliveryState, RecoveryMode, RecoveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 import { migrate } from "#event-store/setup.ts";
 import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
@@ -14,13 +13,10 @@ import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } fro
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { untilCompleted } from "../deliveries/recovery.ts";
 import { queryOnce } from "../faults/query.ts";
-import { postEvent } from "../keys/publish.ts";
 import { diagnose } from "../postgres/compatibility/diagnose.ts";
-import { decompressLog } from "../postgres-log/harness.ts";
-import { createClients, httpRejectionOf, rejectionOf } from "../server/clients.ts";
+import { createClients } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { defaultEventLog } from "../support/event-log.ts";
-import { createApiKey } from "../support/keys.ts";
 import { silentLogger } from "../support/logger.ts";
 import { createCaller } from "../telemetry/caller.ts";
 import { install, type Installation } from "./installation.ts";
@@ -137,21 +133,6 @@ function declareTests(): void {
       expect(await run(`${words} --dry-run`)).toMatchObject(expected);
   });
 
-  test("the release grants nothing for events.write:SOURCE and events.read:TYPE", async () => {
-    const { weir } = previous!;
-    const scopes = ["events.write:/own", "events.read:own.*"];
-    const denied = { reason: "SCOPE_MISSING" };
-    for (const token of [
-      await createApiKey(weir, { scopes }),
-      await weir.token({ scope: scopes.join(" ") }),
-    ]) {
-      expect(await httpRejectionOf(await postEvent(weir, token, "/own"))).toMatchObject(denied);
-      expect(await rejectionOf(createClients(weir.baseUrl, token).search.searchEvents({}))).toMatchObject(
-        denied,
-      );
-    }
-  });
-
   test("the release goes on through the migration", { timeout: SLOW }, async () => {
     const migrating = migrate({ url: installation.databaseUrl, logger: silentLogger });
     [migrations] = await Promise.all([migrating, sendUntilShared(previous!, [previousWorker!])]);
@@ -168,44 +149,35 @@ function declareTests(): void {
       [current, currentWorker] = await start();
       await createWebhooks(current);
       await sendUntilShared(current, [previousWorker!, currentWorker], LARGE_DATA);
-      expect(await queryOnce(installation.databaseUrl, COMPRESSED)).toEqual([]);
+      const compressed = await queryOnce(installation.databaseUrl, COMPRESSED);
+      expect(compressed.length > 0).toBe(defaultEventLog() === "postgres");
       expect(faults()).toEqual(NONE);
     },
   );
 
-  test("beside the release, viewer tokens are refused, and the release rejects a valid one", async () => {
-    const create = () =>
-      current!.clients.tenants.createViewerToken({ parent: "tenants/viewed", filter: "id = a" });
-    expect((await rejectionOf(create())).reason).toBe("OLDER_VERSION_RUNNING");
-    // As if the tenant had got its key before the release started.
-    await queryOnce(
-      installation.databaseUrl,
-      `with tenant as (insert into admin.tenant values ('viewed') returning id)
-      insert into admin.viewer_key (tenant, secret) select id, 'secret' from tenant`,
-    );
-    const { secret } = await create();
-    const search = ({ weir }: DeliveryFixture) => createClients(weir.baseUrl, secret).search.searchEvents({});
-    await search(current!);
-    expect((await rejectionOf(search(previous!))).reason).toBe("TOKEN_INVALID");
+  test("the release accepts a viewer token of this version", async () => {
+    const request = { parent: "tenants/viewed", filter: "id = a" };
+    const { secret } = await current!.clients.tenants.createViewerToken(request);
+    const { search } = createClients(previous!.weir.baseUrl, secret);
+    expect((await search.searchEvents({})).events).toEqual([]);
   });
 
   test(
-    "beside the release, a cancellation warns, and its undo on an ordered subscription is refused",
+    "beside the release, a pull may prefetch, and a cancellation can be undone",
     { timeout: SLOW },
     async () => {
-      const { deliveries } = current!.clients;
+      const { clients } = current!;
       const queue = await current!.pull({}, { ordered: true });
-      expect((await deliveries.pullDeliveries({ subscription: queue.name })).mayPrefetch).toBe(false);
+      expect((await clients.deliveries.pullDeliveries({ subscription: queue.name })).mayPrefetch).toBe(true);
       await queue.publish("queued");
       const request = { subscription: queue.name, dryRun: false };
-      const { recovery } = await deliveries.cancelDeliveries({ ...request, all: true });
-      expect(recovery!.warnings).toContainEqual(expect.stringContaining("covers only stored events"));
-      await untilCompleted(current!.clients, recovery!);
-      const undo = { ...request, mode: RecoveryMode.UNDO_CANCEL, since: { seconds: 1n } };
-      expect(await rejectionOf(deliveries.recoverDeliveries(undo))).toMatchObject({
-        reason: "OLDER_VERSION_RUNNING",
-      });
+      const { recovery } = await clients.deliveries.cancelDeliveries({ ...request, all: true });
+      expect(recovery!.warnings).not.toContainEqual(expect.stringContaining("covers only stored events"));
+      await untilCompleted(clients, recovery!);
       expect((await queue.delivery("queued")).state).toBe(DeliveryState.CANCELLED);
+      const undo = { ...request, mode: RecoveryMode.UNDO_CANCEL, since: { seconds: 1n } };
+      await untilCompleted(clients, (await clients.deliveries.recoverDeliveries(undo)).recovery!);
+      expect((await queue.delivery("queued")).state).toBe(DeliveryState.PENDING);
     },
   );
 
@@ -221,70 +193,6 @@ function declareTests(): void {
       await expect.poll(olderProcesses).toMatch(server);
       await previous!.weir.server.stop();
       await expect.poll(olderProcesses).toMatch(NO_OLDER);
-    },
-  );
-
-  test(
-    "a worker of the release that starts later leaves a cancellation to an upgraded one",
-    { timeout: SLOW },
-    async () => {
-      const { clients, weir } = current!;
-      const queue = await current!.pull();
-      await queue.publish("stored");
-      await currentWorker!.stop();
-      await clients.ingest.createEvent({ event: toMessage(sketch({ source: queue.source })) });
-      const request = { subscription: queue.name, all: true, dryRun: false };
-      const { name } = (await clients.deliveries.cancelDeliveries(request)).recovery!;
-      const states = async () => (await queue.deliveries()).map(({ state }) => state);
-
-      const late = await weir.startWorker({ WEIR_WORKER_ROLES: "deliver" }, installation.released.root);
-      await expect
-        .poll(async () => (await clients.deliveries.getRecovery({ name })).recovery, SLOWLY)
-        .toMatchObject({
-          state: RecoveryState.RUNNING,
-          error: expect.stringContaining("too old for this recovery") as string,
-        });
-      expect(await states()).toEqual([DeliveryState.PENDING]);
-
-      currentWorker = await weir.startWorker();
-      await untilCompleted(clients, { name });
-      expect(await states()).toEqual([DeliveryState.CANCELLED, DeliveryState.CANCELLED]);
-      await late.stop();
-    },
-  );
-
-  test(
-    "a worker of the release stops at a compressed batch, and stores it after `weir log decompress`",
-    { timeout: SLOW },
-    async ({ skip }) => {
-      skip(installation.brokers !== "", "only the log in PostgreSQL has such batches");
-      const { clients, weir } = current!;
-      const query = (text: string) => queryOnce(installation.databaseUrl, text);
-      const queue = await current!.pull();
-      let count = 0;
-      async function publish(data?: string): Promise<void> {
-        await clients.ingest.createEvent({
-          event: toMessage(sketch({ source: queue.source, subject: "one" }, data)),
-        });
-        count += 1;
-      }
-      await currentWorker!.stop();
-      await expect.poll(() => publish(LARGE_DATA).then(() => query(COMPRESSED)), SLOWLY).toHaveLength(1);
-      await publish();
-
-      const late = await weir.startWorker({}, installation.released.root);
-      await expect
-        .poll(() => readFileSync(late.logFile, "utf8"), SLOWLY)
-        .toContain("has format 2, which needs a newer version of Weir");
-      const passed = `${COMPRESSED} and exists (
-        select from consumer.checkpoint join event_log.partition as p using (topic, partition)
-        where p.id = partition_id and next_offset >= end_offset)`;
-      expect(await query(passed)).toEqual([]);
-
-      expect(await decompressLog(installation.databaseUrl)).toBe("Decompressed 1 batch.\n");
-      await expect.poll(() => queue.deliveries(), SLOWLY).toHaveLength(count);
-      expect(await query("select from consumer.skip union all select from consumer.dead_letter")).toEqual([]);
-      [currentWorker] = await Promise.all([weir.startWorker(), late.stop()]);
     },
   );
 

@@ -37,7 +37,7 @@ export const recoveries = schema.table("recovery", {
   since: timestampMicros().notNull(),
   until: timestampMicros(),
   byFailureTime: boolean("by_failure_time").notNull().default(false),
-  /** Unused, but Weir 0.5 increments it. */
+  /** Unused, but Weir 0.6 names it in its statements. */
   steps: int8().notNull().default(0n),
   cursor: jsonb().$type<readonly string[]>(),
   planned: boolean().notNull().default(false),

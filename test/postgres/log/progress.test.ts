@@ -2,7 +2,6 @@ import pg from "pg";
 import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { createListener } from "#postgres/db/listener.ts";
-import { MINIMUM } from "#postgres/db/version-gate.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { throttleHints } from "#postgres/log/progress-demand.ts";
@@ -176,10 +175,7 @@ describe("throttled hints", () => {
   async function throttle(url = suite.url) {
     const listener = createListener(url, silentLogger);
     const sent: bigint[] = [];
-    const hints = throttleHints(
-      { passed: (_partition, offset) => void sent.push(offset) },
-      { listener, probes: suite.db.pool },
-    );
+    const hints = throttleHints({ passed: (_partition, offset) => void sent.push(offset) }, { listener });
     const now = performance.now.bind(performance);
     let [skippedMs, offset] = [0, 0n];
     const clock = vi.spyOn(performance, "now").mockImplementation(() => now() + skippedMs);
@@ -215,16 +211,6 @@ describe("throttled hints", () => {
     following[Symbol.dispose]();
     skip();
     expect(isPrompt()).toBe(false);
-  });
-
-  test("are sent at once while an older server is connected", async () => {
-    const { isPrompt, skip } = await throttle();
-    const older = new pg.Client({ connectionString: suite.url, application_name: "weir server" });
-    await older.connect();
-    cleanUp.push(() => older.end());
-    await older.query("select pg_advisory_lock_shared(hashtext('weir.feature_level'), $1)", [MINIMUM.level]);
-    skip();
-    await expect.poll(isPrompt).toBe(true);
   });
 
   test("are sent at once while the worker cannot listen", async () => {

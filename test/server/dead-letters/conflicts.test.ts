@@ -1,5 +1,4 @@
 import { createHmac, hash } from "node:crypto";
-import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { Provider } from "#gen/weir/v1/signature_pb.ts";
@@ -8,7 +7,7 @@ import { runInProcess } from "../../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../../deliveries/fixture.ts";
 import { erase, rewind } from "../../erasures/fixture.ts";
 import { createSource, PATIENT, SECRET, statusOf, storedEvent, WITH_KEY } from "../../sources/inbound.ts";
-import { rejectionOf } from "../clients.ts";
+import { queryOnce } from "../../faults/query.ts";
 import { expectConflictReplayed, expectConflictsErased, expectKeysKept, send } from "./conflict-cases.ts";
 
 const PUBLIC_URL = "https://weir.example";
@@ -144,20 +143,11 @@ test("requests that differ only in a kept query parameter are conflicts, which a
   ]);
 });
 
-test("a signed query is part of the ids of a new source, which waits for 0.5.0 to stop, and a conflict on an older one", async () => {
+test("a signed query is part of the ids of a new source, and a conflict on an older one", async () => {
   const { clients, weir } = fixture;
   const create = (id: string) => createSource(clients, id, { scheme: { provider: Provider.HUBSPOT } });
-  {
-    const older = new pg.Client({ connectionString: weir.databaseUrl });
-    await older.connect();
-    await using _ = { [Symbol.asyncDispose]: () => older.end() };
-    await create("old");
-    await older.query(
-      "select pg_advisory_lock_shared(hashtext('weir.feature_level'), 13); set application_name = 'weir server'",
-    );
-    expect(await rejectionOf(create("new"))).toMatchObject({ reason: "OLDER_VERSION_RUNNING" });
-    await older.query("update admin.source set id_covers_query = default where id = 'old'");
-  }
+  await create("old");
+  await queryOnce(weir.databaseUrl, "update admin.source set id_covers_query = default where id = 'old'");
   await create("new");
   await clients.sources.updateSource({
     source: { name: "sources/old", description: "An update keeps its ids" },

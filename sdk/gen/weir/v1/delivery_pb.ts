@@ -1185,7 +1185,7 @@ export type PullDeliveriesResponse = Message<"weir.v1.PullDeliveriesResponse"> &
 
   /**
    * The client may hold deliveries that it cannot begin at once, and should release those that wait for half a second. False
-   * if the subscription has a maximum age or coalesces, and while a process of Weir 0.5 is running.
+   * if the subscription has a maximum age or coalesces.
    *
    * @generated from field: bool may_prefetch = 3;
    */

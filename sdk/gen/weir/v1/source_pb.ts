@@ -53,8 +53,7 @@ export type Source = Message<"weir.v1.Source"> & {
 
   /**
    * Where a request has the event's id, type and subject. Every provider takes the subject, those without ids of their own
-   * also the id, and PROVIDER_CUSTOM and PROVIDER_TOKEN all three. While Weir 0.5 is running, an array's index or a location
-   * for any other provider fails with FAILED_PRECONDITION (OLDER_VERSION_RUNNING).
+   * also the id, and PROVIDER_CUSTOM and PROVIDER_TOKEN all three.
    *
    * @generated from field: weir.v1.AttributeLocations locations = 5;
    */
@@ -744,8 +743,8 @@ export const SourceService: GenService<{
    * Creates a source, which works at once on every server. Also needs the scope events.write.
    *
    * Errors: ALREADY_EXISTS (SOURCE_EXISTS); FAILED_PRECONDITION (SOURCE_LIMIT) if there are 1,000 sources,
-   * (SECRET_KEY_MISSING) if the server has no key to encrypt the secret with, (PUBLIC_URL_MISSING) if the scheme signs the URL
-   * and WEIR_PUBLIC_URL is not set, or (OLDER_VERSION_RUNNING) while a version of Weir is running that would mishandle it.
+   * (SECRET_KEY_MISSING) if the server has no key to encrypt the secret with, or (PUBLIC_URL_MISSING) if the scheme signs the URL
+   * and WEIR_PUBLIC_URL is not set.
    *
    * @generated from rpc weir.v1.SourceService.CreateSource
    */
@@ -804,8 +803,7 @@ export const SourceService: GenService<{
    * Replaces a source's secret. During the overlap, the previous secret is valid too, and any older one is not. Also needs
    * the scope events.write.
    *
-   * Errors: NOT_FOUND (SOURCE_NOT_FOUND); FAILED_PRECONDITION (SECRET_KEY_MISSING), or (OLDER_VERSION_RUNNING) for GitLab's
-   * signing token while Weir 0.5 is running.
+   * Errors: NOT_FOUND (SOURCE_NOT_FOUND); FAILED_PRECONDITION (SECRET_KEY_MISSING).
    *
    * @generated from rpc weir.v1.SourceService.RotateSourceSecret
    */

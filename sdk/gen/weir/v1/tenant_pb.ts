@@ -796,7 +796,7 @@ export const TenantService: GenService<{
    * nothing else. Also needs the scope events.read. You can call it for every page view: the token is not stored, listed,
    * counted or recorded in the audit log. DeleteTenantTokens, DeleteTenant and a restore end it.
    *
-   * Errors: INVALID_ARGUMENT (INVALID_FILTER); FAILED_PRECONDITION (OLDER_VERSION_RUNNING).
+   * Errors: INVALID_ARGUMENT (INVALID_FILTER).
    *
    * @generated from rpc weir.v1.TenantService.CreateViewerToken
    */
