@@ -1,0 +1,182 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { beforeAll, it } from "vitest";
+
+import { type Database } from "#postgres/db/pool.ts";
+
+import { openDatabase } from "../../postgres/fixture.ts";
+import { createTestDatabase } from "../../support/database.ts";
+import { type Clock, CLOCK_SETTINGS, installClock } from "./clock.ts";
+import { anyCommands, anySettings, type Command, type Event, KEYS, type Settings } from "./commands.ts";
+import { Model, type Status } from "./model.ts";
+import { createRealSubscription } from "./real.ts";
+import { MAX_ROUNDS } from "./receivers.ts";
+
+const KINDS = ["push", "pull", "coalescing pull"] as const;
+/** One more could open a webhook's circuit, which the model does not have. */
+const MAX_FAILURES_IN_A_ROW = 4;
+/** How many deliveries a worker reads at first. */
+const FIRST_READ = 8;
+
+/** Every run ends by removing the reasons to wait, which shows a delivery that is stuck. */
+const ENDING: readonly Command[] = [
+  ...KEYS.map((key) => ({ do: "store", key, count: Infinity }) as const),
+  { do: "take steps", count: Infinity },
+  { do: "resume" },
+  { do: "restart" },
+  { do: "begin attempts", limit: 500 },
+];
+
+/** Runs commands on a new subscription, and returns how its deliveries end. It rejects if Weir and the model differ. */
+type Compare = (settings: Settings, commands: readonly Command[]) => Promise<readonly Status[]>;
+
+/** Tests each kind of subscription with random sequences of commands, and returns a function for hand-picked ones. */
+export function testAgainstModel(seed: number, defaultRuns: number): Compare {
+  const numRuns = Number(process.env["WEIR_TEST_MODEL_RUNS"] ?? defaultRuns);
+  let db: Database;
+  let clock: Clock;
+
+  beforeAll(async () => {
+    const resources = new AsyncDisposableStack();
+    const { url } = resources.use(await createTestDatabase());
+    db = resources.use(openDatabase(url, { settings: CLOCK_SETTINGS }));
+    clock = await installClock(db);
+    return () => resources.disposeAsync();
+  });
+
+  const compare: Compare = (settings, commands) => run(db, clock, settings, commands);
+
+  // Shrinking a failure takes hundreds of runs.
+  const timeout = 300_000 + numRuns * 5_000;
+  it.each(KINDS)(
+    `a %s subscription behaves like the model, with the seed ${seed}`,
+    { timeout },
+    async (kind) => {
+      await fc.assert(
+        fc.asyncProperty(anySettings(kind), anyCommands, async (...input) => void (await compare(...input))),
+        {
+          seed: seed * KINDS.length + KINDS.indexOf(kind),
+          numRuns,
+          unbiased: true,
+          includeErrorInReport: true,
+        },
+      );
+    },
+  );
+  return compare;
+}
+
+/** Gives each command to Weir and to the model, and compares them after each. */
+async function run(
+  db: Database,
+  clock: Clock,
+  settings: Settings,
+  commands: readonly Command[],
+): Promise<readonly Status[]> {
+  await using real = await createRealSubscription(db, clock, settings);
+  const model = new Model(settings);
+  const published: Event[] = [];
+  let failuresInARow = 0;
+
+  const compare = async (): Promise<void> =>
+    model.observe(await real.statuses(), real.receiver.begun.splice(0));
+
+  function accept(event: Event): void {
+    model.accept(event);
+    real.accept(event);
+  }
+
+  async function takeSteps(count: number): Promise<void> {
+    for (let step = 0; step < count && model.job !== undefined; step++) {
+      assert(step < MAX_ROUNDS, "The job does not end.");
+      const state = await real.takeStep();
+      model.observeStep(await real.statuses());
+      await compare();
+      if (state === "running") continue;
+      model.assertJobIs(state);
+      if (state === "waiting") return;
+      model.job = undefined;
+    }
+  }
+
+  async function apply(command: Command): Promise<unknown> {
+    switch (command.do) {
+      case "publish": {
+        const { count, key, type, waited } = command;
+        for (let index = 0; index < count; index++) {
+          published.push({ id: `e${published.length}`, key, type, waited });
+          accept(published.at(-1)!);
+        }
+        return command.store && apply({ do: "store", key, count: Infinity });
+      }
+      case "repeat": {
+        const event = pick(published, command.nth);
+        return event && accept(event);
+      }
+      case "store":
+        model.store(command.key, command.count);
+        return real.store(command.key, command.count);
+      case "begin attempts": {
+        model.expireLeases("pull");
+        const hasSeenAll = await real.receiver.begin(command.limit);
+        await compare();
+        return hasSeenAll && model.assertNothingDue(Math.min(command.limit, FIRST_READ));
+      }
+      case "end attempt": {
+        const delivery = pick(model.inFlight, command.nth);
+        if (delivery === undefined) return;
+        let { outcome } = command;
+        if (settings.kind === "push" && failuresInARow === MAX_FAILURES_IN_A_ROW) outcome = "SUCCEEDED";
+        failuresInARow = outcome === "RETRYABLE" ? failuresInARow + 1 : 0;
+        model.endAttempt(delivery, outcome);
+        return real.receiver.end(delivery.id, outcome);
+      }
+      case "release": {
+        const delivery = pick(model.inFlight, command.nth);
+        if (delivery === undefined || real.receiver.release === undefined) return;
+        model.release(delivery);
+        return real.receiver.release(delivery.id);
+      }
+      case "start job":
+        if (model.job !== undefined) return;
+        model.startJob(command);
+        await real.startJob(command);
+        return takeSteps(command.steps);
+      case "take steps":
+        return takeSteps(command.count);
+      case "stop job":
+        model.job = undefined;
+        return real.stopJob();
+      case "wait":
+        model.wait(command.hours);
+        return real.wait(command.hours);
+      case "expire":
+        model.expireLeases("worker");
+        await real.expire();
+        await compare();
+        return model.assertNothingTooOld();
+      case "retry":
+      case "erase": {
+        const delivery = pick(model.deliveries, command.nth);
+        if (delivery === undefined) return;
+        model[command.do](delivery);
+        return real[command.do](delivery);
+      }
+      case "pause":
+      case "resume":
+      case "restart":
+        model[command.do]();
+        return real[command.do]();
+    }
+  }
+
+  for (const command of [...commands, ...ENDING]) {
+    await apply(command);
+    await compare();
+  }
+  return model.deliveries.map(({ status }) => status);
+}
+
+function pick<T>(items: readonly T[], nth: number): T | undefined {
+  return items[nth % items.length];
+}
