@@ -37,6 +37,13 @@ export function checkEligibility(
   delivery: Candidate,
   limit: AgeLimit,
   mustWait: MustWait | undefined,
+): "attempt" | "wait" | Ending;
+/** Checks a delivery again that has passed before. Time alone can end it, but cannot make it wait. */
+export function checkEligibility(delivery: Candidate, limit: AgeLimit): "attempt" | Ending;
+export function checkEligibility(
+  delivery: Candidate,
+  limit: AgeLimit,
+  mustWait?: MustWait,
 ): "attempt" | "wait" | Ending {
   const { stored, owner } = delivery;
   if (owner?.isPublic === false) return TYPE_NOT_PUBLIC;
@@ -51,8 +58,7 @@ export function checkEligibility(
   return isTooOld(delivery, limit) ? EXPIRED : "attempt";
 }
 
-/** Whether a delivery has passed the maximum age. Of all the checks, only this can change with time alone. */
-export function isTooOld({ ageFrom }: Pick<Candidate, "ageFrom">, { maxAgeMs, now }: AgeLimit): boolean {
+function isTooOld({ ageFrom }: Pick<Candidate, "ageFrom">, { maxAgeMs, now }: AgeLimit): boolean {
   return maxAgeMs !== undefined && now - ageFrom > maxAgeMs;
 }
 

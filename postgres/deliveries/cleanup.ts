@@ -27,11 +27,12 @@ import {
   subscriptions,
 } from "../schema/tables/deliveries.ts";
 import { extendByHolds, findHold } from "../restores/hold.ts";
+import { IS, IS_LEASE_EXPIRED } from "../schema/delivery-states.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type EventSource } from "./due.ts";
 import { expire } from "./expiry.ts";
 import { queuesWithPrivateTypes } from "./private-types.ts";
-import { expireLeases, IS_LEASE_EXPIRED } from "./pull/leases.ts";
+import { expireLeases } from "./pull/leases.ts";
 import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY } from "./transitions.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
@@ -57,7 +58,7 @@ export async function expirePullLeases(db: Database, store: EventSource, signal:
   const found = await orm(db.pool)
     .selectDistinct({ key: deliveries.subscription })
     .from(deliveries)
-    .where(IS_LEASE_EXPIRED);
+    .where(sql.raw(IS_LEASE_EXPIRED));
   await drain(db, found, (locked) => expireLeases(locked, store), signal);
 }
 
@@ -124,7 +125,7 @@ export async function applyRetention(
   const inPage = and(gt(subscriptions.key, after), last && lte(subscriptions.key, last.key));
   const isExpired = and(
     olderThan(["PENDING", "RETRYING"], deliveries.queuedAt, await extendByHolds(db, retention.expiryMs)),
-    isNull(deliveries.leasedAt),
+    sql.raw(`not ${IS.leased}`),
   )!;
   const expireBatch = async (locked: LockedQueue): Promise<number> =>
     expire(locked, store, await selectBatch(locked, isExpired));

@@ -2,14 +2,13 @@ import type pg from "pg";
 
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
+import { isPush } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
-import { microsSql } from "../db/encoding/columns.ts";
 import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
-import { AWAITED_RECOVERY } from "../subscriptions/cancellations.ts";
 import { type Recipient } from "../subscriptions/recipients.ts";
-import { type DueDelivery } from "./due.ts";
+import { admit, type DueDelivery, GATE_COLUMNS, type GateRow, selectRules } from "./gate.ts";
 import { coalesceKey, eventHash, orderKey } from "../schema/keys.ts";
 
 /** An event and the subscriptions that it matches. */
@@ -40,17 +39,10 @@ from unnest((select $1::int4[]), (select $2::text[]), (select $3::text[]), (sele
     age_from)
 on conflict (occurred_at, event_hash, subscription) do nothing`;
 
-const INSERT_RETURNING = `${INSERT}
-returning id, position, ${microsSql("queued_at")} as queued_at,
-  (select revision from delivery.subscription where key = delivery.subscription and ${AWAITED_RECOVERY} is null)`;
-
-interface InsertedRow {
-  readonly id: string;
-  readonly position: string;
-  readonly queued_at: string;
-  /** Null if the delivery may have to wait for a recovery, which only a read can tell. */
-  readonly revision: number | null;
-}
+const INSERT_RETURNING = `
+with delivery as (${INSERT} returning *)
+select ${GATE_COLUMNS} from delivery left join lateral (${selectRules("delivery.subscription")}) as rules on true
+order by position`;
 
 /** A delivery that was just created. */
 export interface CreatedDelivery {
@@ -95,37 +87,30 @@ export async function beginCreating(
     await tx.pipeline([inserting(rows, false)]);
     rows = [];
   }
+  const isReturning = total <= maxReturned && rows.some(({ recipient }) => isPush(recipient.destination));
   return {
-    statements: rows.length === 0 ? [] : [inserting(rows, total <= maxReturned)],
+    statements: rows.length === 0 ? [] : [inserting(rows, isReturning)],
     created(results) {
-      const inserted: readonly InsertedRow[] = results[0]?.rows ?? [];
-      return inserted.length === total
-        ? inserted.flatMap((each, index) => toCreated(rows[index]!, each) ?? [])
-        : [];
+      const inserted: readonly GateRow[] = results[0]?.rows ?? [];
+      return inserted.length === total ? toCreated(rows, inserted) : [];
     },
   };
 }
 
-function toCreated({ stored, recipient }: Row, inserted: InsertedRow): CreatedDelivery | undefined {
-  if (inserted.revision === null) return undefined;
-  return {
-    key: recipient.key,
-    revision: inserted.revision,
-    delivery: {
-      id: BigInt(inserted.id),
-      position: BigInt(inserted.position),
-      orderKey: recipient.ordered ? orderKey(stored.event) : null,
-      source: stored.event.source,
-      eventId: stored.event.id,
-      state: "PENDING",
-      attemptCount: 0,
-      scheduleStart: 0,
-      coalesceKey: coalesces(recipient) ? (coalesceKey(stored.event) ?? null) : null,
-      queuedAt: BigInt(inserted.queued_at),
-      ageFrom: stored.ageFrom ?? stored.acceptTime,
+/** If the gate stops a delivery, its subscription gets none of them, so that the scheduler reads that queue instead. */
+function toCreated(rows: readonly Row[], inserted: readonly GateRow[]): readonly CreatedDelivery[] {
+  const created: CreatedDelivery[] = [];
+  const stopped = new Set<number>();
+  for (const [index, row] of inserted.entries()) {
+    const {
       stored,
-    },
-  };
+      recipient: { key },
+    } = rows[index]!;
+    const admission = admit(row, stored);
+    if (admission.verdict !== "attempt" || row.revision === null) stopped.add(key);
+    else created.push({ key, revision: row.revision, delivery: admission.delivery });
+  }
+  return created.filter(({ key }) => !stopped.has(key));
 }
 
 function coalesces({ destination }: Recipient): boolean {
@@ -150,12 +135,7 @@ function inserting(rows: readonly Row[], isReturning: boolean): Statement {
   const types = column(({ stored, recipient }) =>
     recipient.tenant === null ? undefined : stored.event.type,
   );
-  // Each value costs an index entry, and without one a read takes the accept time from the event.
-  const ageStarts = column(({ stored: { ageFrom, acceptTime }, recipient }) =>
-    ageFrom === undefined && recipient.retry.maxAgeMs === undefined
-      ? undefined
-      : BigInt(ageFrom ?? acceptTime) * 1_000n,
-  );
+  const ageStarts = column(({ stored }) => BigInt(stored.ageFrom ?? stored.acceptTime) * 1_000n);
   return {
     name: isReturning ? "deliveries.create-returning" : "deliveries.create",
     text: isReturning ? INSERT_RETURNING : INSERT,

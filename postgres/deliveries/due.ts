@@ -1,31 +1,17 @@
-import { type DeliveryState } from "#core/deliveries/delivery.ts";
-import { checkEligibility, type MustWait } from "#core/deliveries/eligibility.ts";
+import { type MustWait } from "#core/deliveries/eligibility.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { isOwnEvent } from "#core/own-events.ts";
 import { type EventJoin, type EventWriter } from "#core/store/writer.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { microsSql } from "../db/encoding/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { fetchStoredOrKept } from "../retention/kept-events.ts";
-import { AWAITED_RECOVERY, readMustWait } from "../subscriptions/cancellations.ts";
-import { IS_PRIVATE } from "../subscriptions/restriction.ts";
+import { IS_DUE } from "../schema/delivery-states.ts";
+import { readMustWait } from "../subscriptions/cancellations.ts";
+import { admit, type DueDelivery, GATE_COLUMNS, type GateRow, IS_ISOLATED, selectRules } from "./gate.ts";
 import { IS_BLOCKED } from "./ordering.ts";
 import { earlier, FRONT, type QueuePosition } from "./position.ts";
-import { endWithoutAttempt } from "./transitions.ts";
-import { type DeliveryUpdate, type QueuedDelivery } from "./updates.ts";
-
-/** A delivery that may be attempted now, with its event. */
-export interface DueDelivery extends QueuedDelivery {
-  readonly coalesceKey: string | null;
-  /** It is never due before then. */
-  readonly queuedAt: bigint;
-  /** When its age starts, in milliseconds since 1970. */
-  readonly ageFrom: number;
-  readonly stored: StoredEvent;
-  /** A pull client must get it alone. */
-  readonly isIsolated?: boolean;
-}
+import { type DeliveryUpdate } from "./updates.ts";
 
 /** Where the events of deliveries are. */
 export type EventSource = Pick<EventWriter<Tx>, "fetch" | "join">;
@@ -63,73 +49,43 @@ const COMMIT_MARGIN_MICROS = 1_000_000n;
 /** How often a queue is read while its deliveries wait for a cancellation or an undo. */
 export const RECHECK_MS = 250;
 
-interface Row {
+/** A queue without a due delivery has one row, in which the delivery's columns are null. */
+interface Row extends GateRow {
   readonly key: number;
-  readonly revision: number | null;
-  /** The subscription's tenant, and the type for which its delivery was created. Both are null for the operator. */
-  readonly owner: string | null;
-  readonly event_type: string | null;
-  readonly max_age_ms: number | null;
-  readonly recovery: string | null;
   readonly next_due_ms: number | null;
-  readonly read_at: string;
-  readonly delivery: string | null;
-  readonly position: string;
-  readonly due_at: string;
-  readonly queued_at: string;
-  readonly delivery_stored_at: string;
-  readonly age_from: string | null;
-  readonly order_key: string | null;
-  readonly coalesce_key: string | null;
+  readonly due_time: string;
   readonly event_time: string;
-  readonly event_source: string;
-  readonly event_id: string;
-  readonly state: DeliveryState;
-  readonly attempt_count: number;
-  readonly schedule_start: number;
   readonly is_blocked: boolean;
-  readonly is_private: boolean;
-  readonly is_isolated: boolean;
   /** It is within the size limit. */
   readonly fits: boolean;
 }
 
 const EVENT_KEY = {
-  time: "due.occurred_at",
-  source: "due.source",
-  id: "due.event_id",
+  time: "delivery.occurred_at",
+  source: "delivery.source",
+  id: "delivery.event_id",
   when: "fits and not is_blocked",
 };
 
-/** SQL: whether a pull client must get a delivery alone. */
-export const IS_ISOLATED = "((suspicion = 'ISOLATED') is true)";
-
-const COLUMNS = `id, position, due_at, queued_at, stored_at, order_key, coalesce_key, occurred_at, source, event_id, state,
-  attempt_count, schedule_start, data_size, event_type, age_from, ${IS_PRIVATE} as is_private,
-  ${IS_ISOLATED} as is_isolated`;
-
 const dueWhere = (condition: string): string => `
-select ${COLUMNS}, ${IS_BLOCKED} as is_blocked from delivery.delivery
-where subscription = key and (due_at, position) >= (queue.time, queue.place) and due_at <= statement_timestamp()
-  and leased_at is null and id not in (select unnest((select $5::int8[]))) and ${condition}
+select *, ${IS_BLOCKED} as is_blocked from delivery.delivery
+where subscription = key and (due_at, position) >= (queue.time, queue.place) and ${IS_DUE}
+  and id not in (select unnest((select $5::int8[]))) and ${condition}
 order by due_at, position limit queue.size`;
 
 /** The deliveries of the row `queue` to read. $5 has the ids to leave out, or to read. */
 const SELECTIONS = {
   due: dueWhere("true"),
   "not-isolated": dueWhere(`not ${IS_ISOLATED}`),
-  listed: `select ${COLUMNS}, false as is_blocked from delivery.delivery where id = any($5::int8[])`,
+  listed: `select *, false as is_blocked from delivery.delivery where id = any($5::int8[])`,
 };
 
 // The subqueries around the parameters hide the lengths of the arrays, so that PostgreSQL keeps one plan for all calls.
 const dueSql = (selection: string, join: EventJoin | undefined): string => `
-select key, revision, owner, max_age_ms, recovery, event_type, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
-  due.id as delivery, position, ${microsSql("coalesce(due_at, queued_at)")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
-  ${microsSql("due.occurred_at")} as event_time, ${microsSql("age_from")} as age_from, ${microsSql("due.stored_at")} as delivery_stored_at,
-  due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, is_private, is_isolated, fits
-  ${join ? ", event.*" : ""}
+select key, next_due_ms, is_blocked, fits, ${GATE_COLUMNS}, ${microsSql("coalesce(due_at, queued_at)")} as due_time,
+  ${microsSql("delivery.occurred_at")} as event_time ${join ? ", event.*" : ""}
 from (
-  select key, revision, owner, max_age_ms, recovery, next_due_ms, front.*,
+  select queue.*, front.*,
     sum(case when is_blocked then 0 else data_size end) over (rows unbounded preceding) - data_size < ${MAX_READ_BYTES} as fits
   from (
     select *,
@@ -137,14 +93,11 @@ from (
         where subscription = key and due_at > statement_timestamp() order by due_at limit 1) as next_due_ms
     from unnest((select $1::int4[]), (select $2::int4[]), (select $3::timestamptz[]), (select $4::int8[]))
       as wanted (key, size, time, place)
-    left join lateral (
-      select revision, tenant as owner, (retry ->> 'maxAgeMs')::float8 as max_age_ms, ${AWAITED_RECOVERY} as recovery
-      from delivery.subscription where key = wanted.key offset 0
-    ) as settings on true
+    left join lateral (${selectRules("wanted.key")}) as rules on true
     offset 0
   ) as queue
   left join lateral (${selection}) as front on true
-) as due
+) as delivery
 ${join ? `left join lateral (${join.byKey(EVENT_KEY)}) as event on true` : ""}`;
 
 /**
@@ -237,47 +190,13 @@ function toBatch(
   const found = first === null ? [] : rows;
   const ready: DueDelivery[] = [];
   const orphans: DeliveryUpdate[] = [];
-  const ageLimit = { maxAgeMs: rows[0]!.max_age_ms ?? undefined, now: Number(readAt) / 1_000 };
   let waiting: Row | undefined;
   for (const row of found) {
     if (row.is_blocked || !row.fits) continue;
-    const delivery = {
-      id: BigInt(row.delivery!),
-      position: BigInt(row.position),
-      orderKey: row.order_key === null ? null : BigInt(row.order_key),
-      source: row.event_source,
-      eventId: row.event_id,
-      state: row.state,
-      attemptCount: row.attempt_count,
-      scheduleStart: row.schedule_start,
-      queuedAt: BigInt(row.queued_at),
-    };
-    const stored = events.get(row);
-    const ageFrom = row.age_from === null ? (stored?.acceptTime ?? 0) : Number(row.age_from) / 1_000;
-    const owner =
-      row.owner === null ? undefined : { tenant: row.owner, type: row.event_type, isPublic: !row.is_private };
-    const candidate = {
-      stored,
-      ageFrom,
-      owner,
-      queuedAt: delivery.queuedAt,
-      storedAt: BigInt(row.delivery_stored_at),
-    };
-    const verdict = checkEligibility(candidate, ageLimit, mustWait);
-    if (verdict === "attempt")
-      ready.push({
-        ...delivery,
-        coalesceKey: row.coalesce_key,
-        ageFrom,
-        stored: stored!,
-        isIsolated: row.is_isolated,
-      });
-    else if (verdict === "wait") waiting ??= row;
-    else
-      orphans.push({
-        ...endWithoutAttempt(delivery, verdict),
-        isUserEvent: stored !== undefined && !isOwnEvent(stored),
-      });
+    const admission = admit(row, events.get(row), mustWait);
+    if (admission.verdict === "attempt") ready.push(admission.delivery);
+    else if (admission.verdict === "end") orphans.push(admission.update);
+    else waiting ??= row;
   }
   const blocked = found.find((row) => row.is_blocked);
   const [unread, last] = [found.find(({ fits }) => !fits), found[limit - 1]];
@@ -296,5 +215,5 @@ function toBatch(
 }
 
 function positionOf(row: Row, offset = 0n): QueuePosition {
-  return { time: BigInt(row.due_at), position: BigInt(row.position) + offset };
+  return { time: BigInt(row.due_time), position: BigInt(row.position) + offset };
 }

@@ -3,6 +3,7 @@ import { EXPIRED } from "#core/deliveries/delivery.ts";
 import { sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { AGE_START, IS } from "../schema/delivery-states.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
@@ -23,10 +24,10 @@ const OVERLAP_MS = 120_000;
 
 // While a worker holds the queue, a request that began in time may still succeed, so the cutoff waits for it.
 //
-// A delivery from before its subscription had a maximum age has no age_from, and is found by created_at. Recovered
-// deliveries are among those in that index, so only the part that has aged since the last pass is read, unless the
-// subscription has changed or an undo may have brought some back. Only a change can also leave an ordered delivery with a
-// retry beyond its age.
+// No index has AGE_START, so the first two branches each look up one of its columns. The index of created_at also has
+// deliveries whose age has started again, so only the part that has aged since the last pass is read, unless the
+// subscription has changed or an undo may have brought some back. The third branch finds the ordered deliveries whose
+// retry a lowered limit has made too late.
 const tooOld = (key: string, sinceLastPassMs: number): string => `
 select old.id from (
   select key, ordered, max_age, span, updated_at > now() - span or exists (
@@ -40,15 +41,15 @@ select old.id from (
   where key = ${key} and ${HAS_MAX_AGE} offset 0
 ) as limits, lateral (
   (select id from delivery.delivery
-    where subscription = key and finished_at is null and age_from < cutoff and leased_at is null order by age_from)
+    where subscription = key and finished_at is null and age_from < cutoff and not ${IS.leased} order by age_from)
   union all
   (select id from delivery.delivery
-    where subscription = key and state in ('PENDING', 'RETRYING') and age_from is null and leased_at is null
+    where subscription = key and state in ('PENDING', 'RETRYING') and age_from is null and not ${IS.leased}
       and created_at >= case when has_changed then '-infinity' else cutoff - span end and created_at < cutoff)
   union all
   (select id from delivery.delivery
-    where ordered and has_changed and subscription = key and due_at > statement_timestamp() and leased_at is null
-      and coalesce(age_from, created_at) between cutoff and due_at - max_age)
+    where ordered and has_changed and subscription = key and ${IS.waiting} and due_at > statement_timestamp()
+      and ${AGE_START} between cutoff and due_at - max_age)
   limit ${BATCH}
 ) as old`;
 

@@ -1,9 +1,10 @@
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
+import { CHANGE, IS, IS_DUE } from "../schema/delivery-states.ts";
 import { type QueuePosition } from "./position.ts";
 
 // Fan-out takes no queue lock, so it makes every delivery due. When a delivery of an ordered subscription comes up and
-// it is not its turn, it is parked (due_at = null), which takes it out of the index of due deliveries. Whenever an
+// it is not its turn, it is parked, which takes it out of the index of due deliveries. Whenever an
 // attempt ends or a delivery finishes, the first delivery of its key is made due again. Both steps hold the queue lock,
 // so no delivery stays parked with nothing ahead of it.
 
@@ -18,25 +19,20 @@ export const IS_BLOCKED = `(delivery.order_key is not null and (
     order by other.position limit 1)
   or (delivery.subscription, delivery.order_key) in (
     select subscription, order_key from delivery.delivery
-    where subscription = any((select $1::int4[])::int4[]) and leased_at is not null and order_key is not null)))`;
+    where subscription = any((select $1::int4[])::int4[]) and ${IS.leased} and order_key is not null)))`;
 
-const PARK = `
-update delivery.delivery set due_at = null where id = any(array(
+const PARK = CHANGE.park(`array(
   select id from unnest($1::int4[], $2::timestamptz[], $3::int8[]) as start (key, time, place), lateral (
     select id, subscription, position, order_key from delivery.delivery
-    where subscription = key and (due_at, position) >= (start.time, start.place) and due_at <= statement_timestamp()
-      and leased_at is null
+    where subscription = key and (due_at, position) >= (start.time, start.place) and ${IS_DUE}
     order by due_at, position limit 2000
-  ) as delivery where ${IS_BLOCKED}))`;
+  ) as delivery where ${IS_BLOCKED})`);
 
-// It keeps its place in the queue, or every delivery of a busy key would wait for the whole backlog.
-const RELEASE = `
-update delivery.delivery set due_at = queued_at
-where due_at is null and id = any(array(
+const UNPARK = CHANGE.unpark(`array(
   select (
     select id from delivery.delivery where subscription = freed.key and order_key = freed.order_key and finished_at is null
     order by position limit 1
-  ) from unnest($1::int4[], $2::int8[]) as freed (key, order_key)))`;
+  ) from unnest($1::int4[], $2::int8[]) as freed (key, order_key))`);
 
 /** Parks the blocked deliveries that come soon after a position in each queue. `tx` must hold the queue locks. */
 export async function parkBlocked(
@@ -56,13 +52,13 @@ export async function parkBlocked(
 }
 
 /** Makes the first unfinished delivery of each order key due, if it is parked. `tx` must hold the queue locks. */
-export async function releaseKeys(
+export async function unparkNext(
   tx: Tx,
   freed: readonly { readonly key: number; readonly orderKey: bigint }[],
 ): Promise<void> {
   if (freed.length === 0) return;
   await tx.query({
-    text: RELEASE,
+    text: UNPARK,
     values: [freed.map(({ key }) => key), freed.map(({ orderKey }) => orderKey)],
   });
 }

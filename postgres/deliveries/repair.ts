@@ -1,29 +1,24 @@
 import { CANCELLED } from "#core/deliveries/delivery.ts";
 
-import { and, eq, inArray, isNotNull, isNull, sql } from "../db/drizzle.ts";
+import { and, eq, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
+import { CHANGE, IS } from "../schema/delivery-states.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY, requeue } from "./transitions.ts";
+
+const RETRY_NOW = CHANGE.bringForward(
+  "array(select id from delivery.delivery where id = $1 and subscription = $2)",
+  "now()",
+);
 
 /** Queues a finished delivery again, or makes a waiting one due now. Returns false if it is a tenant's, of a private type. */
 export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<boolean> {
   const text = `select from delivery.delivery where id = $1 and ${IS_PRIVATE}`;
   if ((await locked.tx.query({ text, values: [id] })).rowCount === 1) return false;
   if ((await requeue(locked, [id])) === 1) return true;
-  const { subscription, dueAt, leasedAt } = deliveries;
-  await orm(locked.tx)
-    .update(deliveries)
-    .set({ dueAt: sql`least(${dueAt}, now())` })
-    .where(
-      and(
-        eq(deliveries.id, id),
-        eq(subscription, locked.subscription.key),
-        isNotNull(dueAt),
-        isNull(leasedAt),
-      ),
-    );
+  await locked.tx.query({ text: RETRY_NOW, values: [id, locked.subscription.key] });
   return true;
 }
 
@@ -37,28 +32,24 @@ export async function cancelDelivery(locked: LockedQueue, id: bigint): Promise<v
 }
 
 /**
- * Cancels those of these deliveries that are unfinished and were not retried after a time, and returns how many. A leased one only
- * gets the reason, and is cancelled when its lease ends without an acknowledgement.
+ * Cancels those of these deliveries that are unfinished and were not retried after a time, and returns how many. A leased one
+ * is cancelled when its lease ends without an acknowledgement.
  */
 export async function cancelUnlessRetried(
   locked: LockedQueue,
   ids: readonly bigint[],
   time: bigint,
 ): Promise<number> {
-  const { queuedAt, storedAt, leasedAt, finishedAt } = deliveries;
+  const { queuedAt, storedAt, finishedAt } = deliveries;
   // The CASE leaves the planner no index but the primary key.
   const mayCancel = sql`case when ${finishedAt} is null then ${queuedAt} end <= greatest(${sql.param(time, queuedAt)}, ${storedAt})`;
-  const db = orm(locked.tx);
-  const rows = await db
-    .select({ ...QUEUED_DELIVERY, isLeased: sql<boolean>`${leasedAt} is not null` })
+  const rows = await orm(locked.tx)
+    .select({ ...QUEUED_DELIVERY, isLeased: sql<boolean>`${sql.raw(IS.leased)}` })
     .from(deliveries)
     .where(sql`${deliveries.id} = any(${sql.param(ids)}) and ${mayCancel}`);
   const leased = rows.flatMap(({ id, isLeased }) => (isLeased ? id : []));
   if (leased.length > 0)
-    await db
-      .update(deliveries)
-      .set({ failureReason: CANCELLED.failureReason })
-      .where(inArray(deliveries.id, leased));
+    await locked.tx.query({ text: CHANGE.beginCancelling("$1::int8[]"), values: [leased] });
   const waiting = rows.filter(({ isLeased }) => !isLeased);
   return leased.length + (await finish(locked, waiting, CANCELLED));
 }

@@ -4,12 +4,13 @@ import { type Attempt, type Ending, withoutReceiverText } from "#core/deliveries
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { replaceNul, truncateText } from "../db/encoding/text.ts";
+import { CHANGE } from "../schema/delivery-states.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { addChanges } from "../subscriptions/notices.ts";
 import { trimAttempts } from "./attempt-history.ts";
 import { recordFailures } from "./failures.ts";
-import { releaseKeys } from "./ordering.ts";
+import { unparkNext } from "./ordering.ts";
 import { type DeliveryUpdate, type QueuedDelivery, type QueueUpdates } from "./updates.ts";
 import { type LockedQueue } from "../subscriptions/queue.ts";
 
@@ -28,24 +29,9 @@ export const QUEUED_DELIVERY = {
 /** How much of each text of an attempt is stored. */
 export const MAX_TEXT_BYTES = 4_096;
 
-// The CASE hides the test of finished_at from the planner. Statistics from a quiet moment say that no delivery is
-// unfinished, and it would then compare every unfinished one with every update. An undo starts a new schedule, which a
-// failed retry from the old one must not end.
 // This statement and the next are not prepared, because a join that was planned for a small table may read all of it.
-const UPDATE = `
-update delivery.delivery
-set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null,
-  suspicion = case when new.delay_ms is not null then new.suspicion end,
-  due_at = clock_timestamp() + new.delay_ms * interval '1 ms',
-  finished_at = case when new.delay_ms is null then clock_timestamp() end
-from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[], $9::int4[],
-    $10::text[])
-  as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at, schedule_start, suspicion)
-where delivery.id = new.id and delivery.attempt_count = new.old_attempt_count and (delivery.queued_at = new.queued_at) is not false
-  and (delivery.schedule_start = new.schedule_start or new.state = 'DELIVERED')
-  and case when delivery.finished_at is null
-      or new.state = 'DELIVERED' and delivery.failure_reason in ('CANCELLED', 'EXPIRED') and not is_erased
-    then delivery.position end = new.position
+const UPDATE = `${CHANGE.applyTransitions(`unnest(
+  $1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[], $9::int4[], $10::text[])`)}
 returning delivery.id`;
 
 // A queue has been failing since the first attempt after its last success.
@@ -64,10 +50,8 @@ where subscription = new.key`;
 
 /**
  * Records attempts and moves deliveries to their next states, with the same few statements for any number of queues.
- * `tx` must hold their locks. Every state change except {@link requeue} and {@link reinstate} goes through here.
- * A delivery that was finished
- * or requeued since it was read keeps its state, but its attempt is still recorded. So the same updates can be applied
- * again after a lost commit. The exception is a success after a caller's cancellation or an expiry, which makes it delivered.
+ * `tx` must hold their locks. An attempt is recorded once, even if its transition no longer applies. So the same updates
+ * can be applied again after a lost commit.
  *
  * @returns how many deliveries it changed.
  */
@@ -101,7 +85,7 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
   await recordAttempts(tx, recorded);
   await trimAttempts(tx, recorded);
   await recordFailures(tx, recorded, changed);
-  await releaseKeys(
+  await unparkNext(
     tx,
     all.flatMap(({ subscription: { key }, update: { delivery } }) =>
       delivery.orderKey === null ? [] : { key, orderKey: delivery.orderKey },
@@ -139,17 +123,9 @@ export function finish(
   );
 }
 
-const REOPEN =
-  "state = 'PENDING', failure_reason = null, schedule_start = attempt_count, due_at = now(), finished_at = null";
-const MAY_REOPEN = `subscription = $1 and finished_at is not null and not is_erased and not ${IS_PRIVATE}`;
-
-// An update visits rows in any order, so the positions are drawn first.
-const REQUEUE = `
-with new as materialized (select id, nextval('delivery.position') as position from unnest($2::int8[]) as id)
-update delivery.delivery set ${REOPEN}, position = new.position, queued_at = now(), age_from = now()
-from new where delivery.id = new.id and ${MAY_REOPEN}`;
-
-const REINSTATE = `update delivery.delivery set ${REOPEN} from unnest($2::int8[]) as old (id) where delivery.id = old.id and ${MAY_REOPEN}`;
+const IS_VISIBLE = `subscription = $1 and not ${IS_PRIVATE}`;
+const REQUEUE = CHANGE.requeue("$2::int8[]", IS_VISIBLE);
+const REINSTATE = CHANGE.reinstate("$2::int8[]", IS_VISIBLE);
 
 /**
  * Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule and age. It leaves out deliveries

@@ -8,6 +8,7 @@ import { type Database } from "../db/pool.ts";
 import { eventHash } from "../schema/keys.ts";
 import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
 import { finish, QUEUED_DELIVERY } from "../deliveries/transitions.ts";
+import { CHANGE } from "../schema/delivery-states.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 
@@ -17,15 +18,9 @@ select subscription, array_agg(id) as ids from unnest($1::timestamptz[], $2::uui
   select subscription, id from delivery.delivery where occurred_at = wanted.time and event_hash = hash and not is_erased offset 0
 ) as found group by subscription`;
 
-// A failed delivery waits for an operator to retry it, which can no longer happen. A webhook's errors are Weir's own text,
-// but a pull client writes its own.
+// A webhook's errors are Weir's own text, but a pull client writes its own.
 const CLEAR = `
-with marked as (
-  update delivery.delivery set is_erased = true, order_key = null, coalesce_key = null, data_size = 0,
-    state = case when state = 'FAILED' then '${EVENT_ERASED.state}' else state end,
-    failure_reason = case when state = 'FAILED' then '${EVENT_ERASED.failureReason}' else failure_reason end
-  where id = any($1::int8[])
-), attempts as (
+with marked as (${CHANGE.erase("$1::int8[]")}), attempts as (
   update delivery.attempt set response_preview = null, location = null, error = case when not $3 then error end
   where delivery = any($1::int8[]) returning time
 ), summary as (

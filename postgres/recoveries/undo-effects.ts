@@ -1,5 +1,6 @@
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
+import { AGE_START, IS } from "../schema/delivery-states.ts";
 import { type SubscriptionRow } from "../subscriptions/queue.ts";
 
 /** What an undo cannot put right. */
@@ -17,10 +18,10 @@ const MAX_EXAMINED = 100_000;
 
 const EFFECTS = `
 with undone as materialized (
-  select order_key, position, created_at, coalesce(age_from, created_at) < now() - $3::float8 * interval '1 ms' as is_too_old
+  select order_key, position, created_at, ${AGE_START} < now() - $3::float8 * interval '1 ms' as is_too_old
   from delivery.delivery where id = any($2::int8[])
 ), sent as materialized (
-  select order_key, position from delivery.delivery where subscription = $1 and leased_at is not null
+  select order_key, position from delivery.delivery where subscription = $1 and ${IS.leased}
   union all
   select order_key, position from delivery.delivery
   where subscription = $1 and state = 'DELIVERED' and created_at >= (select min(created_at) from undone where order_key is not null)

@@ -2,6 +2,7 @@ import { WEIR_SOURCE } from "#core/own-events.ts";
 import { type ConditionCode, CONDITIONS, NOT_PULLED_MINUTES } from "#core/subscriptions/condition.ts";
 
 import { and, type SQL, sql } from "../db/drizzle.ts";
+import { IS } from "../schema/delivery-states.ts";
 import { AWAITED_RECOVERY } from "./cancellations.ts";
 import { unsignableAmong } from "./missing-keys.ts";
 import { type Restriction, shownBy } from "./restriction.ts";
@@ -27,7 +28,7 @@ const IS_NOT_PULLED = `${IS_PULL}
   and greatest(subscription.updated_at, queue.last_success_at, failure_summary.last_error_at) < ${IDLE_SINCE}
   and (select bool_or(source <> '${WEIR_SOURCE}') or count(*) = 100 from (
     select source from ${DELIVERIES} and due_at < ${IDLE_SINCE} order by due_at limit 100) as due) is true
-  and (select max(due_at) > now() from ${DELIVERIES} and leased_at is not null) is not true
+  and (select max(due_at) > now() from ${DELIVERIES} and ${IS.leased}) is not true
   and ${AWAITED_RECOVERY} is null`;
 
 const AWAITS_CANCELLATION = `subscription.key in (

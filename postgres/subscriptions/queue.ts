@@ -2,6 +2,7 @@ import { eq, type SQL, sql } from "../db/drizzle.ts";
 import { prepared } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
+import { CHANGE, IS } from "../schema/delivery-states.ts";
 import { queues, subscriptions } from "../schema/tables/deliveries.ts";
 import { isNamed, type SubscriptionRef } from "./restriction.ts";
 
@@ -85,10 +86,12 @@ const MAX_RETRIED_AT_ONCE = 50_000;
 
 const EARLIEST = "greatest(now(), (select spent_until from admin.tenant_budget where tenant = $2))";
 
-const RETRY_ALL = `
-update delivery.delivery set due_at = ${EARLIEST} where id = any(array(
-  select id from delivery.delivery where subscription = $1 and due_at > ${EARLIEST} and leased_at is null and state = 'RETRYING'
-  order by due_at desc limit ${MAX_RETRIED_AT_ONCE}))`;
+const RETRY_ALL = CHANGE.bringForward(
+  `array(
+  select id from delivery.delivery where subscription = $1 and due_at > ${EARLIEST} and ${IS.waiting} and state = 'RETRYING'
+  order by due_at desc limit ${MAX_RETRIED_AT_ONCE})`,
+  EARLIEST,
+);
 
 /**
  * Makes the deliveries that wait for a retry due now, up to {@link MAX_RETRIED_AT_ONCE} of them. Those of a tenant that

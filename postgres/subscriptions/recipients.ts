@@ -24,13 +24,12 @@ import { KIND } from "../schema/destination.ts";
 
 /** What creating a delivery needs to know of its subscription. */
 export interface Recipient extends Pick<Subscription, "key" | "tenant" | "ordered"> {
-  readonly retry: Pick<Subscription["retry"], "maxAgeMs">;
   readonly destination: Pick<PushDestination, "kind"> | Pick<PullDestination, "kind" | "coalesce">;
 }
 
 type Row = Recipient & Pick<Subscription, "id" | "filter">;
 
-const COLUMNS = `key, id, tenant, filter, ordered, retry - 'delaysMs' - 'statuses' as retry,
+const COLUMNS = `key, id, tenant, filter, ordered,
   json_build_object('kind', ${KIND}, 'coalesce', destination -> 'coalesce') as destination`;
 
 /** Storing queues up behind a change that waits for its lock, so the change gives up quickly. */

@@ -93,6 +93,7 @@ export async function updateSubscription(
     (!isSameUrl(destination, next) || destination.missingCredentials !== undefined)
   )
     await resetHealth(locked);
+  // Workers of Weir 0.6 cache the maximum age beside the filter.
   if ((values.filter ?? filter) !== filter || (values.retry ?? retry).maxAgeMs !== retry.maxAgeMs)
     await changeRecipients(locked.tx, locked.subscription.tenant);
   return write(locked, values);

@@ -5,7 +5,7 @@ import { type PushSubscription } from "#core/subscriptions/subscription.ts";
 import { hostOf } from "#destinations/address-policy.ts";
 import { timeoutError } from "#destinations/http-client.ts";
 import { driverOf } from "#destinations/index.ts";
-import { type DueDelivery } from "#postgres/deliveries/due.ts";
+import { type DueDelivery } from "#postgres/deliveries/gate.ts";
 import { type Tracer } from "#runtime/telemetry/tracing.ts";
 
 /** The span of one attempt. */

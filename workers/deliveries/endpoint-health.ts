@@ -1,7 +1,7 @@
 import { type Circuit, type CircuitSettings, CLOSED_CIRCUIT, nextCircuit } from "#core/deliveries/circuit.ts";
 import { type Attempt, describeFailure } from "#core/deliveries/delivery.ts";
 import { isOwnEvent } from "#core/own-events.ts";
-import { type DueDelivery } from "#postgres/deliveries/due.ts";
+import { type DueDelivery } from "#postgres/deliveries/gate.ts";
 
 export interface HealthSettings extends CircuitSettings {
   /** How long an endpoint may be unavailable before its subscription is disabled. */

@@ -1,4 +1,5 @@
-import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
+import { type DueBatch, type DueRequest } from "#postgres/deliveries/due.ts";
+import { type DueDelivery } from "#postgres/deliveries/gate.ts";
 import { earlier, FRONT, type QueuePosition } from "#postgres/deliveries/position.ts";
 
 import { type MemoryBudget } from "./memory-budget.ts";

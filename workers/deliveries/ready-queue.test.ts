@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 
-import { type DueDelivery } from "#postgres/deliveries/due.ts";
+import { type DueDelivery } from "#postgres/deliveries/gate.ts";
 
 import { createMemoryBudget } from "./memory-budget.ts";
 import { createReadyQueue } from "./ready-queue.ts";

@@ -1,5 +1,5 @@
 import { MAX_STALE_MS } from "#core/erasures/erasure.ts";
-import { type DueDelivery } from "#postgres/deliveries/due.ts";
+import { type DueDelivery } from "#postgres/deliveries/gate.ts";
 
 import { type MemoryBudget, weightOf } from "./memory-budget.ts";
 

@@ -1,6 +1,6 @@
 import { occurredAt } from "#core/event-time.ts";
-import { afterAttempt, EXPIRED } from "#core/deliveries/delivery.ts";
-import { isTooOld } from "#core/deliveries/eligibility.ts";
+import { afterAttempt } from "#core/deliveries/delivery.ts";
+import { checkEligibility } from "#core/deliveries/eligibility.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
 import { isOwnEvent } from "#core/own-events.ts";
@@ -10,7 +10,7 @@ import { type Exchange } from "#destinations/http-client.ts";
 import { type Destinations } from "#destinations/index.ts";
 import { webhookId } from "#destinations/webhook-id.ts";
 import { type HealthReport, type SentUpdate } from "#postgres/deliveries/dispatch.ts";
-import { type DueDelivery } from "#postgres/deliveries/due.ts";
+import { type DueDelivery } from "#postgres/deliveries/gate.ts";
 import { type DispatchState } from "#postgres/deliveries/leases.ts";
 import { type ProbeRequest } from "#postgres/deliveries/probe.ts";
 import { endWithoutAttempt } from "#postgres/deliveries/transitions.ts";
@@ -53,7 +53,7 @@ export interface Sender {
   waitMs(): number;
   /** Its access to the server, which other subscriptions may share. `onChange` follows when it gets a permit. */
   readonly origin: Omit<OriginClient, "start">;
-  /** Starts a request, or fails the delivery if it is too old. Call it only if `waitMs` is 0 and it has a permit. */
+  /** Starts a request, or ends the delivery if it is no longer eligible. Call it only if `waitMs` is 0 and it has a permit. */
   send(delivery: DueDelivery): void;
   /** Notes that nothing is due. */
   idle(): void;
@@ -104,9 +104,12 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     // Without the event, so that its payload is not kept until the update is recorded.
     const { stored, ...queued } = delivery;
     const isUserEvent = !isOwnEvent(stored);
-    // It has waited in memory since it was read, or comes straight from storing.
-    if (isTooOld(delivery, { maxAgeMs: subscription.retry.maxAgeMs, now: options.clock.now() }))
-      return events.onUpdate({ ...endWithoutAttempt(queued, EXPIRED), isUserEvent });
+    // It has waited in memory since it passed the gate.
+    const verdict = checkEligibility(delivery, {
+      maxAgeMs: subscription.retry.maxAgeMs,
+      now: options.clock.now(),
+    });
+    if (verdict !== "attempt") return events.onUpdate({ ...endWithoutAttempt(queued, verdict), isUserEvent });
     const now = performance.now();
     const lane = tracker.lane(now);
     const slots = slotsFor(stored.event.data?.bytes.byteLength ?? 0);

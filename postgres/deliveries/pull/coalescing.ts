@@ -1,7 +1,9 @@
 import { alias, and, eq, inArray, isNull, sql } from "../../db/drizzle.ts";
 import { orm } from "../../db/orm.ts";
+import { CHANGE, IS } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
-import { type DueDelivery, type EventSource, readAsDue } from "../due.ts";
+import { type EventSource, readAsDue } from "../due.ts";
+import { type DueDelivery } from "../gate.ts";
 import { type LockedQueue } from "../../subscriptions/queue.ts";
 import { applyUpdates, finish, QUEUED_DELIVERY } from "../transitions.ts";
 
@@ -9,15 +11,16 @@ const MAX_COALESCED_AT_ONCE = 2_000;
 
 const LATEST = `
 select latest.* from unnest($2::uuid[]) as key, lateral (
-  select id, attempt_count > 0 or leased_at is not null as was_handed_out from delivery.delivery
+  select id, attempt_count > 0 or ${IS.leased} as was_handed_out from delivery.delivery
   where subscription = $1 and coalesce_key = key and (finished_at is null or attempt_count > 0)
   order by stored_at desc, id desc limit 1
 ) as latest`;
 
 // Otherwise a subject that changes often would always be at the end of a long queue, and never be handed out.
-const MOVE_UP = `
-update delivery.delivery set due_at = least(due_at, (select min(due_at) from delivery.delivery where id = any($2::int8[])))
-where id = any($1::int8[]) and state = 'PENDING' and due_at is not null and leased_at is null`;
+const MOVE_UP = CHANGE.bringForward(
+  "array(select id from delivery.delivery where id = any($1::int8[]) and state = 'PENDING')",
+  "(select min(due_at) from delivery.delivery where id = any($2::int8[]))",
+);
 
 /**
  * Ends the waiting deliveries that a later one with the same source and subject replaces, for the subjects in `due`. The later

@@ -9,14 +9,14 @@ import { expireLateRetry } from "#core/deliveries/eligibility.ts";
 import { afterExpiry } from "#core/deliveries/isolation.ts";
 import { type PullDestination } from "#core/subscriptions/subscription.ts";
 
-import { and, eq, isNotNull, lte, type SQL, sql } from "../../db/drizzle.ts";
-import { fromNow } from "../../db/lease.ts";
-import { type Orm, orm, prepared } from "../../db/orm.ts";
+import { and, eq, type SQL, sql } from "../../db/drizzle.ts";
+import { type Orm, prepared } from "../../db/orm.ts";
+import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { type LockedQueue } from "../../subscriptions/queue.ts";
 import { type EventSource } from "../due.ts";
 import { markUserEvents } from "../failures.ts";
-import { releaseKeys } from "../ordering.ts";
+import { unparkNext } from "../ordering.ts";
 import { applyUpdates, finish, QUEUED_DELIVERY } from "../transitions.ts";
 import { type DeliveryUpdate } from "../updates.ts";
 
@@ -65,14 +65,15 @@ export async function release(
 ): Promise<readonly PullLease[]> {
   const { key } = locked.subscription;
   const current = await findCurrent(locked, leases);
-  await finish(locked, current.filter(isCancelled), CANCELLED);
-  const kept = current.filter((delivery) => !isCancelled(delivery));
-  await orm(locked.tx)
-    .update(deliveries)
-    .set({ leasedAt: null, dueAt: deliveries.queuedAt })
-    .where(withIds(kept));
+  await finish(
+    locked,
+    current.filter(({ isCancelling }) => isCancelling),
+    CANCELLED,
+  );
+  const kept = current.filter(({ isCancelling }) => !isCancelling);
+  await locked.tx.query({ text: CHANGE.release("$1::int8[]"), values: [kept.map(({ id }) => id)] });
   // An undo can have put an earlier delivery back, which has waited for the lease.
-  await releaseKeys(
+  await unparkNext(
     locked.tx,
     kept.flatMap(({ orderKey }) => (orderKey === null ? [] : { key, orderKey })),
   );
@@ -86,18 +87,12 @@ export async function extend(
   leaseMs: number,
 ): Promise<readonly PullLease[]> {
   const current = await findCurrent(locked, leases);
-  await orm(locked.tx)
-    .update(deliveries)
-    .set({ dueAt: fromNow(leaseMs) })
-    .where(withIds(current));
+  await locked.tx.query({
+    text: CHANGE.extendLease("$1::int8[]", "$2"),
+    values: [current.map(({ id }) => id), leaseMs],
+  });
   return current;
 }
-
-/** SQL: a pull lease that has run out. */
-export const IS_LEASE_EXPIRED: SQL = and(
-  isNotNull(deliveries.leasedAt),
-  lte(deliveries.dueAt, sql`statement_timestamp()`),
-)!;
 
 // The leases of a crashed client end at different times, so the queue remembers the latest for those that follow.
 // The main query sees the queue as it was before the update.
@@ -134,26 +129,26 @@ export async function expireLeases(locked: LockedQueue, store: EventSource): Pro
 type Leased = Awaited<ReturnType<typeof selectLeased>>[number];
 
 const readExpired = prepared("deliveries.expired-leases", (db) =>
-  selectLeased(db, IS_LEASE_EXPIRED).limit(MAX_EXPIRED_AT_ONCE),
+  selectLeased(db, sql.raw(IS_LEASE_EXPIRED)).limit(MAX_EXPIRED_AT_ONCE),
 );
 const readListed = prepared("deliveries.listed-leases", (db) =>
   selectLeased(db, sql`${deliveries.id} = any(${sql.placeholder("ids")})`),
 );
 
 function selectLeased(db: Orm, condition: SQL) {
-  const { leasedAt, dueAt, ageFrom, createdAt } = deliveries;
+  const { leasedAt, dueAt } = deliveries;
   return db
     .select({
       ...QUEUED_DELIVERY,
-      failureReason: deliveries.failureReason,
+      isCancelling: sql<boolean>`${sql.raw(IS.cancelling)}`,
       suspicion: deliveries.suspicion,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
-      ageFrom: sql<number>`date_part('epoch', coalesce(${ageFrom}, ${createdAt})) * 1000`,
+      ageFrom: sql<number>`date_part('epoch', ${sql.raw(AGE_START)}) * 1000`,
       now: sql<number>`date_part('epoch', statement_timestamp()) * 1000`,
       durationMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
     })
     .from(deliveries)
-    .where(and(eq(deliveries.subscription, sql.placeholder("key")), isNotNull(leasedAt), condition));
+    .where(and(eq(deliveries.subscription, sql.placeholder("key")), sql.raw(IS.leased), condition));
 }
 
 async function findCurrent(locked: LockedQueue, leases: readonly PullLease[]): Promise<readonly Leased[]> {
@@ -183,19 +178,11 @@ async function endLeases(
     };
     const { transition, suspicion } = decide(delivery);
     const next =
-      isCancelled(delivery) && outcome !== "SUCCEEDED"
+      delivery.isCancelling && outcome !== "SUCCEEDED"
         ? { ...CANCELLED, attemptCount: transition.attemptCount }
         : transition;
     const limit = { maxAgeMs: retry.maxAgeMs, now: delivery.now };
     return { delivery, attempt, suspicion, transition: expireLateRetry(delivery, next, limit) };
   });
   await applyUpdates(locked, await markUserEvents(locked.tx, store, updates));
-}
-
-function isCancelled({ failureReason }: Leased): boolean {
-  return failureReason === CANCELLED.failureReason;
-}
-
-function withIds(rows: readonly { readonly id: bigint }[]): SQL {
-  return sql`${deliveries.id} = any(${sql.param(rows.map(({ id }) => id))})`;
 }

@@ -2,10 +2,11 @@ import { EXPIRED } from "#core/deliveries/delivery.ts";
 import { MAX_EXTRA_ATTEMPTS } from "#core/deliveries/isolation.ts";
 
 import { microsSql } from "../../db/encoding/columns.ts";
+import { CHANGE } from "../../schema/delivery-states.ts";
 import { type LockedQueue } from "../../subscriptions/queue.ts";
-import { type DueDelivery, type EventSource, IS_ISOLATED, readDue, RECHECK_MS } from "../due.ts";
+import { type EventSource, readDue, RECHECK_MS } from "../due.ts";
 import { expireTooOld } from "../expiry.ts";
-import { leaseEnd } from "../leases.ts";
+import { type DueDelivery, IS_ISOLATED } from "../gate.ts";
 import { parkBlocked } from "../ordering.ts";
 import { FRONT } from "../position.ts";
 import { applyUpdates } from "../transitions.ts";
@@ -31,9 +32,7 @@ select min(due_at) <= statement_timestamp() as "hasExpired",
 from delivery.delivery where subscription = $1 and leased_at is not null`;
 
 const LEASE = `
-with leased as (
-  update delivery.delivery set leased_at = statement_timestamp(), due_at = ${leaseEnd("$2")} where id = any($1::int8[])
-)
+with leased as (${CHANGE.lease("$1::int8[]", "$2")})
 select ${microsSql("statement_timestamp()")} as time`;
 
 /** Leases up to `maxCount` due deliveries, or a single isolated one. The subscription must be an active pull subscription. */

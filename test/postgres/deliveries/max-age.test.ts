@@ -4,7 +4,7 @@ import { type Destination } from "#core/subscriptions/subscription.ts";
 import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { createDeliveries } from "#postgres/deliveries/create.ts";
+import { beginCreating, createDeliveries } from "#postgres/deliveries/create.ts";
 import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { readDue } from "#postgres/deliveries/due.ts";
 import { applyMaxAges } from "#postgres/deliveries/expiry.ts";
@@ -74,6 +74,46 @@ it("a pull hands out nothing that is too old, even from before the maximum age w
   await queue.setMaxAge(MAX_AGE);
   expect((await queue.pull()).map(({ eventId }) => eventId)).toEqual(["b"]);
   expect(await queue.states()).toEqual(["a EXPIRED", "b PENDING"]);
+});
+
+it("the worker's pass counts an age from the same time as a pull", async () => {
+  const queue = await subscribe(undefined);
+  await queue.store({ "stored late": 2 * MAX_AGE });
+  await queue.setMaxAge(MAX_AGE);
+  await pass();
+  expect(await queue.states()).toEqual(["stored late EXPIRED"]);
+});
+
+it.each(["pull", "pass"])(
+  "a %s counts from its creation if an earlier release stored a delivery without an age",
+  async (by) => {
+    const queue = await subscribe(undefined);
+    await queue.store({ old: 0 });
+    await queue.wait(2 * MAX_AGE);
+    await queue.store({ young: 0 });
+    await suite.db.pool.query("update delivery.delivery set age_from = null where subscription = $1", [
+      queue.key,
+    ]);
+    await queue.setMaxAge(MAX_AGE);
+    await (by === "pull" ? queue.pull() : pass());
+    expect(await queue.states()).toEqual(["old EXPIRED", "young PENDING"]);
+  },
+);
+
+it.each([
+  [0, 1],
+  [2 * MAX_AGE, 0],
+])("of an event that is %i ms old, storing hands over %i deliveries", async (ageMs, count) => {
+  const queue = await subscribe(MAX_AGE, { destination: WEBHOOK });
+  const created = await queue.locked(async ({ tx, subscription }) => {
+    const insert = await beginCreating(
+      tx,
+      [{ stored: queue.event("a", ageMs), recipients: [subscription] }],
+      1,
+    );
+    return insert.created(await tx.pipeline(insert.statements));
+  });
+  expect(created).toHaveLength(count);
 });
 
 it("a lease that began in time can be acknowledged, but is not retried", async () => {

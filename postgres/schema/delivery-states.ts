@@ -1,0 +1,110 @@
+import { CANCELLED, EVENT_ERASED } from "#core/deliveries/delivery.ts";
+
+// The states of a row of delivery.delivery, and every statement that changes one. docs/internals/decisions/delivery.md
+// draws them. Users see the column `state`, which says how a delivery has fared. These say where it is in its queue.
+
+/** SQL: whether a delivery is in a state. */
+export const IS = {
+  /** It may be attempted from `due_at` on. It stays so while a webhook's request is in flight. */
+  waiting: "(due_at is not null and leased_at is null)",
+  /** It waits for another delivery with its order key. Without a `due_at`, reads of the queue do not meet it. */
+  parked: "(due_at is null and finished_at is null)",
+  /** A pull client holds it until `due_at`. */
+  leased: "(leased_at is not null)",
+  /** It is leased, and will be cancelled unless the client acknowledges it. */
+  cancelling: `(leased_at is not null and failure_reason is not distinct from '${CANCELLED.failureReason}')`,
+  finished: "(finished_at is not null)",
+} as const;
+
+/** SQL: a waiting delivery whose time has come. */
+export const IS_DUE: string = `(${IS.waiting} and due_at <= statement_timestamp())`;
+
+/** SQL: a leased delivery whose lease has run out. */
+export const IS_LEASE_EXPIRED: string = `(${IS.leased} and due_at <= statement_timestamp())`;
+
+/** SQL: when a delivery's age starts. Weir 0.6 and earlier wrote `age_from` only if there was a maximum age. */
+export const AGE_START = "coalesce(age_from, created_at)";
+
+/**
+ * Hides a condition from the planner, which then finds the rows by their ids. Statistics from a quiet moment say that
+ * hardly any delivery is unfinished, and it would otherwise prefer to read an index of all the unfinished ones.
+ */
+export function unindexed(condition: string): string {
+  return `case when ${condition} then true else false end`;
+}
+
+function update(ids: string, from: string, set: string): string {
+  return `update delivery.delivery set ${set} where id = any(${ids}) and ${unindexed(from)}`;
+}
+
+const leaseEnd = (ms: string): string => `statement_timestamp() + ${ms}::float8 * interval '1 ms'`;
+
+const REOPEN =
+  "state = 'PENDING', failure_reason = null, schedule_start = attempt_count, due_at = now(), finished_at = null";
+const MAY_REOPEN = `${IS.finished} and not is_erased`;
+
+/**
+ * SQL: the changes of state. Every argument is SQL too, and `ids` is an array. A change leaves alone the deliveries that are
+ * not in the state that it starts from. Its transaction must hold their queues' locks.
+ */
+export const CHANGE = {
+  park: (ids: string): string => update(ids, IS.waiting, "due_at = null"),
+
+  /** It keeps its place in the queue, or every delivery of a busy key would wait for the whole backlog. */
+  unpark: (ids: string): string => update(ids, IS.parked, "due_at = queued_at"),
+
+  /** Makes waiting deliveries due no later than `time`. */
+  bringForward: (ids: string, time: string): string =>
+    update(ids, IS.waiting, `due_at = least(due_at, ${time})`),
+
+  lease: (ids: string, leaseMs: string): string =>
+    update(ids, IS.waiting, `leased_at = statement_timestamp(), due_at = ${leaseEnd(leaseMs)}`),
+
+  extendLease: (ids: string, leaseMs: string): string =>
+    update(ids, IS.leased, `due_at = ${leaseEnd(leaseMs)}`),
+
+  /** Ends leases without an attempt. The deliveries wait at their old places. */
+  release: (ids: string): string => update(ids, IS.leased, "leased_at = null, due_at = queued_at"),
+
+  beginCancelling: (ids: string): string =>
+    update(ids, IS.leased, `failure_reason = '${CANCELLED.failureReason}'`),
+
+  /**
+   * Finishes deliveries, or makes them wait for a retry. Each of `rows` has a delivery as it was read, and its `Transition`.
+   * It does not apply if the delivery was finished, attempted or queued again since. A success does apply after a
+   * cancellation, an expiry or an undo, because the receiver has the event.
+   */
+  applyTransitions: (rows: string): string => `
+    update delivery.delivery
+    set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null,
+      suspicion = case when new.delay_ms is not null then new.suspicion end,
+      due_at = clock_timestamp() + new.delay_ms * interval '1 ms',
+      finished_at = case when new.delay_ms is null then clock_timestamp() end
+    from ${rows}
+      as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms, queued_at, schedule_start, suspicion)
+    where delivery.id = new.id and ${unindexed(`
+      delivery.position = new.position and delivery.attempt_count = new.old_attempt_count
+      and (delivery.queued_at = new.queued_at) is not false
+      and (delivery.schedule_start = new.schedule_start or new.state = 'DELIVERED')
+      and (not ${IS.finished} or new.state = 'DELIVERED' and delivery.failure_reason in ('CANCELLED', 'EXPIRED') and not is_erased)`)}`,
+
+  /** Makes finished deliveries that meet `condition` wait at the end of the queue, in the order of `ids`, with a new age. */
+  requeue: (ids: string, condition: string): string => `
+    with new as materialized (select id, nextval('delivery.position') as position from unnest(${ids}) as id)
+    update delivery.delivery set ${REOPEN}, position = new.position, queued_at = now(), age_from = now()
+    from new where delivery.id = new.id and ${MAY_REOPEN} and ${condition}`,
+
+  /** Like `requeue`, but each keeps its age, and its place among those of its order key. */
+  reinstate: (ids: string, condition: string): string =>
+    update(ids, `${MAY_REOPEN} and ${condition}`, REOPEN),
+
+  /** Removes from finished deliveries what was derived from their events. A failed one can no longer be retried, so it is cancelled. */
+  erase: (ids: string): string =>
+    update(
+      ids,
+      IS.finished,
+      `is_erased = true, order_key = null, coalesce_key = null, data_size = 0,
+      state = case when state = 'FAILED' then '${EVENT_ERASED.state}' else state end,
+      failure_reason = case when state = 'FAILED' then '${EVENT_ERASED.failureReason}' else failure_reason end`,
+    ),
+} as const;
