@@ -1,9 +1,8 @@
 import { type Client, Code, ConnectError, createClient } from "@connectrpc/connect";
-import { validateResponse } from "@connectrpc/connect/protocol-connect";
 // oxlint-disable-next-line no-restricted-imports -- Only node.ts loads this file.
-import { createNodeHttpClient, Http2SessionManager } from "@connectrpc/connect-node";
+import { createConnectTransport } from "@connectrpc/connect-node";
 import { IngestService } from "../gen/weir/v1/ingest_pb.ts";
-import { type PostStream, TRUNCATED } from "../rpc/protocol.ts";
+import { TRUNCATED } from "../rpc/call.ts";
 import { checkWellFormed, type ClientOptions, createTransport } from "../rpc/transport.ts";
 
 /** A stream has no timeout by default, so only a ping notices a connection that has died silently. */
@@ -24,8 +23,16 @@ const NO_HTTP2: readonly unknown[] = ["ERR_HTTP2_ERROR", "ERR_SSL_TLSV1_ALERT_NO
 export function createStreamEvents(
   clientOptions: ClientOptions,
 ): Client<typeof IngestService>["streamEvents"] {
-  const transport = createTransport(clientOptions, postOverHttp2());
-  const { streamEvents } = createClient(IngestService, transport);
+  const transport =
+    clientOptions.transport ??
+    createConnectTransport({
+      baseUrl: clientOptions.baseUrl!,
+      httpVersion: "2",
+      acceptCompression: [],
+      pingIntervalMs: PING_INTERVAL_MS,
+      nodeOptions: { maxSessionMemory: MAX_SESSION_MEMORY_MB },
+    });
+  const { streamEvents } = createClient(IngestService, createTransport({ ...clientOptions, transport }));
 
   return async function* (requests, options) {
     let credit = 0;
@@ -61,24 +68,6 @@ export function createStreamEvents(
       wake();
     }
     if (failure) throw failure.error;
-  };
-}
-
-function postOverHttp2(): PostStream {
-  let session: Http2SessionManager | undefined;
-  const send = createNodeHttpClient({
-    httpVersion: "2",
-    sessionProvider: (url) =>
-      (session ??= new Http2SessionManager(
-        url,
-        { pingIntervalMs: PING_INTERVAL_MS },
-        { maxSessionMemory: MAX_SESSION_MEMORY_MB },
-      )),
-  });
-  return async (request) => {
-    const response = await send({ ...request, method: "POST" });
-    validateResponse("bidi_streaming", true, response.status, response.header);
-    return response;
   };
 }
 

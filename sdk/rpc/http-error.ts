@@ -1,10 +1,29 @@
-import { type JsonValue } from "@bufbuild/protobuf";
+import { base64Decode } from "@bufbuild/protobuf/wire";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { codeFromHttpStatus, errorFromJson, trailerDemux } from "@connectrpc/connect/protocol-connect";
 import { type Reason } from "../../core/reason.ts";
 import { ErrorInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
-import { isWorkerd } from "../workerd.ts";
-import type { ClientOptions } from "./options.ts";
+
+// Connect-Web ignores the error in the body when a stream is refused, and loses the status of a proxy's invalid JSON.
+// Its own parser is private, so this file follows https://connectrpc.com/docs/protocol.
+
+/** The protocol's codes for a response without a Connect error, and one for 413. */
+const CODE_OF_STATUS: Readonly<Record<number, Code>> = {
+  400: Code.Internal,
+  401: Code.Unauthenticated,
+  403: Code.PermissionDenied,
+  404: Code.Unimplemented,
+  413: Code.ResourceExhausted,
+  429: Code.Unavailable,
+  502: Code.Unavailable,
+  503: Code.Unavailable,
+  504: Code.Unavailable,
+};
+
+interface ErrorJson {
+  readonly code?: unknown;
+  readonly message?: unknown;
+  readonly details?: readonly { readonly type: string; readonly value: string }[];
+}
 
 /** Makes a proxy's HTTP 413 look like Weir's own size error, so that a publisher shrinks its batches for both. */
 const MESSAGE_TOO_LARGE = {
@@ -12,39 +31,36 @@ const MESSAGE_TOO_LARGE = {
   value: { domain: "weir", reason: "MESSAGE_TOO_LARGE" satisfies Reason },
 };
 
-/** A `fetch` that follows no redirect, and throws a ConnectError for any response but a successful Connect response. */
-export async function fetchOrThrow(
-  url: string,
-  init: RequestInit,
-  fetch: ClientOptions["fetch"] = globalThis.fetch,
-): Promise<Response> {
-  // workerd lacks "error". Elsewhere, "manual" would make fetch copy each request.
-  const response = await fetch(url, { ...init, redirect: isWorkerd() ? "manual" : "error" });
-  const expectedType = new Headers(init.headers).get("content-type");
-  const type = response.headers.get("content-type")?.toLowerCase();
-  if (response.status === 200 && type === expectedType) return response;
-
-  const error = await errorOfResponse(response);
-  if (response.status === 413 && error.findDetails(ErrorInfoSchema).length === 0)
-    error.details.push(MESSAGE_TOO_LARGE);
-  throw error;
-}
-
 /** Returns the Connect error in the body or, if there is none, an error based on the HTTP status. */
-async function errorOfResponse(response: Response): Promise<ConnectError> {
+export async function errorOfResponse(response: Response): Promise<ConnectError> {
   const { status, headers } = response;
   const type = headers.get("content-type") ?? "no content type";
-  const code = status === 413 ? Code.ResourceExhausted : codeFromHttpStatus(status);
-  const metadata = new Headers(trailerDemux(headers).flatMap((part) => [...part]));
+  const message = `Unexpected response: HTTP ${status} (${type}). Check baseUrl and any proxy in front of Weir.`;
+  const metadata = [...headers].map(([name, value]): [string, string] => [
+    name.replace(/^trailer-/, ""),
+    value,
+  ]);
+  let error = new ConnectError(message, CODE_OF_STATUS[status], metadata);
   if (status !== 200 && /^application\/json\b/i.test(type)) {
     try {
-      const json = (await response.json()) as Record<string, JsonValue>;
-      if ("code" in json || "message" in json)
-        return errorFromJson(json, metadata, new ConnectError("", code));
+      error = errorOfJson((await response.json()) as ErrorJson, error);
     } catch {
       // The body is not a Connect error.
     }
   }
-  const message = `Unexpected response: HTTP ${status} (${type}). Check baseUrl and any proxy in front of Weir.`;
-  return new ConnectError(message, code, metadata);
+  if (status === 413 && error.findDetails(ErrorInfoSchema).length === 0)
+    error.details.push(MESSAGE_TOO_LARGE);
+  return error;
+}
+
+function errorOfJson(json: ErrorJson, fallback: ConnectError): ConnectError {
+  const message = json.message ?? "";
+  if (!("code" in json || "message" in json) || typeof message !== "string") return fallback;
+  const name = String(json.code).replace(/(?:^|_)(.)/g, (_, letter: string) => letter.toUpperCase());
+  const code: unknown = Code[name as keyof typeof Code];
+  const error = new ConnectError(message, typeof code === "number" ? code : fallback.code, fallback.metadata);
+  error.details = (json.details ?? []).map((detail) => ({ ...detail, value: base64Decode(detail.value) }));
+  // By this mark, a user's own Connect server knows the error of a call that it made from one that it raised.
+  error.isWireError = true;
+  return error;
 }

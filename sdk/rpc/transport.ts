@@ -3,8 +3,8 @@ import { Code, ConnectError, type Transport } from "@connectrpc/connect";
 import { isWellFormed } from "../cloudevents/cloud-event.ts";
 import { MAX_TIMER_MS } from "../timers.ts";
 import { readDuring, startCall } from "./call.ts";
+import { createFetchTransport } from "./fetch-transport.ts";
 import { checkOptions, type ClientOptions, type WeirClientOptions } from "./options.ts";
-import { createHttpTransport, type PostStream } from "./protocol.ts";
 import { markUnsent } from "./unsent.ts";
 
 export { type ClientOptions, type WeirClientOptions };
@@ -13,11 +13,11 @@ export { type ClientOptions, type WeirClientOptions };
  * Creates a transport that adds the token and the timeout to every call. Unless the options have a transport, it speaks
  * the Connect protocol in binary protobuf over fetch. Throws a TypeError for an invalid option.
  */
-export function createTransport(options: ClientOptions, postStream?: PostStream): Transport {
+export function createTransport(options: ClientOptions): Transport {
   checkOptions(options);
   const { baseUrl, token, fetch } = options;
   const defaultTimeoutMs = normalizeTimeout(options.timeoutMs ?? 10_000);
-  const transport = options.transport ?? createHttpTransport(baseUrl!, fetch, postStream);
+  const transport = options.transport ?? createFetchTransport(baseUrl!, fetch);
   return {
     async unary(method, signal, callTimeoutMs = defaultTimeoutMs, callHeader, input, values) {
       const timeoutMs = normalizeTimeout(callTimeoutMs);

@@ -112,7 +112,10 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
   "@opentelemetry/sdk-metrics": ["runtime"],
   "@opentelemetry/api": ["runtime", "server", "sdk"],
   "@connectrpc/connect": ["sdk", "server"],
-  "@connectrpc/connect/protocol-connect": ["sdk", "server"],
+  // Private to Connect. The server's version is pinned, but the SDK gets the application's.
+  "@connectrpc/connect/protocol": ["server"],
+  "@connectrpc/connect/protocol-connect": ["server"],
+  "@connectrpc/connect-web": ["sdk"],
   "@connectrpc/connect-node": ["server"],
   "@bufbuild/protobuf": ["sdk", "server", "destinations", "cli", "dev"],
   "@bufbuild/protobuf/wkt": ["sdk", "server", "destinations", "cli", "dev"],

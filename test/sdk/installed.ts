@@ -9,15 +9,22 @@ import { INSTALL_MS } from "../support/install-limit.ts";
 const run = promisify(execFile);
 const ROOT = join(import.meta.dirname, "../..");
 
-/** A customer's project, with the SDK as it would be published. */
+/** A customer's project. */
 export interface ScratchProject extends Disposable {
   readonly folder: string;
-  /** The files of the SDK's tarball. */
-  readonly packed: readonly string[];
   /** Writes a file into the project. */
   write(name: string, content: string): void;
+  /** Runs `npm install`, without the packages' scripts. */
+  install(packages: readonly string[]): Promise<string>;
   /** Runs a program in the project, with the pinned Node.js first on the PATH. Rejects with its output if it fails. */
   run(command: string, args: readonly string[], env?: Readonly<Record<string, string>>): Promise<string>;
+}
+
+/** The SDK's tarball in a project's folder. */
+export interface PackedSdk {
+  readonly tarball: string;
+  /** The files in it. */
+  readonly packed: readonly string[];
 }
 
 export const JEST = "jest@30.5.2";
@@ -28,13 +35,9 @@ export function nodePackage(version: string): string {
   return `node${parseInt(version)}@npm:node-${platform === "darwin-arm64" ? "bin-" : ""}${platform}@${version}`;
 }
 
-/**
- * Builds and packs the SDK, and installs the tarball and the given packages into a copy of project/. Its peers have this
- * repository's versions.
- */
-export async function installPackedSdk(packages: readonly string[] = []): Promise<ScratchProject> {
+/** Creates a copy of project/, with nothing installed. */
+export function createProject(): ScratchProject {
   const folder = mkdtempSync(join(tmpdir(), "weir-sdk-"));
-  const remove = (): void => rmSync(folder, { recursive: true, force: true });
   const inProject: ScratchProject["run"] = async (command, args, env) => {
     const { stdout } = await run(command, args, {
       cwd: folder,
@@ -44,34 +47,42 @@ export async function installPackedSdk(packages: readonly string[] = []): Promis
     });
     return stdout;
   };
-  try {
-    cpSync(join(import.meta.dirname, "project"), folder, { recursive: true });
-    writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, type: "module" }));
-    // A copy, because several test files may build at once.
-    const sdk = join(folder, "sdk");
-    cpSync(join(ROOT, "sdk"), sdk, {
-      recursive: true,
-      filter: (path) => !/\/sdk\/(dist|python)$/.test(path),
-    });
-    await inProject("node", [join(ROOT, "dev/package/build-sdk.ts"), join(sdk, "dist")]);
-    const [pack] = JSON.parse(await inProject("npm", ["pack", "--ignore-scripts", "--json", sdk])) as [Pack];
-    rmSync(sdk, { recursive: true });
-    const { dependencies } = readJson<{ dependencies: Record<string, string> }>(join(ROOT, "package.json"));
-    const { peerDependencies } = readJson<{ peerDependencies: object }>(join(ROOT, "sdk/package.json"));
-    const peers = Object.keys(peerDependencies).map((name) => `${name}@${dependencies[name]}`);
-    const flags = ["--prefer-offline", "--ignore-scripts", "--no-bin-links", "--no-audit", "--no-fund"];
-    await inProject("npm", ["install", ...flags, `./${pack.filename}`, ...peers, ...packages]);
-    return {
-      folder,
-      packed: pack.files.map(({ path }) => path),
-      write: (name, content) => writeFileSync(join(folder, name), content),
-      run: inProject,
-      [Symbol.dispose]: remove,
-    };
-  } catch (error) {
-    remove();
-    throw error;
-  }
+  cpSync(join(import.meta.dirname, "project"), folder, { recursive: true });
+  writeFileSync(join(folder, "package.json"), JSON.stringify({ private: true, type: "module" }));
+  const flags = ["--prefer-offline", "--ignore-scripts", "--no-bin-links", "--no-audit", "--no-fund"];
+  return {
+    folder,
+    write: (name, content) => writeFileSync(join(folder, name), content),
+    install: (packages) => inProject("npm", ["install", ...flags, ...packages]),
+    run: inProject,
+    [Symbol.dispose]: () => rmSync(folder, { recursive: true, force: true }),
+  };
+}
+
+/** Builds and packs the SDK of a checkout, as it would be published. */
+export async function packSdk(project: ScratchProject, root: string = ROOT): Promise<PackedSdk> {
+  // A copy, because several test files may build at once.
+  const sdk = join(project.folder, "sdk");
+  cpSync(join(root, "sdk"), sdk, { recursive: true, filter: (path) => !/\/sdk\/(dist|python)$/.test(path) });
+  await project.run("node", [join(root, "dev/package/build-sdk.ts"), join(sdk, "dist")]);
+  const [pack] = JSON.parse(await project.run("npm", ["pack", "--ignore-scripts", "--json", sdk])) as [Pack];
+  rmSync(sdk, { recursive: true });
+  return { tarball: join(project.folder, pack.filename), packed: pack.files.map(({ path }) => path) };
+}
+
+/** Creates a project with the SDK and the given packages. The SDK's peers have this repository's versions. */
+export async function installPackedSdk(
+  packages: readonly string[] = [],
+): Promise<ScratchProject & PackedSdk> {
+  using stack = new DisposableStack();
+  const project = stack.use(createProject());
+  const sdk = await packSdk(project);
+  const { dependencies } = readJson<{ dependencies: Record<string, string> }>(join(ROOT, "package.json"));
+  const { peerDependencies } = readJson<{ peerDependencies: object }>(join(ROOT, "sdk/package.json"));
+  const peers = Object.keys(peerDependencies).map((name) => `${name}@${dependencies[name]}`);
+  await project.install([sdk.tarball, ...peers, ...packages]);
+  stack.move();
+  return { ...project, ...sdk };
 }
 
 /** Returns the TypeScript blocks in the SDK's README. Each is a complete program. */

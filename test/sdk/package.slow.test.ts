@@ -9,11 +9,18 @@ import { createRequestSigner, generateSigningKey } from "#destinations/webhook/s
 import { blocksOf } from "../docs/markdown.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { installPackedSdk, JEST, nodePackage, readmeSnippets, type ScratchProject } from "./installed.ts";
+import {
+  installPackedSdk,
+  JEST,
+  nodePackage,
+  type PackedSdk,
+  readmeSnippets,
+  type ScratchProject,
+} from "./installed.ts";
 import { untilConsuming } from "./running-consumer.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
-const BROWSER_BUDGET = 53_000;
+const BROWSER_BUDGET = 58_000;
 
 const guideBlocks = (language: string): string[] =>
   blocksOf("docs/guides/testing.md").flatMap((block) => (block.language === language ? [block.text] : []));
@@ -21,7 +28,7 @@ const guideBlocks = (language: string): string[] =>
 const NODE_20 = "node_modules/node20/bin/node";
 
 const stack = new AsyncDisposableStack();
-let project: ScratchProject;
+let project: ScratchProject & PackedSdk;
 let weir: Weir;
 beforeAll(async () => {
   project = stack.use(await installPackedSdk([nodePackage("20.20.2"), JEST]));
@@ -168,7 +175,7 @@ test("a customer's TypeScript type-checks against the package, for Node.js and b
   });
 }, 120_000);
 
-test("a browser loads at most 53 KB for publishing and searching", async () => {
+test("a browser loads at most 58 KB for publishing and searching", async () => {
   project.write("browser.ts", BROWSER_PAGE);
   const built = await build({
     root: project.folder,

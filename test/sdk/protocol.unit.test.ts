@@ -11,9 +11,11 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { ErrorInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { ExportEventsResponseSchema, GetEventResponseSchema, SearchService } from "#gen/weir/v1/search_pb.ts";
+import { TailEventsResponseSchema } from "#gen/weir/v1/tail_pb.ts";
 
 import { createWeirClient, weirErrorOf } from "../../sdk/node.ts";
 import { createTransport } from "../../sdk/rpc/transport.ts";
+import { createWeirTailClient } from "../../sdk/tail.ts";
 
 // How the SDK's transport maps raw HTTP responses, including those of proxies, to results and errors.
 
@@ -229,8 +231,12 @@ test("leaving the loop closes the stream", async () => {
 });
 
 test("a stream ends at its deadline, even if the user's fetch drops the signal", async () => {
-  respond = (response) =>
-    response.writeHead(200, { "content-type": "application/connect+proto" }).write(PAGE);
+  const closed = new Promise((resolve) => {
+    respond = (response) => {
+      response.writeHead(200, { "content-type": "application/connect+proto" }).write(PAGE);
+      response.on("close", resolve);
+    };
+  });
   const weir = createWeirClient({
     baseUrl,
     token: "token",
@@ -239,6 +245,25 @@ test("a stream ends at its deadline, even if the user's fetch drops the signal",
   await expect(Array.fromAsync(weir.search.exportEvents({}, { timeoutMs: 50 }))).rejects.toMatchObject({
     code: Code.DeadlineExceeded,
   });
+  await closed;
+});
+
+test.each([2, 5, 7])("a tail reconnects if its response ends %d bytes into a frame", async (length) => {
+  const events = [{ name: "events/a:1" }];
+  const batch = envelope(
+    0,
+    bytes(TailEventsResponseSchema, { message: { case: "batch", value: { events } } }),
+  );
+  const responses = [stream(batch.subarray(0, length)), stream(batch, END)];
+  respond = (response) => responses.shift()!(response);
+  const lost: string[] = [];
+  const tail = createWeirTailClient({ baseUrl, token: "token" }).tail({
+    onLost: ({ message }) => void lost.push(message),
+  });
+  const iterator = tail[Symbol.asyncIterator]();
+  expect((await iterator.next()).value).toMatchObject(events[0]!);
+  await iterator.return?.();
+  expect(lost).toEqual(["The stream ended unexpectedly."]);
 });
 
 test("without Node.js, a client-streaming method says what to use instead", async () => {
@@ -259,11 +284,16 @@ test("a stream of events to a proxy without HTTP/2 says so", async () => {
   });
 });
 
-test("a stream of events that loses its connection is UNAVAILABLE, not cancelled", async () => {
+test.each<[what: string, cut: (stream: ServerHttp2Stream) => void]>([
+  ["loses its connection", (stream) => stream.write(Buffer.alloc(2), () => stream.session?.destroy())],
+  ["ends within a frame", (stream) => stream.end(Buffer.alloc(2))],
+  ["ends between frames", (stream) => stream.end()],
+])("a stream of events that %s is UNAVAILABLE, so that its caller retries", async (_, cut) => {
   await using proxy = createHttp2Server().listen(0, "127.0.0.1");
   proxy.on("stream", (stream: ServerHttp2Stream) => {
     stream.respond({ "content-type": "application/connect+proto" });
-    stream.write(Buffer.alloc(2), () => stream.session?.destroy());
+    const { session } = stream;
+    cut(stream.resume().on("close", () => session?.close()));
   });
   await once(proxy, "listening");
   const url = `http://127.0.0.1:${String((proxy.address() as AddressInfo).port)}`;

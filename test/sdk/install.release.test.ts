@@ -1,0 +1,59 @@
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+
+import { blocksOf } from "../docs/markdown.ts";
+import { INSTALL_MS } from "../support/install-limit.ts";
+import { startWeir } from "../support/weir.ts";
+import { checkOutReleased } from "../upgrade/released.ts";
+import { createProject, nodePackage, packSdk, type ScratchProject } from "./installed.ts";
+import { untilConsuming } from "./running-consumer.ts";
+
+const CONNECT = ["connect", "connect-web", "connect-node"].map((name) => `@connectrpc/${name}`);
+const README_PEERS = /^npm install \S+ (.+)$/m.exec(blocksOf("sdk/README.md")[0]!.text)![1]!.split(" ");
+
+const stack = new AsyncDisposableStack();
+let tarball: string;
+let node20: string;
+let env: Record<"WEIR_URL" | "WEIR_TOKEN", string>;
+beforeAll(async () => {
+  const tools = stack.use(createProject());
+  ({ tarball } = await packSdk(tools));
+  await tools.install([nodePackage("20.20.2")]);
+  node20 = join(tools.folder, "node_modules/node20/bin/node");
+  const weir = stack.use(await startWeir({ workers: true }));
+  await untilConsuming(weir);
+  const scope = "events.write events.read subscriptions.write deliveries.pull";
+  env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope }) };
+}, INSTALL_MS);
+afterAll(() => stack.disposeAsync());
+
+async function expectToWork(project: ScratchProject): Promise<void> {
+  const installed = await project.run("npm", ["ls", "--all", "--parseable"]);
+  expect(installed.match(/@connectrpc\/connect$/gm)).toHaveLength(1);
+  expect(await project.run(node20, ["main.js"], env)).toBe("works\nreceipt\n");
+}
+
+describe("the SDK installs and works", { timeout: INSTALL_MS }, () => {
+  test.each(["2.3.2", "latest"])("in an application on Connect %s, with flat memory", async (version) => {
+    using project = createProject();
+    await project.install(CONNECT.map((name) => `${name}@${version}`));
+    await project.install([tarball, "@connectrpc/connect-query"]);
+    await expectToWork(project);
+    expect(await project.run(node20, ["--expose-gc", "memory.js"])).toBe("flat flat flat\n");
+  });
+
+  test("as the README says, before Connect-Web and Connect-Query", async () => {
+    using project = createProject();
+    await project.install([tarball, ...README_PEERS]);
+    await project.install(["@connectrpc/connect-web", "@connectrpc/connect-query"]);
+    await expectToWork(project);
+  });
+
+  test.each(["@connectrpc/connect@2.3.0", "@connectrpc/connect"])("over 0.6.0 with %s", async (connect) => {
+    using project = createProject();
+    using released = await checkOutReleased("06c70618");
+    await project.install([(await packSdk(project, released.root)).tarball, "@bufbuild/protobuf", connect]);
+    await project.install([tarball, ...README_PEERS]);
+    await expectToWork(project);
+  });
+});
