@@ -1,80 +1,153 @@
-import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
-import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 
-import type * as Sdk from "../../sdk/index.ts";
-import { cpuSince, install } from "../support/installation.ts";
-import { positive } from "../support/options.ts";
-import { listRounded } from "../support/report.ts";
-import { compareVersions, type Version, VERSION_OPTIONS } from "../support/versions.ts";
+import { install } from "../support/installation.ts";
+import { choose, positive } from "../support/options.ts";
+import { describeRatio, listRounded, printRow } from "../support/report.ts";
+import { describeRates, printRatio } from "../support/rounds.ts";
+import { spreadOf } from "../support/statistics.ts";
+import { compareVersions, type Comparison, type Version, VERSION_OPTIONS } from "../support/versions.ts";
+import { createBacklogs, drain, type Drained, WARM_UP_SECONDS, type Workload } from "./consumers.ts";
 
-interface Result {
-  readonly perSecond: number;
-  /** The CPU time of each process for one event. */
-  readonly micros: Readonly<Record<string, number>>;
+const HANDLER_MS = 5;
+/** What is added to each round trip to PostgreSQL. */
+const DELAYS_MS = { near: 0, far: 2.5 };
+type Distance = keyof typeof DELAYS_MS;
+
+interface Case extends Partial<Omit<Workload, "subscription" | "backlog">> {
+  readonly what: string;
+  /** The backlog lasts for the whole measurement up to this many events a second. */
+  readonly maxRate: number;
+  /** What its rate is compared with: the release, this many handlers that never rest, or itself without isolation. */
+  readonly baseline: "release" | { readonly handlers: number } | "usual";
+  /** The least ratio, at each distance at which it is run. */
+  readonly targets: Readonly<Partial<Record<Distance, number>>>;
 }
 
-const PUBLISHED_AT_ONCE = 500;
+// Those that the release also runs come first, so that both servers are equally warm.
+const CASES: Readonly<Record<string, Case>> = {
+  concurrency: {
+    what: "concurrency 10",
+    options: { concurrency: 10 },
+    maxRate: 2_000,
+    baseline: "release",
+    targets: { near: 2, far: 2.5 },
+  },
+  processes: {
+    what: "eight processes with concurrency 10",
+    options: { concurrency: 10 },
+    processes: 8,
+    maxRate: 3_000,
+    baseline: "release",
+    targets: { near: 2, far: 4 },
+  },
+  empty: {
+    what: "the default with an empty handler",
+    handlerMs: 0,
+    maxRate: 8_000,
+    baseline: "release",
+    targets: { near: 1.2 },
+  },
+  prefetch: {
+    what: "concurrency 10 with prefetch",
+    options: { concurrency: 10, prefetch: true },
+    maxRate: 2_000,
+    baseline: { handlers: 10 },
+    targets: { near: 0.85, far: 0.75 },
+  },
+  ordered: {
+    what: "one ordered key with prefetch",
+    options: { prefetch: true },
+    ordered: true,
+    maxRate: 500,
+    baseline: { handlers: 1 },
+    targets: { near: 0.7, far: 0.6 },
+  },
+  isolated: {
+    what: "the default behind 500 isolated deliveries",
+    isolated: 500,
+    maxRate: 5_000,
+    baseline: "usual",
+    targets: { near: 0.5 },
+  },
+};
 
-/** Drains a pull subscription with a handler that returns at once. Each version uses its own server and its own SDK. */
+/** By the subscription's id, such as "ordered-far". */
+type Results = Record<string, Drained>;
+
+/** Drains pull subscriptions with `consume`. Each version uses its own server and its own SDK. */
 export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
     options: {
       ...VERSION_OPTIONS,
-      events: { type: "string", default: "20000" },
-      concurrency: { type: "string" },
+      rounds: { type: "string", default: "2" },
+      only: { type: "string" },
+      distances: { type: "string" },
+      seconds: { type: "string", default: "3" },
     },
   });
-  const concurrency =
-    values.concurrency === undefined
-      ? undefined
-      : positive({ concurrency: values.concurrency }, "concurrency");
-  const comparison = await compareVersions<Result>(
-    values,
-    ({ perSecond, micros }) => [
-      `${Math.round(perSecond)} events/s`,
-      `µs of CPU per event: ${listRounded(micros)}`,
-    ],
-    (version) => drain(version, positive(values, "events"), concurrency),
-  );
-  const target = { atLeast: concurrency === undefined ? 8 : 1 };
-  comparison.print("draining a backlog with consume", "events/s", target, ({ perSecond }) => perSecond);
+  const names = choose(values.only, Object.keys(CASES));
+  const distances = choose(values.distances, ["near", "far"], "distances");
+  const seconds = positive(values, "seconds");
+  const comparison = await compareVersions(values, describe, async (version, isRelease) => {
+    const own = names.filter((name) => !isRelease || CASES[name]!.baseline === "release");
+    const results: Results = {};
+    for (const distance of distances) Object.assign(results, await measure(version, own, distance, seconds));
+    return results;
+  });
+  if (comparison.current.length === 0) return;
+  for (const name of names) for (const distance of distances) print(comparison, name, distance);
 }
 
-async function drain(version: Version, events: number, concurrency: number | undefined): Promise<Result> {
-  await using weir = await install(version, undefined);
-  const sdk = (await import(pathToFileURL(join(version.root, "sdk/index.ts")).href)) as typeof Sdk;
-  const client = sdk.createWeirClient({ baseUrl: `http://127.0.0.1:${weir.port}`, token: weir.token });
-  await client.subscriptions.createSubscription({
-    subscriptionId: "bench",
-    subscription: { filter: 'source = "/bench"', destination: { case: "pull", value: {} } },
+async function measure(
+  version: Version,
+  names: readonly string[],
+  distance: Distance,
+  seconds: number,
+): Promise<Results> {
+  const workloads = names.flatMap((name): Workload[] => {
+    const { targets, baseline, maxRate, ...shape } = CASES[name]!;
+    if (targets[distance] === undefined) return [];
+    const [subscription, backlog] = [`${name}-${distance}`, maxRate * (WARM_UP_SECONDS + seconds)];
+    const workload = { handlerMs: HANDLER_MS, options: {}, ...shape, subscription, backlog };
+    if (baseline !== "usual") return [workload];
+    return [{ ...workload, subscription: `usual-${distance}`, isolated: 0 }, workload];
   });
-  const publish = (): Promise<unknown> =>
-    client.publish({
-      source: "/bench",
-      type: "order.placed",
-      subject: crypto.randomUUID(),
-      data: { note: "x".repeat(200) },
-    });
-  for (let left = events; left > 0; left -= PUBLISHED_AT_ONCE)
-    await Promise.all(Array.from({ length: Math.min(left, PUBLISHED_AT_ONCE) }, publish));
-  while ((await weir.count("select count(*) from delivery.delivery")) < events) await sleep(100);
-  await weir.query("analyze");
+  if (workloads.length === 0) return {};
+  await using weir = await install(version, undefined, {}, { databaseDelayMs: DELAYS_MS[distance] });
+  await createBacklogs(weir, workloads);
+  const results: Results = {};
+  for (const workload of workloads)
+    results[workload.subscription] = await drain(weir, version, workload, seconds);
+  return results;
+}
 
-  const stop = new AbortController();
-  let handled = 0;
-  const [before, ownBefore, startedAt] = [weir.cpuSeconds(), process.cpuUsage(), performance.now()];
-  await client.consume("bench", () => ++handled === events && stop.abort(), {
-    concurrency,
-    signal: stop.signal,
+function describe(results: Results): readonly string[] {
+  return Object.entries(results).map(([id, { perSecond, isolatedPerSecond, micros }]) => {
+    const isolated = isolatedPerSecond > 0 ? ` and ${isolatedPerSecond.toFixed(1)} isolated` : "";
+    return `${id.padEnd(17)} ${perSecond.toFixed(0).padStart(5)} events/s${isolated}; µs of CPU per event: ${listRounded(micros)}`;
   });
-  const perSecond = (events * 1_000) / (performance.now() - startedAt);
-  const { user, system } = process.cpuUsage(ownBefore);
-  const seconds = { ...cpuSince(weir, before), client: (user + system) / 1e6 };
-  const delivered = await weir.count("select count(*) from delivery.delivery where state = 'DELIVERED'");
-  if (delivered !== events) throw new Error(`Only ${delivered} of ${events} events were acknowledged.`);
-  const micros = Object.entries(seconds).map(([name, used]) => [name, (used * 1e6) / events] as const);
-  return { perSecond, micros: Object.fromEntries(micros) };
+}
+
+function print(comparison: Comparison<Results>, name: string, distance: Distance): void {
+  const { baseline, targets } = CASES[name]!;
+  const atLeast = targets[distance];
+  if (atLeast === undefined) return;
+  const [what, id] = [`${CASES[name]!.what}, ${distance}`, `${name}-${distance}`];
+  const ratesOf = (key: string): number[] => comparison.current.map((results) => results[key]!.perSecond);
+  if (baseline === "release") {
+    comparison.print(what, "events/s", { atLeast }, (results) => results[id]!.perSecond);
+  } else if (baseline === "usual") {
+    const [ours, theirs] = [ratesOf(id), ratesOf(`usual-${distance}`)];
+    printRatio({ what, unit: "events/s", target: { atLeast }, ours, theirs, whose: "without them" });
+  } else {
+    const busy = spreadOf(comparison.current.map((results) => results[id]!.busyHandlers / baseline.handlers));
+    printRow({
+      what,
+      measured: describeRates(ratesOf(id), "events"),
+      ratio: `busy ${describeRatio(busy)} of the time`,
+      target: `≥ ${Math.round(atLeast * 100)} %`,
+      isMet: busy.median >= atLeast,
+    });
+  }
 }

@@ -92,7 +92,7 @@ export async function tortureTenant({
   for (let part = 1; part < MAX_BURST_PARTS && (await weir.count(IS_SPENT)) === 0; part++)
     await measure("burst", BURST_SECONDS);
   const noisy = await measure("noisy", seconds);
-  const outcomes = await tenant.finish();
+  const outcomes = await tenant.ask();
 
   const callRatio = round(noisy.callMs.p99 / quiet.callMs.p99);
   const deliveryRatio = round(noisy.deliveryMs.p99 / quiet.deliveryMs.p99);

@@ -13,8 +13,8 @@ export interface ServerTask extends AsyncDisposable {
 }
 
 /** Starts a server that reports its port. `entry` is relative to bench/. Disposing of the result stops it. */
-export async function startServer(entry: string): Promise<ServerTask> {
-  const child = start(entry);
+export async function startServer(entry: string, args: readonly string[] = []): Promise<ServerTask> {
+  const child = start(entry, args);
   const { port } = (await replyFrom(child, entry)) as { readonly port: number };
   return {
     port,
@@ -61,7 +61,7 @@ export async function runClient<T>(
 /** A client process that works until it is told to stop. Disposing of it ends the process. */
 export interface ClientTask extends AsyncDisposable {
   /** Sends it a message, and returns its reply. */
-  finish(): Promise<unknown>;
+  ask(message?: object): Promise<unknown>;
 }
 
 /** Starts a client process, and waits for its first reply. `entry` is relative to bench/. */
@@ -71,8 +71,8 @@ export async function startClient(entry: string, taskOptions: object): Promise<C
   child.send(taskOptions);
   await replyFrom(child, entry);
   return {
-    finish() {
-      child.send({});
+    ask(message = {}) {
+      child.send(message);
       return replyFrom(child, entry);
     },
     async [Symbol.asyncDispose]() {
@@ -82,17 +82,19 @@ export async function startClient(entry: string, taskOptions: object): Promise<C
   };
 }
 
-function start(entry: string): ChildProcess {
-  return fork(join(import.meta.dirname, "..", entry), {
+function start(entry: string, args: readonly string[] = []): ChildProcess {
+  return fork(join(import.meta.dirname, "..", entry), args, {
     execArgv: ["--disable-warning=TimeoutNegativeWarning"],
   });
 }
 
 async function replyFrom(child: ChildProcess, entry: string): Promise<unknown> {
-  const exited = once(child, "exit").then(([code]) => {
+  const replied = new AbortController();
+  const exited = once(child, "exit", { signal: replied.signal }).then(([code]) => {
     throw new Error(`bench/${entry} ended with exit code ${String(code)}`);
   });
   const [reply] = (await Promise.race([once(child, "message"), exited])) as [unknown];
+  replied.abort();
   return reply;
 }
 

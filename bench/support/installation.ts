@@ -11,6 +11,7 @@ import { freePort } from "../../dev/process/ports.ts";
 import { type Clients, createClients } from "../../test/server/clients.ts";
 import { createServiceFolder, startLocalPostgres } from "../../test/support/local-services.ts";
 import { deleteTopics } from "../../test/support/topic.ts";
+import { startServer } from "./child-task.ts";
 import { treeCpuSeconds, treeMebibytes } from "./process-usage.ts";
 import { type Version } from "./versions.ts";
 import { type BenchBroker, benchToken, profiling, untilReady } from "./weir.ts";
@@ -45,13 +46,17 @@ export function cpuSince(
 
 /**
  * Starts a version and waits until all of it is ready. Without a broker, its event log is in PostgreSQL. It may post to
- * loopback. Disposing of it removes its data. With `serve`, one `weir serve` is both `server` and `workers`.
+ * loopback. Disposing of it removes its data. With `serve`, one `weir serve` is both `server` and `workers`. With
+ * `databaseDelayMs`, they reach PostgreSQL through a proxy that adds so much to each round trip.
  */
 export async function install(
   version: Version,
   broker: BenchBroker | undefined,
   settings: Readonly<Record<string, string>> = {},
-  { serve = false }: { readonly serve?: boolean } = {},
+  {
+    serve = false,
+    databaseDelayMs = 0,
+  }: { readonly serve?: boolean; readonly databaseDelayMs?: number } = {},
 ): Promise<Installation> {
   await using stack = new AsyncDisposableStack();
   const { folder, remove } = createServiceFolder("weir-bench-");
@@ -86,13 +91,19 @@ export async function install(
     WEIR_STOP_DELAY: "0s",
     ...settings,
   };
+  const url = new URL(env.WEIR_DATABASE_URL);
+  const proxy =
+    databaseDelayMs > 0
+      ? stack.use(await startServer("support/delay-task.ts", [url.port, String(databaseDelayMs)]))
+      : undefined;
+  if (proxy !== undefined) url.port = String(proxy.port);
   const start = async (name: "serve" | "server" | "workers"): Promise<Child> => {
     const child = await startChild({
       name,
       command: process.execPath,
       args: [...version.nodeFlags(name), ...profiling(name), `${name}/main.ts`],
       cwd: version.root,
-      env,
+      env: { ...env, WEIR_DATABASE_URL: url.href },
       logFile: join(folder, `${name}.log`),
     });
     stack.defer(() => child.stop());
@@ -110,6 +121,7 @@ export async function install(
     server: server.pid,
     ...(!serve && { workers: workers.pid }),
     postgres: Number.parseInt(readFileSync(join(folder, "postgres", "postmaster.pid"), "utf8")),
+    ...(proxy && { proxy: proxy.pid }),
     ...(broker?.pid !== undefined && { kafka: broker.pid }),
   };
   const query = async (text: string): Promise<unknown> =>
