@@ -1,21 +1,26 @@
 import pg from "pg";
 
+import { SharedClient } from "./budget/shared-client.ts";
+
 /** One statement of a pipeline. */
 export interface Statement {
   /** With a name, it is prepared once for each connection. */
   readonly name?: string;
   readonly text: string;
-  readonly values?: (Buffer | string)[];
+  readonly values?: unknown[];
   /** The whole input of a `COPY … FROM STDIN`, in the format that the statement names. */
   readonly input?: Uint8Array;
 }
+
+/** How pg converts the parameters of its own queries. Its type declarations omit this. */
+const { prepareValue } = (pg as unknown as { utils: { prepareValue: (value: unknown) => unknown } }).utils;
 
 /** pg's connection, with the messages that its type declarations omit or get wrong. */
 interface Protocol {
   readonly stream: pg.Connection["stream"];
   close(target: { type: "S"; name: string }): void;
   parse(statement: { name: string; text: string }): void;
-  bind(portal: { statement: string; values: Statement["values"] }): void;
+  bind(portal: { statement: string; values: Statement["values"]; valueMapper: typeof prepareValue }): void;
   describe(target: { type: "P" }): void;
   execute(): void;
   sendCopyFromChunk(chunk: Uint8Array): void;
@@ -32,8 +37,9 @@ const preparedIn = new WeakMap<pg.ClientBase, Set<string>>();
  */
 export async function runPipeline(
   client: pg.ClientBase,
-  statements: readonly Statement[],
+  given: readonly Statement[],
 ): Promise<readonly pg.QueryResult[]> {
+  const statements = client instanceof SharedClient ? given.map((each) => client.withPrefix(each)) : given;
   const prepared = preparedIn.get(client) ?? new Set();
   preparedIn.set(client, prepared);
   const results = await new Promise<pg.QueryResult | pg.QueryResult[]>((resolve, reject) => {
@@ -81,7 +87,7 @@ function send(
     }
     protocol.parse({ name: statement, text });
   }
-  protocol.bind({ statement, values });
+  protocol.bind({ statement, values, valueMapper: prepareValue });
   protocol.describe({ type: "P" });
   protocol.execute();
   if (input === undefined) return;

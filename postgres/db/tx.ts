@@ -8,6 +8,8 @@ import { type Database } from "./pool.ts";
 
 declare const open: unique symbol;
 
+const COMMIT: Statement = { text: "commit" };
+
 /**
  * An open transaction. Functions that must commit together with other writes take one, so they cannot run on their own.
  */
@@ -17,6 +19,11 @@ export interface Tx {
   query<R extends pg.QueryResultRow>(statement: pg.QueryConfig): Promise<pg.QueryResult<R>>;
   /** Runs statements, which may include `COPY … FROM STDIN`, in one round trip. It stops at the first that fails. */
   pipeline(statements: readonly Statement[]): Promise<readonly pg.QueryResult[]>;
+  /**
+   * Runs a statement whose result is not needed, before any later one. It saves a round trip if a pipeline or the commit comes
+   * next. If it fails, so does whatever comes next.
+   */
+  defer(statement: Statement): void;
 }
 
 /**
@@ -62,8 +69,10 @@ export function transaction<T>(
 ): Promise<T> {
   return withClient(db, async (client) => {
     await client.query(beginning(options).join("; "));
-    const value = await within(client, work);
-    await committing(async () => [await client.query("commit")]);
+    const { value, deferred } = await within(client, work);
+    await committing(async () =>
+      deferred.length === 0 ? [await client.query("commit")] : runPipeline(client, [...deferred, COMMIT]),
+    );
     return value;
   });
 }
@@ -81,8 +90,10 @@ export function pipelinedTransaction(
   return withClient(db, async (client) => {
     const begin = beginning(options).map((text) => ({ text }));
     const results = await runPipeline(client, [...begin, ...first]);
-    const last = await within(client, (tx) => work(tx, results.slice(begin.length)));
-    return committing(() => runPipeline(client, [...last, { text: "commit" }]));
+    const { value: last, deferred } = await within(client, (tx) => work(tx, results.slice(begin.length)));
+    return (await committing(() => runPipeline(client, [...deferred, ...last, COMMIT]))).slice(
+      deferred.length,
+    );
   });
 }
 
@@ -113,18 +124,33 @@ function nameOf(error: unknown): string {
   return error instanceof Error ? error.name : "Error";
 }
 
-/** Calls `work` with a {@link Tx} that cannot be used once it has settled. */
-async function within<T>(client: pg.PoolClient, work: (tx: Tx) => Promise<T>): Promise<T> {
+/** Calls `work` with a {@link Tx} that cannot be used once it has settled. Returns the deferred statements that have yet to run. */
+async function within<T>(
+  client: pg.PoolClient,
+  work: (tx: Tx) => Promise<T>,
+): Promise<{ readonly value: T; readonly deferred: readonly Statement[] }> {
+  const deferred: Statement[] = [];
   let ended = false;
   const openClient = (): pg.PoolClient => {
     if (ended) throw new Error("The transaction has ended and cannot run further statements.");
     return client;
   };
+  const pipeline: Tx["pipeline"] = (statements) => {
+    const before = deferred.splice(0);
+    return runPipeline(openClient(), [...before, ...statements]).then((results) =>
+      results.slice(before.length),
+    );
+  };
+  const query: Tx["query"] = (statement) =>
+    deferred.length === 0
+      ? openClient().query(statement)
+      : pipeline([]).then(() => openClient().query(statement));
+  const defer: Tx["defer"] = (statement) => {
+    openClient();
+    deferred.push(statement);
+  };
   try {
-    return await work({
-      query: (statement: pg.QueryConfig) => openClient().query(statement),
-      pipeline: (statements: readonly Statement[]) => runPipeline(openClient(), statements),
-    } as Tx);
+    return { value: await work({ query, pipeline, defer } as Tx), deferred };
   } finally {
     ended = true;
   }

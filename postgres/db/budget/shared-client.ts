@@ -36,12 +36,14 @@ export class SharedClient extends Client {
     this.#session = session;
   }
 
-  // A prepared statement keeps its plan when the planner's settings change, so each set of settings prepares its own.
+  /** A prepared statement keeps its plan when the planner's settings change, so each set of settings prepares its own. */
+  withPrefix<T extends Pick<pg.QueryConfig, "name">>(statement: T): T {
+    const { name } = statement;
+    return name === undefined ? statement : { ...statement, name: `${this.#session?.prefix ?? ""}${name}` };
+  }
+
   override query = ((statement: string | pg.QueryConfig, ...rest: unknown[]): unknown => {
-    const isNamed = typeof statement !== "string" && statement.name !== undefined;
-    const own = isNamed
-      ? { ...statement, name: `${this.#session?.prefix ?? ""}${statement.name}` }
-      : statement;
+    const own = typeof statement === "string" ? statement : this.withPrefix(statement);
     return super.query(...([own, ...rest] as [pg.QueryConfig]));
   }) as pg.Client["query"];
 }
