@@ -5,8 +5,11 @@ import { afterAttempt, type DeliveryProgress, type Transition } from "./delivery
 // crashes have other causes, so the deliveries are first retried together. If they expire again, they are isolated: handed
 // out one at a time, so that only the one that causes the crash fails.
 
-/** What follows from a delivery's expired leases. An attempt that ends in any other way clears it. */
-export type Suspicion = "SUSPECTED" | "ISOLATED";
+/**
+ * How far a delivery is suspected of crashing clients. Each expired lease takes it a step further in this list, and an attempt
+ * that ends in any other way clears it. The first two apply only to a delivery that is leased in a run of its order key.
+ */
+export type Suspicion = "IN_RUN" | "RUN_EXPIRED" | "SUSPECTED" | "ISOLATED";
 
 /** Weir cannot make a client process a delivery alone, and one that crashes it must still fail in the end. */
 export const MAX_EXTRA_ATTEMPTS = 3;
@@ -35,5 +38,5 @@ export function afterExpiry(
     return isSpared ? { transition: atOnce, suspicion: "ISOLATED" } : { transition: scheduled };
   }
   if (isIsolated || !isAmongOthers) return { transition: scheduled, suspicion: "ISOLATED" };
-  return { transition: atOnce, suspicion: lease.suspicion === null ? "SUSPECTED" : "ISOLATED" };
+  return { transition: atOnce, suspicion: lease.suspicion === "SUSPECTED" ? "ISOLATED" : "SUSPECTED" };
 }

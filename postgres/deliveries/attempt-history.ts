@@ -40,7 +40,7 @@ export function mayRepeat({ delivery, transition, attempt }: DeliveryUpdate): bo
  * Removes the attempts, and the texts of attempts, that these updates have made too old. Counts and statistics are kept
  * elsewhere, and do not change. It runs no statement for first attempts.
  */
-export async function trimAttempts(tx: Tx, queues: readonly QueueUpdates[]): Promise<void> {
+export function trimAttempts(tx: Tx, queues: readonly QueueUpdates[]): void {
   const isTenants = new Map(
     queues.flatMap(({ subscription, updates }) =>
       updates
@@ -48,6 +48,5 @@ export async function trimAttempts(tx: Tx, queues: readonly QueueUpdates[]): Pro
         .map(({ delivery }) => [delivery.id, ownerOf(subscription.id) !== undefined] as const),
     ),
   );
-  if (isTenants.size > 0)
-    await tx.query({ text: TRIM, values: [[...isTenants.keys()], [...isTenants.values()]] });
+  if (isTenants.size > 0) tx.defer({ text: TRIM, values: [[...isTenants.keys()], [...isTenants.values()]] });
 }

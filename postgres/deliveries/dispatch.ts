@@ -110,11 +110,11 @@ export async function recordDispatches(
       updates: withinMaxAge(updates, subscription),
     })),
   );
-  await parkBlocked(
+  parkBlocked(
     tx,
     leased.flatMap(({ lease, parkFrom }) => (parkFrom ? { key: lease.id, from: parkFrom } : [])),
   );
-  await tx.query({
+  tx.defer({
     text: UPDATE_QUEUES,
     values: [
       leased.map(({ lease }) => lease.id),

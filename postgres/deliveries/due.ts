@@ -1,16 +1,18 @@
+import type pg from "pg";
+
 import { type MustWait } from "#core/deliveries/eligibility.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type EventJoin, type EventWriter } from "#core/store/writer.ts";
 
 import { encodeArray } from "../db/encoding/binary-format.ts";
 import { microsSql } from "../db/encoding/columns.ts";
+import { type Statement } from "../db/pipeline.ts";
 import { type Tx } from "../db/tx.ts";
 import { fetchStoredOrKept } from "../retention/kept-events.ts";
-import { IS_DUE } from "../schema/delivery-states.ts";
 import { readMustWait } from "../subscriptions/cancellations.ts";
-import { admit, type DueDelivery, GATE_COLUMNS, type GateRow, IS_ISOLATED, selectRules } from "./gate.ts";
-import { IS_BLOCKED } from "./ordering.ts";
+import { admit, type DueDelivery, GATE_COLUMNS, type GateRow, selectRules } from "./gate.ts";
 import { earlier, FRONT, type QueuePosition } from "./position.ts";
+import { dueExcept, listed, type Selection } from "./selections.ts";
 import { type DeliveryUpdate } from "./updates.ts";
 
 /** Where the events of deliveries are. */
@@ -29,6 +31,10 @@ export interface DueRequest {
 /** What was read of one queue. */
 export interface DueBatch {
   readonly ready: readonly DueDelivery[];
+  /** By order key, the deliveries that may follow the one in `ready` in a run. Empty unless runs were selected. */
+  readonly followers: ReadonlyMap<DueDelivery["orderKey"], readonly DueDelivery[]>;
+  /** The read has left due deliveries behind. */
+  readonly isCutOff: boolean;
   /** The first delivery that waits for its order key. It stays in the way until it is parked. */
   readonly blockedFrom: QueuePosition | undefined;
   /** Updates that end the due deliveries that may never be attempted. They stay in the way until these are applied. */
@@ -56,6 +62,7 @@ interface Row extends GateRow {
   readonly due_time: string;
   readonly event_time: string;
   readonly is_blocked: boolean;
+  readonly run_index: number | null;
   /** It is within the size limit. */
   readonly fits: boolean;
 }
@@ -67,22 +74,9 @@ const EVENT_KEY = {
   when: "fits and not is_blocked",
 };
 
-const dueWhere = (condition: string): string => `
-select *, ${IS_BLOCKED} as is_blocked from delivery.delivery
-where subscription = key and (due_at, position) >= (queue.time, queue.place) and ${IS_DUE}
-  and id not in (select unnest((select $5::int8[]))) and ${condition}
-order by due_at, position limit queue.size`;
-
-/** The deliveries of the row `queue` to read. $5 has the ids to leave out, or to read. */
-const SELECTIONS = {
-  due: dueWhere("true"),
-  "not-isolated": dueWhere(`not ${IS_ISOLATED}`),
-  listed: `select *, false as is_blocked from delivery.delivery where id = any($5::int8[])`,
-};
-
 // The subqueries around the parameters hide the lengths of the arrays, so that PostgreSQL keeps one plan for all calls.
 const dueSql = (selection: string, join: EventJoin | undefined): string => `
-select key, next_due_ms, is_blocked, fits, ${GATE_COLUMNS}, ${microsSql("coalesce(due_at, queued_at)")} as due_time,
+select key, next_due_ms, is_blocked, run_index, fits, ${GATE_COLUMNS}, ${microsSql("coalesce(due_at, queued_at)")} as due_time,
   ${microsSql("delivery.occurred_at")} as event_time ${join ? ", event.*" : ""}
 from (
   select queue.*, front.*,
@@ -104,14 +98,13 @@ ${join ? `left join lateral (${join.byKey(EVENT_KEY)}) as event on true` : ""}`;
  * Reads the due deliveries of several subscriptions in one statement, longest due first, and returns a batch for each
  * request. Large payloads cut off the later requests first. It changes nothing.
  */
-export function readDue(
+export async function readDue(
   db: Pick<Tx, "query">,
   store: EventSource,
   requests: readonly DueRequest[],
-  selection: "due" | "not-isolated" = "due",
 ): Promise<readonly DueBatch[]> {
-  const skipped = requests.flatMap(({ skip }) => skip);
-  return read(db, store, requests, selection, skipped);
+  const read = prepareRead(store, requests, dueExcept(requests.flatMap(({ skip }) => skip)));
+  return read.interpret(db, await db.query(read.statement));
 }
 
 /** Like {@link readDue} for some unfinished deliveries of one subscription, as if their turn had come. */
@@ -122,29 +115,49 @@ export async function readAsDue(
   ids: readonly bigint[],
 ): Promise<Pick<DueBatch, "ready" | "orphans">> {
   if (ids.length === 0) return { ready: [], orphans: [] };
-  return (await read(db, store, [{ key, limit: ids.length, from: FRONT, skip: [] }], "listed", ids))[0]!;
+  const read = prepareRead(store, [{ key, limit: ids.length, from: FRONT }], listed(ids));
+  return (await read.interpret(db, await db.query(read.statement)))[0]!;
 }
 
-async function read(
+/** A read of queues that has not run yet, so that it can share a round trip with other statements. */
+export interface PendingRead {
+  readonly statement: Statement;
+  /** Passes the statement's rows through the gate, and returns a batch for each request. It may fetch their events. */
+  interpret(db: Pick<Tx, "query">, result: pg.QueryResult): Promise<readonly DueBatch[]>;
+}
+
+type Request = Omit<DueRequest, "skip">;
+
+/** Like {@link readDue}, for any selection of deliveries. */
+export function prepareRead(
+  store: EventSource,
+  requests: readonly Request[],
+  selection: Selection,
+): PendingRead {
+  const column = <T>(valueOf: (request: Request) => T): T[] => requests.map(valueOf);
+  const times = column(({ from }) => from.time);
+  return {
+    statement: {
+      name: `deliveries.${selection.name}${store.join ? "" : "-unjoined"}`,
+      text: dueSql(selection.sql, store.join),
+      values: [
+        column(({ key }) => key),
+        column(({ limit }) => limit),
+        encodeArray("timestamptz", times),
+        column(({ from }) => from.position),
+        ...selection.values,
+      ],
+    },
+    interpret: (db, { rows }) => toBatches(db, store, requests, rows),
+  };
+}
+
+async function toBatches(
   db: Pick<Tx, "query">,
   store: EventSource,
-  requests: readonly DueRequest[],
-  selection: keyof typeof SELECTIONS,
-  ids: readonly bigint[],
+  requests: readonly Request[],
+  rows: readonly Row[],
 ): Promise<readonly DueBatch[]> {
-  const column = <T>(valueOf: (request: DueRequest) => T): T[] => requests.map(valueOf);
-  const times = column(({ from }) => from.time);
-  const { rows } = await db.query<Row>({
-    name: `deliveries.${selection}${store.join ? "" : "-unjoined"}`,
-    text: dueSql(SELECTIONS[selection], store.join),
-    values: [
-      column(({ key }) => key),
-      column(({ limit }) => limit),
-      encodeArray("timestamptz", times),
-      column(({ from }) => from.position),
-      encodeArray("int8", ids),
-    ],
-  });
   const rowsOfQueue = Map.groupBy(rows, ({ key }) => key);
   const events = await readEvents(db, store, rows);
   const batches: DueBatch[] = [];
@@ -181,13 +194,13 @@ async function readEvents(
 }
 
 function toBatch(
-  { limit }: DueRequest,
+  { limit }: Request,
   rows: readonly Row[],
   events: ReadonlyMap<Row, StoredEvent | undefined>,
   mustWait: MustWait | undefined,
 ): DueBatch {
-  const { revision, next_due_ms: nextDueMs, read_at: readAt, delivery: first } = rows[0]!;
-  const found = first === null ? [] : rows;
+  const { revision, next_due_ms: nextDueMs, read_at: readAt } = rows[0]!;
+  const found = rows.filter((row) => row.run_index === 0);
   const ready: DueDelivery[] = [];
   const orphans: DeliveryUpdate[] = [];
   let waiting: Row | undefined;
@@ -205,6 +218,8 @@ function toBatch(
   const committed = { time: BigInt(readAt) - COMMIT_MARGIN_MICROS, position: 0n };
   return {
     ready,
+    followers: toFollowers(rows, events, mustWait),
+    isCutOff: cutOff !== undefined,
     orphans,
     blockedFrom: blocked && positionOf(blocked),
     nextDueMs:
@@ -212,6 +227,25 @@ function toBatch(
     next: cutOff === undefined ? committed : earlier(cutOff, committed),
     revision: revision ?? undefined,
   };
+}
+
+/** A run ends before the first delivery that may not be attempted. That one is dealt with when its own turn comes. */
+function toFollowers(
+  rows: readonly Row[],
+  events: ReadonlyMap<Row, StoredEvent | undefined>,
+  mustWait: MustWait | undefined,
+): DueBatch["followers"] {
+  const followers = new Map<DueDelivery["orderKey"], DueDelivery[]>();
+  for (const row of rows) {
+    if (!row.run_index || !row.fits) continue;
+    const admission = admit(row, events.get(row), mustWait);
+    if (admission.verdict !== "attempt") continue;
+    const { delivery } = admission;
+    const run = followers.get(delivery.orderKey) ?? [];
+    if (row.run_index === run.length + 1) run.push(delivery);
+    followers.set(delivery.orderKey, run);
+  }
+  return followers;
 }
 
 function positionOf(row: Row, offset = 0n): QueuePosition {

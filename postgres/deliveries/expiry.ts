@@ -5,7 +5,7 @@ import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { AGE_START, IS } from "../schema/delivery-states.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
-import { type LockedQueue, withQueue } from "../subscriptions/queue.ts";
+import { type QueueLock, withQueue } from "../subscriptions/queue.ts";
 import { wakeQueues } from "../subscriptions/wakeups.ts";
 import { type EventSource } from "./due.ts";
 import { markUserEvents } from "./failures.ts";
@@ -55,7 +55,7 @@ select old.id from (
 
 /** Fails unfinished deliveries as EXPIRED, without an attempt. Returns how many it changed. */
 export async function expire(
-  locked: LockedQueue,
+  locked: QueueLock,
   store: EventSource,
   unfinished: readonly QueuedDelivery[],
 ): Promise<number> {
@@ -65,7 +65,7 @@ export async function expire(
 
 /** Fails a batch of the deliveries that have passed the subscription's maximum age and are not leased. Returns how many. */
 export async function expireTooOld(
-  locked: LockedQueue,
+  locked: QueueLock,
   store: EventSource,
   sinceLastPassMs = 0,
 ): Promise<number> {

@@ -24,18 +24,14 @@ on conflict (subscription) do update set
   report_at = case when stored.unreported = 0 then greatest(stored.report_at, excluded.report_at) else stored.report_at end`;
 
 /** Stores what {@link summarizeFailures} finds among the updates. It runs no statement if that is nothing. */
-export async function recordFailures(
-  tx: Tx,
-  queues: readonly QueueUpdates[],
-  changed: ReadonlySet<bigint>,
-): Promise<void> {
+export function recordFailures(tx: Tx, queues: readonly QueueUpdates[], changed: ReadonlySet<bigint>): void {
   const rows = queues.flatMap(({ subscription: { key }, isPull = false, updates }) => {
     const summary = summarizeFailures(updates, changed, isPull);
     return summary === undefined ? [] : { key, ...summary };
   });
   if (rows.length === 0) return;
   const column = <T>(valueOf: (row: (typeof rows)[number]) => T): T[] => rows.map(valueOf);
-  await tx.query({
+  tx.defer({
     name: "deliveries.record-failures",
     text: RECORD,
     values: [

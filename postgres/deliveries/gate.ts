@@ -1,4 +1,3 @@
-import { type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type Candidate, checkEligibility, type MustWait } from "#core/deliveries/eligibility.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { isOwnEvent } from "#core/own-events.ts";
@@ -8,7 +7,13 @@ import { AGE_START } from "../schema/delivery-states.ts";
 import { AWAITED_RECOVERY } from "../subscriptions/cancellations.ts";
 import { IS_PRIVATE } from "../subscriptions/restriction.ts";
 import { endWithoutAttempt } from "./transitions.ts";
-import { type DeliveryUpdate, type QueuedDelivery } from "./updates.ts";
+import {
+  type DeliveryUpdate,
+  QUEUED_COLUMNS,
+  type QueuedDelivery,
+  type QueuedRow,
+  toQueuedDelivery,
+} from "./updates.ts";
 
 // A request or a lease needs a DueDelivery, and only `admit` makes one: from a row that was read from a queue, or that storing
 // has just inserted. A new rule of delivery goes into `checkEligibility`, and what it needs to know into the columns here.
@@ -34,24 +39,15 @@ export function selectRules(key: string): string {
 }
 
 /** SQL: a {@link GateRow}, from the row `delivery` joined to {@link selectRules}. Its names differ from those of an event. */
-export const GATE_COLUMNS: string = `delivery.id as delivery, position, order_key, coalesce_key, delivery.source as event_source,
-  event_id, event_type, state, attempt_count, schedule_start, ${microsSql("queued_at")} as queued_at,
+export const GATE_COLUMNS: string = `${QUEUED_COLUMNS}, coalesce_key, event_type, ${microsSql("queued_at")} as queued_at,
   ${microsSql("delivery.stored_at")} as delivery_stored_at, ${microsSql(AGE_START)} as age_from, ${IS_PRIVATE} as is_private,
   ${IS_ISOLATED} as is_isolated, revision, owner, max_age_ms, recovery, (select ${microsSql("statement_timestamp()")}) as read_at`;
 
 /** What the gate needs to know of a delivery and its subscription. Times are in microseconds since 1970. */
-export interface GateRow {
-  readonly delivery: string;
-  readonly position: string;
-  readonly order_key: string | null;
+export interface GateRow extends QueuedRow {
   readonly coalesce_key: string | null;
-  readonly event_source: string;
-  readonly event_id: string;
   /** The type for which a tenant's delivery was created. */
   readonly event_type: string | null;
-  readonly state: DeliveryState;
-  readonly attempt_count: number;
-  readonly schedule_start: number;
   readonly queued_at: string;
   readonly delivery_stored_at: string;
   readonly age_from: string;
@@ -84,16 +80,8 @@ export function admit(
   stored: StoredEvent | undefined,
   mustWait: MustWait = () => true,
 ): Admission {
-  const delivery = {
-    id: BigInt(row.delivery),
-    position: BigInt(row.position),
-    orderKey: row.order_key === null ? null : BigInt(row.order_key),
+  const delivery = Object.assign(toQueuedDelivery(row), {
     coalesceKey: row.coalesce_key,
-    source: row.event_source,
-    eventId: row.event_id,
-    state: row.state,
-    attemptCount: row.attempt_count,
-    scheduleStart: row.schedule_start,
     queuedAt: BigInt(row.queued_at),
     storedAt: BigInt(row.delivery_stored_at),
     ageFrom: Number(row.age_from) / 1_000,
@@ -101,7 +89,7 @@ export function admit(
     owner:
       row.owner === null ? undefined : { tenant: row.owner, type: row.event_type, isPublic: !row.is_private },
     stored,
-  };
+  });
   const limit = { maxAgeMs: row.max_age_ms ?? undefined, now: Number(row.read_at) / 1_000 };
   const verdict = checkEligibility(delivery, limit, row.recovery === null ? undefined : mustWait);
   if (verdict === "attempt") return { verdict, delivery: delivery as DueDelivery };

@@ -28,20 +28,25 @@ const PARK = CHANGE.park(`array(
     order by due_at, position limit 2000
   ) as delivery where ${IS_BLOCKED})`);
 
-const UNPARK = CHANGE.unpark(`array(
-  select (
-    select id from delivery.delivery where subscription = freed.key and order_key = freed.order_key and finished_at is null
-    order by position limit 1
-  ) from unnest($1::int4[], $2::int8[]) as freed (key, order_key))`);
+/** SQL: unparks the first unfinished delivery of each of `keys`, which are rows of a subscription and an order key. */
+export function unparkFirstOf(keys: string): string {
+  return CHANGE.unpark(`array(
+    select (
+      select id from delivery.delivery where subscription = freed.key and order_key = freed.order_key and not ${IS.finished}
+      order by position limit 1
+    ) from ${keys} as freed (key, order_key))`);
+}
+
+const UNPARK = unparkFirstOf("unnest($1::int4[], $2::int8[])");
 
 /** Parks the blocked deliveries that come soon after a position in each queue. `tx` must hold the queue locks. */
-export async function parkBlocked(
+export function parkBlocked(
   tx: Tx,
   queues: readonly { readonly key: number; readonly from: QueuePosition }[],
-): Promise<void> {
+): void {
   if (queues.length === 0) return;
   const times = queues.map(({ from }) => from.time);
-  await tx.query({
+  tx.defer({
     text: PARK,
     values: [
       queues.map(({ key }) => key),
@@ -52,12 +57,12 @@ export async function parkBlocked(
 }
 
 /** Makes the first unfinished delivery of each order key due, if it is parked. `tx` must hold the queue locks. */
-export async function unparkNext(
+export function unparkNext(
   tx: Tx,
   freed: readonly { readonly key: number; readonly orderKey: bigint }[],
-): Promise<void> {
+): void {
   if (freed.length === 0) return;
-  await tx.query({
+  tx.defer({
     text: UNPARK,
     values: [freed.map(({ key }) => key), freed.map(({ orderKey }) => orderKey)],
   });

@@ -12,7 +12,7 @@ import { trimAttempts } from "./attempt-history.ts";
 import { recordFailures } from "./failures.ts";
 import { unparkNext } from "./ordering.ts";
 import { type DeliveryUpdate, type QueuedDelivery, type QueueUpdates } from "./updates.ts";
-import { type LockedQueue } from "../subscriptions/queue.ts";
+import { type QueueLock } from "../subscriptions/queue.ts";
 
 /** The columns to select for a {@link QueuedDelivery}. */
 export const QUEUED_DELIVERY = {
@@ -29,7 +29,7 @@ export const QUEUED_DELIVERY = {
 /** How much of each text of an attempt is stored. */
 export const MAX_TEXT_BYTES = 4_096;
 
-// This statement and the next are not prepared, because a join that was planned for a small table may read all of it.
+// Not prepared, because a join that was planned for a small table may read all of it.
 const UPDATE = `${CHANGE.applyTransitions(`unnest(
   $1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[], $8::timestamptz[], $9::int4[], $10::text[])`)}
 returning delivery.id`;
@@ -46,7 +46,7 @@ update delivery.queue
 set failing_since = coalesce(case when not has_succeeded then queue.failing_since end, new.failing_since),
   last_success_at = case when has_succeeded then now() else last_success_at end
 from unnest($9::int4[], $10::bool[], $11::timestamptz[]) as new (key, has_succeeded, failing_since)
-where subscription = new.key`;
+where subscription = any($9::int4[]) and subscription = new.key`;
 
 /**
  * Records attempts and moves deliveries to their next states, with the same few statements for any number of queues.
@@ -80,27 +80,34 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
     ],
   });
   const changed = new Set(rows.map(({ id }) => BigInt(id)));
-  const applied = all.filter(({ update }) => changed.has(update.delivery.id));
-  const recorded = await reviseLateAttempts(tx, queues, changed);
-  await recordAttempts(tx, recorded);
-  await trimAttempts(tx, recorded);
-  await recordFailures(tx, recorded, changed);
-  await unparkNext(
+  recordUpdates(tx, await reviseLateAttempts(tx, queues, changed), changed);
+  unparkNext(
     tx,
     all.flatMap(({ subscription: { key }, update: { delivery } }) =>
       delivery.orderKey === null ? [] : { key, orderKey: delivery.orderKey },
     ),
   );
-  await addChanges(
+  return changed.size;
+}
+
+/** Records the attempts and failures of updates, and notices of those that have `changed` their deliveries. */
+export function recordUpdates(tx: Tx, queues: readonly QueueUpdates[], changed: ReadonlySet<bigint>): void {
+  recordAttempts(tx, queues);
+  trimAttempts(tx, queues);
+  recordFailures(tx, queues, changed);
+  addChanges(
     tx,
-    applied.map(({ subscription, update }) => toChange(subscription.id, update)),
+    queues.flatMap(({ subscription, updates }) =>
+      updates
+        .filter(({ delivery }) => changed.has(delivery.id))
+        .map((update) => toChange(subscription.id, update)),
+    ),
   );
-  return applied.length;
 }
 
 /** {@link applyToQueues} for one queue. */
 export function applyUpdates(
-  { tx, subscription }: LockedQueue,
+  { tx, subscription }: QueueLock,
   updates: readonly DeliveryUpdate[],
 ): Promise<number> {
   return applyToQueues(tx, [{ subscription, isPull: subscription.destination.kind === "pull", updates }]);
@@ -113,7 +120,7 @@ export function endWithoutAttempt(delivery: QueuedDelivery, end: Ending): Delive
 
 /** Ends unfinished deliveries without an attempt. Returns how many it changed. */
 export function finish(
-  locked: LockedQueue,
+  locked: QueueLock,
   unfinished: readonly QueuedDelivery[],
   end: Ending,
 ): Promise<number> {
@@ -131,13 +138,13 @@ const REINSTATE = CHANGE.reinstate("$2::int8[]", IS_VISIBLE);
  * Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule and age. It leaves out deliveries
  * of erased events, and a tenant's deliveries of private types. Returns how many it queued.
  */
-export async function requeue({ tx, subscription }: LockedQueue, ids: readonly bigint[]): Promise<number> {
+export async function requeue({ tx, subscription }: QueueLock, ids: readonly bigint[]): Promise<number> {
   const { rowCount } = await tx.query({ text: REQUEUE, values: [subscription.key, ids] });
   return rowCount ?? 0;
 }
 
 /** Like {@link requeue}, but each delivery keeps its age, and its place among those of its order key. */
-export async function reinstate({ tx, subscription }: LockedQueue, ids: readonly bigint[]): Promise<number> {
+export async function reinstate({ tx, subscription }: QueueLock, ids: readonly bigint[]): Promise<number> {
   const { rowCount } = await tx.query({ text: REINSTATE, values: [subscription.key, ids] });
   return rowCount ?? 0;
 }
@@ -185,7 +192,7 @@ async function reviseLateAttempts(
   }));
 }
 
-async function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): Promise<void> {
+function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): void {
   const health = queues.flatMap(({ subscription: { key }, updates }) => {
     const attempts = updates.flatMap(({ attempt }) => attempt ?? []);
     const lastSuccess = attempts.findLastIndex(({ outcome }) => outcome === "SUCCEEDED");
@@ -200,7 +207,9 @@ async function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): Promise<
   const errors = column(({ error }) => storable(error));
   const locations = column(({ location }) => storable(location));
   const failingTimes = health.map(({ failingSince }) => failingSince);
-  await tx.query({
+  tx.defer({
+    // A join that was planned for a few queues would compare every queue with every other.
+    ...(health.length === 1 && { name: "deliveries.record-attempts" }),
     text: RECORD_ATTEMPTS,
     values: [
       made.map(({ delivery }) => delivery.id),

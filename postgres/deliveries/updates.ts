@@ -1,4 +1,9 @@
-import { type Attempt, type DeliveryProgress, type Transition } from "#core/deliveries/delivery.ts";
+import {
+  type Attempt,
+  type DeliveryProgress,
+  type DeliveryState,
+  type Transition,
+} from "#core/deliveries/delivery.ts";
 import { type Suspicion } from "#core/deliveries/isolation.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
@@ -16,6 +21,35 @@ export interface QueuedDelivery extends DeliveryProgress {
   readonly queuedAt?: bigint;
   /** When its age starts, in milliseconds since 1970. A delivery that may be retried needs this. */
   readonly ageFrom?: number;
+}
+
+/** SQL: a {@link QueuedRow}, from the row `delivery`. Its names differ from those of an event. */
+export const QUEUED_COLUMNS = `delivery.id as delivery, position, order_key, delivery.source as event_source, event_id, state,
+  attempt_count, schedule_start`;
+
+/** A {@link QueuedDelivery} as PostgreSQL returns it. */
+export interface QueuedRow {
+  readonly delivery: string;
+  readonly position: string;
+  readonly order_key: string | null;
+  readonly event_source: string;
+  readonly event_id: string;
+  readonly state: DeliveryState;
+  readonly attempt_count: number;
+  readonly schedule_start: number;
+}
+
+export function toQueuedDelivery(row: QueuedRow): QueuedDelivery {
+  return {
+    id: BigInt(row.delivery),
+    position: BigInt(row.position),
+    orderKey: row.order_key === null ? null : BigInt(row.order_key),
+    source: row.event_source,
+    eventId: row.event_id,
+    state: row.state,
+    attemptCount: row.attempt_count,
+    scheduleStart: row.schedule_start,
+  };
 }
 
 /** A delivery's next state, and the attempt that led to it. */

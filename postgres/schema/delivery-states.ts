@@ -11,6 +11,8 @@ export const IS = {
   parked: "(due_at is null and finished_at is null)",
   /** A pull client holds it until `due_at`. */
   leased: "(leased_at is not null)",
+  /** It was leased together with others of its order key, so the client may not have begun it. */
+  inRun: "(leased_at is not null and suspicion is not distinct from 'IN_RUN')",
   /** It is leased, and will be cancelled unless the client acknowledges it. */
   cancelling: `(leased_at is not null and failure_reason is not distinct from '${CANCELLED.failureReason}')`,
   finished: "(finished_at is not null)",
@@ -39,6 +41,8 @@ function update(ids: string, from: string, set: string): string {
 
 const leaseEnd = (ms: string): string => `statement_timestamp() + ${ms}::float8 * interval '1 ms'`;
 
+const RELEASE = "leased_at = null, due_at = queued_at";
+const LEAVE_RUN = "nullif(suspicion, 'IN_RUN')";
 const REOPEN =
   "state = 'PENDING', failure_reason = null, schedule_start = attempt_count, due_at = now(), finished_at = null";
 const MAY_REOPEN = `${IS.finished} and not is_erased`;
@@ -57,14 +61,33 @@ export const CHANGE = {
   bringForward: (ids: string, time: string): string =>
     update(ids, IS.waiting, `due_at = least(due_at, ${time})`),
 
-  lease: (ids: string, leaseMs: string): string =>
-    update(ids, IS.waiting, `leased_at = statement_timestamp(), due_at = ${leaseEnd(leaseMs)}`),
+  /** `time` identifies the leases. The later deliveries of a run can be parked. */
+  lease: (
+    ids: string,
+    { time, leaseMs, isInRun }: Readonly<Record<"time" | "leaseMs" | "isInRun", string>>,
+  ): string =>
+    update(
+      ids,
+      `${IS.waiting} or ${IS.parked}`,
+      `leased_at = ${time}, due_at = ${leaseEnd(leaseMs)}, suspicion = case when ${isInRun} then 'IN_RUN' else ${LEAVE_RUN} end`,
+    ),
+
+  acknowledge: (ids: string): string =>
+    update(
+      ids,
+      IS.leased,
+      `state = 'DELIVERED', attempt_count = attempt_count + 1, failure_reason = null, suspicion = null, leased_at = null,
+      due_at = null, finished_at = clock_timestamp()`,
+    ),
 
   extendLease: (ids: string, leaseMs: string): string =>
     update(ids, IS.leased, `due_at = ${leaseEnd(leaseMs)}`),
 
   /** Ends leases without an attempt. The deliveries wait at their old places. */
-  release: (ids: string): string => update(ids, IS.leased, "leased_at = null, due_at = queued_at"),
+  release: (ids: string): string => update(ids, IS.leased, `${RELEASE}, suspicion = ${LEAVE_RUN}`),
+
+  /** Like `release`, but the deliveries join no other run until they have had an attempt. */
+  expireRun: (ids: string): string => update(ids, IS.inRun, `${RELEASE}, suspicion = 'RUN_EXPIRED'`),
 
   beginCancelling: (ids: string): string =>
     update(ids, IS.leased, `failure_reason = '${CANCELLED.failureReason}'`),

@@ -7,10 +7,10 @@ import { type Tx } from "../db/tx.ts";
 import { notices } from "../schema/tables/deliveries.ts";
 
 /** Queues changes for the delivery topics. One row holds all the changes of a statement. */
-export async function addChanges(tx: Tx, changes: readonly DeliveryChange[]): Promise<void> {
+export function addChanges(tx: Tx, changes: readonly DeliveryChange[]): void {
   const reported = changes.filter(isReported);
   if (reported.length > 0)
-    await tx.query({
+    tx.defer({
       name: "notices.add-changes",
       text: "insert into delivery.notice (kind, body) values ('changes', $1)",
       values: [JSON.stringify(reported)],

@@ -21,9 +21,14 @@ export const QUEUE_SETTINGS: Readonly<Record<string, string>> = {
 export type SubscriptionRow = typeof subscriptions.$inferSelect;
 
 /** A transaction that holds a subscription's queue lock, which every change to its existing deliveries needs. */
-export interface LockedQueue {
+export interface QueueLock {
   readonly tx: Tx;
   /** As of the lock. It may be deleted. */
+  readonly subscription: Pick<SubscriptionRow, "key" | "id" | "retry" | "destination">;
+}
+
+/** A {@link QueueLock} with the whole rows of the subscription and its queue. */
+export interface LockedQueue extends QueueLock {
   readonly subscription: SubscriptionRow;
   readonly queue: typeof queues.$inferSelect;
 }

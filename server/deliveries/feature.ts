@@ -1,13 +1,14 @@
 import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { serverPools } from "#postgres/db/budget/pools.ts";
-import { QUEUE_SETTINGS } from "#postgres/subscriptions/queue.ts";
+import { PULL_SETTINGS } from "#postgres/deliveries/pull/queue.ts";
 import { openPool, type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createRecoveryMethods } from "../recoveries/methods.ts";
 import { createAdminLimiter } from "../rpc/admin-limiter.ts";
 import { createSharedSemaphore } from "../tenants/shares.ts";
 import { createPullWaiters } from "./pull-waiters.ts";
-import { createPullMethods, pullCapacityReached } from "./pull.ts";
+import { createPullMethods } from "./pull.ts";
+import { createPuller, pullCapacityReached } from "./puller.ts";
 import { createRecordMethods } from "./records.ts";
 
 const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
@@ -15,7 +16,7 @@ const PULL_QUEUE = { queue: 1_000, waitMs: 5_000 };
 /** Shows and repairs deliveries, and serves pull clients. */
 export function deliveriesFeature(context: ServerContext): FeatureParts {
   const { config, resources, adminDatabase, schema, stopping } = context;
-  const pullDatabase = openPool(context, "pull", { settings: QUEUE_SETTINGS });
+  const pullDatabase = openPool(context, "pull", { settings: PULL_SETTINGS });
   const pulls = createSharedSemaphore(
     { ...PULL_QUEUE, concurrency: serverPools(config).pull.poolSize },
     config.tenants.tenantsOnly,
@@ -23,13 +24,15 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
   const service = {
     ...createRecordMethods(context, context.storeOn(adminDatabase)),
     ...createRecoveryMethods(context, context.storeOn(context.readDatabase)),
-    ...createPullMethods({
-      database: pullDatabase,
-      store: context.storeOn(pullDatabase),
-      withPermit: createAdminLimiter(pulls, schema, context.eventLog.name, pullCapacityReached),
-      waiters: resources.use(createPullWaiters(adminDatabase.listener)),
-      stopping,
-    }),
+    ...createPullMethods(
+      createPuller({
+        database: pullDatabase,
+        store: context.storeOn(pullDatabase),
+        withPermit: createAdminLimiter(pulls, schema, context.eventLog.name, pullCapacityReached),
+        waiters: resources.use(createPullWaiters(adminDatabase.listener)),
+        stopping,
+      }),
+    ),
   };
   return { rpcServices: [rpcService(DeliveryService, ["postgresql"], service)] };
 }

@@ -26,6 +26,8 @@ function due(id: bigint, orderKey: bigint | null = null): DueDelivery {
 function batchOf(ready: readonly DueDelivery[], rest: Partial<DueBatch> = {}): DueBatch {
   return {
     ready,
+    followers: new Map(),
+    isCutOff: false,
     orphans: [],
     blockedFrom: undefined,
     nextDueMs: undefined,

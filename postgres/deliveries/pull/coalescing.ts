@@ -4,7 +4,7 @@ import { CHANGE, IS } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
 import { type EventSource, readAsDue } from "../due.ts";
 import { type DueDelivery } from "../gate.ts";
-import { type LockedQueue } from "../../subscriptions/queue.ts";
+import { type QueueLock } from "../../subscriptions/queue.ts";
 import { applyUpdates, finish, QUEUED_DELIVERY } from "../transitions.ts";
 
 const MAX_COALESCED_AT_ONCE = 2_000;
@@ -28,7 +28,7 @@ const MOVE_UP = CHANGE.bringForward(
  * no later one, and how many deliveries it ended.
  */
 export async function coalesce(
-  locked: LockedQueue,
+  locked: QueueLock,
   store: EventSource,
   due: readonly DueDelivery[],
 ): Promise<{ readonly ready: readonly DueDelivery[]; readonly ended: number }> {

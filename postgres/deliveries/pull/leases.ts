@@ -13,14 +13,15 @@ import { and, eq, type SQL, sql } from "../../db/drizzle.ts";
 import { type Orm, prepared } from "../../db/orm.ts";
 import { AGE_START, CHANGE, IS, IS_LEASE_EXPIRED } from "../../schema/delivery-states.ts";
 import { deliveries } from "../../schema/tables/deliveries.ts";
-import { type LockedQueue } from "../../subscriptions/queue.ts";
+import { type QueueLock } from "../../subscriptions/queue.ts";
 import { type EventSource } from "../due.ts";
 import { markUserEvents } from "../failures.ts";
 import { unparkNext } from "../ordering.ts";
 import { applyUpdates, finish, QUEUED_DELIVERY } from "../transitions.ts";
 import { type DeliveryUpdate } from "../updates.ts";
 
-// Extends and ends the leases of pull clients.
+// Extends the leases of pull clients, and ends those that are not acknowledged. A lease that has run out is still current
+// until its expiry is recorded: until then nobody else has the delivery, and the client's word is the better information.
 
 /** One lease of one delivery. The next lease of the same delivery has another `leasedAt`. */
 export interface PullLease {
@@ -31,22 +32,22 @@ export interface PullLease {
 
 const MAX_EXPIRED_AT_ONCE = 1_000;
 
-/** How a client ended its leases: with an ack, a nack or a rejection. */
-export interface Acknowledgement extends Pick<Attempt, "error"> {
-  readonly outcome: "SUCCEEDED" | "RETRYABLE" | "REJECTED";
+/** SQL: how long a leased delivery has been held. */
+export const LEASE_DURATION_MS = "date_part('epoch', least(due_at, clock_timestamp()) - leased_at) * 1000";
+
+/** A client's nack or rejection. */
+export interface Failure extends Pick<Attempt, "error"> {
+  readonly outcome: "RETRYABLE" | "REJECTED";
   /** Replaces the schedule's delay. */
   readonly delayMs?: number | undefined;
 }
 
-/**
- * Records an attempt for each lease that is still current, and returns those. A lease that has run out counts as current until
- * its expiry is recorded: until then nobody else has the delivery, and the client's word is the better information.
- */
-export async function acknowledge(
-  locked: LockedQueue,
+/** Records a failed attempt for each lease that is still current, and returns those. */
+export async function fail(
+  locked: QueueLock,
   store: EventSource,
   leases: readonly PullLease[],
-  { outcome, error, delayMs }: Acknowledgement,
+  { outcome, error, delayMs }: Failure,
 ): Promise<readonly PullLease[]> {
   const current = await findCurrent(locked, leases);
   await endLeases(locked, store, current, { outcome, error }, (delivery) => ({
@@ -60,34 +61,45 @@ export async function acknowledge(
 
 /** Ends each lease that is still current without an attempt, and returns those. Their deliveries keep their places. */
 export async function release(
-  locked: LockedQueue,
+  locked: QueueLock,
   leases: readonly PullLease[],
 ): Promise<readonly PullLease[]> {
-  const { key } = locked.subscription;
   const current = await findCurrent(locked, leases);
+  await giveBack(locked, current, CHANGE.release);
+  return current;
+}
+
+async function giveBack(
+  locked: QueueLock,
+  leased: readonly Leased[],
+  change: typeof CHANGE.release,
+): Promise<void> {
+  const {
+    tx,
+    subscription: { key },
+  } = locked;
   await finish(
     locked,
-    current.filter(({ isCancelling }) => isCancelling),
+    leased.filter(({ isCancelling }) => isCancelling),
     CANCELLED,
   );
-  const kept = current.filter(({ isCancelling }) => !isCancelling);
-  await locked.tx.query({ text: CHANGE.release("$1::int8[]"), values: [kept.map(({ id }) => id)] });
+  const kept = leased.filter(({ isCancelling }) => !isCancelling);
+  tx.defer({ text: change("$1::int8[]"), values: [kept.map(({ id }) => id)] });
   // An undo can have put an earlier delivery back, which has waited for the lease.
-  await unparkNext(
-    locked.tx,
+  unparkNext(
+    tx,
     kept.flatMap(({ orderKey }) => (orderKey === null ? [] : { key, orderKey })),
   );
-  return current;
 }
 
 /** Makes each lease that is still current end `leaseMs` from now, and returns those. */
 export async function extend(
-  locked: LockedQueue,
+  locked: QueueLock,
   leases: readonly PullLease[],
   leaseMs: number,
 ): Promise<readonly PullLease[]> {
   const current = await findCurrent(locked, leases);
-  await locked.tx.query({
+  locked.tx.defer({
     text: CHANGE.extendLease("$1::int8[]", "$2"),
     values: [current.map(({ id }) => id), leaseMs],
   });
@@ -109,8 +121,11 @@ select id, case when leased_at < (select pull_expired_at from delivery.queue whe
   ) end as next_expiry_ms
 from delivery.delivery as expired where id = any($2::int8[])`;
 
-/** Records a failed attempt for a batch of expired leases, and returns how many. */
-export async function expireLeases(locked: LockedQueue, store: EventSource): Promise<number> {
+/**
+ * Ends a batch of expired leases, and returns how many. Each is a failed attempt, except in a run, where Weir cannot tell
+ * which deliveries the client has begun.
+ */
+export async function expireLeases(locked: QueueLock, store: EventSource): Promise<number> {
   const expired = await readExpired(locked.tx, { key: locked.subscription.key });
   if (expired.length === 0) return 0;
   const { key, retry, destination } = locked.subscription;
@@ -120,7 +135,12 @@ export async function expireLeases(locked: LockedQueue, store: EventSource): Pro
     values: [key, expired.map(({ id }) => id)],
   });
   const nextExpiries = new Map(rows.map((row) => [BigInt(row.id), row.next_expiry_ms]));
-  await endLeases(locked, store, expired, { outcome: "RETRYABLE", error: LEASE_EXPIRED }, (delivery) =>
+  // A run ends as a whole. Otherwise a later delivery could be acknowledged, and an earlier one be repeated after it.
+  const orderKeys = expired.filter(({ isInRun }) => isInRun).map(({ orderKey }) => orderKey);
+  if (orderKeys.length > 0)
+    await giveBack(locked, await readRuns(locked.tx, { key, orderKeys }), CHANGE.expireRun);
+  const single = expired.filter(({ isInRun }) => !isInRun);
+  await endLeases(locked, store, single, { outcome: "RETRYABLE", error: LEASE_EXPIRED }, (delivery) =>
     afterExpiry({ ...delivery, nextExpiryMs: nextExpiries.get(delivery.id) ?? Infinity }, retry, leaseMs),
   );
   return expired.length;
@@ -131,27 +151,34 @@ type Leased = Awaited<ReturnType<typeof selectLeased>>[number];
 const readExpired = prepared("deliveries.expired-leases", (db) =>
   selectLeased(db, sql.raw(IS_LEASE_EXPIRED)).limit(MAX_EXPIRED_AT_ONCE),
 );
+const readRuns = prepared("deliveries.leased-runs", (db) =>
+  selectLeased(
+    db,
+    sql`${sql.raw(IS.inRun)} and array_position(${sql.placeholder("orderKeys")}::int8[], order_key) > 0`,
+  ),
+);
 const readListed = prepared("deliveries.listed-leases", (db) =>
   selectLeased(db, sql`${deliveries.id} = any(${sql.placeholder("ids")})`),
 );
 
 function selectLeased(db: Orm, condition: SQL) {
-  const { leasedAt, dueAt } = deliveries;
+  const { leasedAt } = deliveries;
   return db
     .select({
       ...QUEUED_DELIVERY,
       isCancelling: sql<boolean>`${sql.raw(IS.cancelling)}`,
+      isInRun: sql<boolean>`${sql.raw(IS.inRun)}`,
       suspicion: deliveries.suspicion,
       leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
       ageFrom: sql<number>`date_part('epoch', ${sql.raw(AGE_START)}) * 1000`,
       now: sql<number>`date_part('epoch', statement_timestamp()) * 1000`,
-      durationMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
+      durationMs: sql<number>`${sql.raw(LEASE_DURATION_MS)}`,
     })
     .from(deliveries)
     .where(and(eq(deliveries.subscription, sql.placeholder("key")), sql.raw(IS.leased), condition));
 }
 
-async function findCurrent(locked: LockedQueue, leases: readonly PullLease[]): Promise<readonly Leased[]> {
+async function findCurrent(locked: QueueLock, leases: readonly PullLease[]): Promise<readonly Leased[]> {
   const given = new Set(leases.map(({ id, leasedAt }) => `${id} ${leasedAt}`));
   const current = await readListed(locked.tx, {
     key: locked.subscription.key,
@@ -161,10 +188,10 @@ async function findCurrent(locked: LockedQueue, leases: readonly PullLease[]): P
 }
 
 async function endLeases(
-  locked: LockedQueue,
+  locked: QueueLock,
   store: EventSource,
   leased: readonly Leased[],
-  { outcome, error }: Pick<Attempt, "outcome" | "error">,
+  { outcome, error }: Failure,
   decide: (delivery: Leased) => Pick<DeliveryUpdate, "transition" | "suspicion">,
 ): Promise<void> {
   const { retry } = locked.subscription;
@@ -177,10 +204,7 @@ async function endLeases(
       probe: false,
     };
     const { transition, suspicion } = decide(delivery);
-    const next =
-      delivery.isCancelling && outcome !== "SUCCEEDED"
-        ? { ...CANCELLED, attemptCount: transition.attemptCount }
-        : transition;
+    const next = delivery.isCancelling ? { ...CANCELLED, attemptCount: transition.attemptCount } : transition;
     const limit = { maxAgeMs: retry.maxAgeMs, now: delivery.now };
     return { delivery, attempt, suspicion, transition: expireLateRetry(delivery, next, limit) };
   });

@@ -1,88 +1,111 @@
-import { EXPIRED } from "#core/deliveries/delivery.ts";
-import { MAX_EXTRA_ATTEMPTS } from "#core/deliveries/isolation.ts";
-
-import { microsSql } from "../../db/encoding/columns.ts";
+import { encodeArray, encodeTimestamptz } from "../../db/encoding/binary-format.ts";
+import { type Database } from "../../db/pool.ts";
 import { CHANGE } from "../../schema/delivery-states.ts";
-import { type LockedQueue } from "../../subscriptions/queue.ts";
-import { type EventSource, readDue, RECHECK_MS } from "../due.ts";
-import { expireTooOld } from "../expiry.ts";
-import { type DueDelivery, IS_ISOLATED } from "../gate.ts";
-import { parkBlocked } from "../ordering.ts";
-import { FRONT } from "../position.ts";
-import { applyUpdates } from "../transitions.ts";
-import { coalesce } from "./coalescing.ts";
-import { expireLeases, type PullLease } from "./leases.ts";
+import { type EventSource } from "../due.ts";
+import { type DueDelivery } from "../gate.ts";
+import { type Acknowledged, acknowledging, recordAcks } from "./acks.ts";
+import { allowsPrefetch, choose, type Choice, type Demand, readingQueue } from "./choose.ts";
+import { type PullLease } from "./leases.ts";
+import { type LockedPullQueue, type PullQueue, withPullQueue } from "./queue.ts";
 
-export interface Pulled {
-  readonly leased: readonly (DueDelivery & PullLease)[];
-  /** The time until more may be due, if anything is scheduled. 0 means that the queue was not read to its end. */
-  readonly nextDueMs: number | undefined;
+/** A delivery that a pull has leased. */
+export interface LeasedDelivery extends DueDelivery, PullLease {
+  /** It belongs to the same run as the delivery before it. */
+  readonly continuesRun: boolean;
 }
 
-/** Limits how long one pull holds the queue lock while it parks and coalesces. */
-const MAX_ROUNDS = 10;
-/** An isolated delivery may hang, so the next one waits for it for one lease, and for this long at most. */
-const MAX_ISOLATION_MS = 30_000;
+/** What a pull did. */
+export interface Pulled extends Acknowledged, Pick<Choice, "nextDueMs"> {
+  /** It has leased deliveries, or could have. */
+  readonly hasFound: boolean;
+  readonly leased: readonly LeasedDelivery[];
+  readonly leaseMs: number;
+  readonly mayPrefetch: boolean;
+}
 
-// The wait has no such limit during the last extra attempt, which another delivery's crash would fail for good.
-const CHECK_LEASES = `
-select min(due_at) <= statement_timestamp() as "hasExpired",
-  date_part('epoch', max(least(due_at, case when attempt_count - schedule_start < $2 then leased_at + $3::float8 * interval '1 ms' end))
-    filter (where ${IS_ISOLATED}) - statement_timestamp()) * 1000 as "isolationMs"
-from delivery.delivery where subscription = $1 and leased_at is not null`;
+/** How long the other deliveries go first after an isolated one, for which a consumer sets all other work aside. */
+const OTHERS_TURN_MS = 1_000;
 
-const LEASE = `
-with leased as (${CHANGE.lease("$1::int8[]", "$2")})
-select ${microsSql("statement_timestamp()")} as time`;
+const LEASE = CHANGE.lease("$1::int8[]", {
+  time: "$2",
+  leaseMs: "$3",
+  isInRun: "id in (select unnest($4::int8[]))",
+});
 
-/** Leases up to `maxCount` due deliveries, or a single isolated one. The subscription must be an active pull subscription. */
-export async function pull(
-  locked: LockedQueue,
+/** Marks the deliveries of the leases that are still current as delivered, in two round trips. */
+export function acknowledge(
+  db: Database,
+  queue: PullQueue,
+  acks: readonly PullLease[],
+): Promise<Acknowledged> {
+  return withPullQueue(db, queue, acknowledging(queue, acks), async (locked, results) =>
+    recordAcks(locked, results),
+  );
+}
+
+/**
+ * Acknowledges leases, and then leases due deliveries, in one transaction. The first round trip locks, acknowledges and reads,
+ * and the second records, leases and commits. Only clearing the queue takes more, as after expired leases or to coalesce.
+ */
+export function pull(
+  db: Database,
   store: EventSource,
-  maxCount: number,
-  leaseMs: number,
+  queue: PullQueue,
+  demand: Demand,
+  acks: readonly PullLease[] = [],
 ): Promise<Pulled> {
-  const { tx } = locked;
-  const { key, retry } = locked.subscription;
-  const checked = await tx.query<{ hasExpired: boolean | null; isolationMs: number | null }>({
-    name: "deliveries.check-leases",
-    text: CHECK_LEASES,
-    values: [key, retry.delaysMs.length + MAX_EXTRA_ATTEMPTS, Math.min(leaseMs, MAX_ISOLATION_MS)],
-  });
-  const { hasExpired, isolationMs } = checked.rows[0]!;
-  if (hasExpired) await expireLeases(locked, store);
-  const isIsolating = isolationMs !== null && isolationMs > 0;
-  const request = { key, limit: maxCount, from: FRONT, skip: [] };
-  for (let round = 1; ; round += 1) {
-    const batch = (await readDue(tx, store, [request], isIsolating ? "not-isolated" : "due"))[0]!;
-    const { orphans, blockedFrom } = batch;
-    await applyUpdates(locked, orphans);
-    if (blockedFrom !== undefined) await parkBlocked(tx, [{ key, from: blockedFrom }]);
-    const { ready, ended } = await coalesce(locked, store, batch.ready);
-    const hasChanged = orphans.length > 0 || blockedFrom !== undefined || ended > 0;
-    // Those that are left out may yet be replaced, by a delivery that waits for a cancellation.
-    const nextDueMs = hasChanged ? 0 : ready.length < batch.ready.length ? RECHECK_MS : batch.nextDueMs;
-    if (hasChanged && round < MAX_ROUNDS) {
-      // Otherwise a client that pulls a few at a time might never get past those that keep expiring.
-      if (orphans.some(({ transition }) => transition.failureReason === EXPIRED.failureReason))
-        await expireTooOld(locked, store);
-      continue;
-    }
-    if (ready.length === 0)
+  const ackStatements = acknowledging(queue, acks);
+  return withPullQueue(
+    db,
+    queue,
+    [...ackStatements, ...readingQueue(store, queue, demand)],
+    async (locked, results) => {
+      const { subscription } = locked;
+      const acknowledged = recordAcks(locked, results.slice(0, ackStatements.length));
+      const choice =
+        subscription.state === "ACTIVE"
+          ? await choose(locked, store, queue, demand, results.slice(ackStatements.length))
+          : undefined;
+      const hasFound = choice !== undefined && choice.runs.length > 0;
       return {
-        leased: [],
-        nextDueMs: isIsolating ? Math.min(nextDueMs ?? Infinity, isolationMs) : nextDueMs,
+        ...acknowledged,
+        hasFound,
+        leased: hasFound && !demand.isWaitOnly ? lease(locked, queue, choice) : [],
+        nextDueMs: hasFound && demand.isWaitOnly ? 0 : (choice?.nextDueMs ?? Infinity),
+        leaseMs: subscription.destination.leaseMs,
+        mayPrefetch: allowsPrefetch(subscription),
       };
-    const chosen = ready[0]!.isIsolated ? ready.slice(0, 1) : ready.filter(({ isIsolated }) => !isIsolated);
-    const { rows } = await tx.query<{ time: string }>({
-      name: "deliveries.lease",
-      text: LEASE,
-      values: [chosen.map(({ id }) => id), leaseMs],
-    });
-    const leasedAt = BigInt(rows[0]!.time);
-    return {
-      leased: chosen.map((delivery) => ({ ...delivery, leasedAt })),
-      nextDueMs: chosen.length < ready.length ? 0 : nextDueMs,
-    };
-  }
+    },
+  );
+}
+
+function lease(
+  { tx, subscription }: LockedPullQueue,
+  queue: PullQueue,
+  { runs, time }: Choice,
+): readonly LeasedDelivery[] {
+  tx.defer({
+    name: "pull.lease",
+    text: LEASE,
+    values: [
+      idsOf(runs),
+      encodeTimestamptz(time),
+      subscription.destination.leaseMs,
+      idsOf(runs.filter((run) => run.length > 1)),
+    ],
+  });
+  // The others' turn begins with the first of them, however long the isolated delivery has taken.
+  queue.isolatedTurnAt = runs[0]![0]!.isIsolated
+    ? Infinity
+    : Math.min(queue.isolatedTurnAt, performance.now() + OTHERS_TURN_MS);
+  return runs.flatMap((run) =>
+    run.map((delivery, index) => ({ ...delivery, leasedAt: time, continuesRun: index > 0 })),
+  );
+}
+
+function idsOf(runs: Choice["runs"]): Buffer {
+  return encodeArray(
+    "int8",
+    runs.flat().map(({ id }) => id),
+  );
 }

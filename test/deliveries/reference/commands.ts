@@ -33,11 +33,20 @@ export interface Job {
 
 export type Outcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED";
 
+/** What only a pull can vary. */
+export interface PullOptions {
+  readonly maxRunLength?: number;
+  /** How many of the leases it acknowledges. */
+  readonly acks?: number;
+  /** Isolated deliveries let the others go first. */
+  readonly isOthersTurn?: boolean;
+}
+
 /** `nth` counts round the events, deliveries or attempts that exist by then. A command with nothing to act on is skipped. */
 export type Command =
   | ({ readonly do: "publish"; readonly count: number; readonly store: boolean } & Omit<Event, "id">)
   | { readonly do: "store"; readonly key: number; readonly count: number }
-  | { readonly do: "begin attempts"; readonly limit: number }
+  | ({ readonly do: "begin attempts"; readonly limit: number } & PullOptions)
   | { readonly do: "end attempt"; readonly nth: number; readonly outcome: Outcome }
   | ({ readonly do: "start job"; readonly steps: number } & Job)
   | { readonly do: "take steps"; readonly count: number }
@@ -66,7 +75,7 @@ function command<const Name extends Command["do"], Fields>(
 
 /** Every combination of ordering, maximum age and retry schedule. */
 export function anySettings(kind: Settings["kind"]): fc.Arbitrary<Settings> {
-  const [maxAge, delays] = [of(undefined, 1.9, 4.9), of<readonly number[]>([2.5], [0.5, 2.5], [])];
+  const [maxAge, delays] = [of(undefined, undefined, 1.9, 4.9), of<readonly number[]>([2.5], [0.5, 2.5], [])];
   return fc.record({ kind: of(kind), ordered: fc.boolean(), maxAge, delays }, plain);
 }
 
@@ -80,7 +89,12 @@ export const anyCommands: fc.Arbitrary<readonly Command[]> = fc.array(
       store: of(true, true, false),
     }),
     command(2, "store", { key, count: of(Infinity, 1) }),
-    command(9, "begin attempts", { limit: of(500, 1) }),
+    command(9, "begin attempts", {
+      limit: of(500, 1, 4),
+      maxRunLength: of(1, 3, 500),
+      acks: of(0, 0, 1, 3),
+      isOthersTurn: fc.boolean(),
+    }),
     command(8, "end attempt", { nth, outcome: of("SUCCEEDED", "RETRYABLE", "RETRYABLE", "REJECTED") }),
     command(6, "start job", {
       mode: of("CANCEL", "CANCEL", "UNDO_CANCEL", "UNDO_CANCEL", "FAILED", "ALL"),

@@ -117,8 +117,14 @@ async function run(
         model.store(command.key, command.count);
         return real.store(command.key, command.count);
       case "begin attempts": {
+        const acknowledged = settings.kind === "push" ? [] : model.inFlight.slice(0, command.acks ?? 0);
+        for (const delivery of acknowledged) model.endAttempt(delivery, "SUCCEEDED");
         model.expireLeases("pull");
-        const hasSeenAll = await real.receiver.begin(command.limit);
+        const hasSeenAll = await real.receiver.begin(
+          command.limit,
+          command,
+          acknowledged.map(({ id }) => id),
+        );
         await compare();
         return hasSeenAll && model.assertNothingDue(Math.min(command.limit, FIRST_READ));
       }

@@ -33,13 +33,14 @@ interface Delivery extends Event {
   failures: number;
   wasAttempted?: boolean;
   /** Set if its last attempt was a lease that expired. */
-  suspicion?: "suspected" | "isolated" | undefined;
+  suspicion?: "run expired" | "suspected" | "isolated" | undefined;
   isErased?: boolean;
   attempt?: Attempt | undefined;
 }
 
 interface Attempt {
   readonly startedAt: number;
+  readonly isInRun: boolean;
   /** The delivery was retried or recovered meanwhile, and is owed another attempt however this one ends. */
   isSuperseded?: boolean;
   /** The subscription was changed meanwhile, so a failure causes no wait. */
@@ -162,13 +163,19 @@ export class Model {
     if (delivery.status === "CANCELLING") delivery.status = "CANCELLED";
   }
 
-  /** A lease that has run out is a failed attempt, from when a pull or a worker notices it. */
+  /** A lease that has run out is a failed attempt unless it is in a run, from when a pull or a worker notices it. */
   expireLeases(by: "pull" | "worker"): void {
     if (!this.isPulled || (by === "pull" && this.isPaused)) return;
     const leases = this.inFlight.map((delivery) => ({ delivery, start: delivery.attempt!.startedAt }));
     const { lastExpiry } = this;
     for (const { delivery, start } of leases.filter((lease) => this.now > lease.start + LEASE)) {
-      const { suspicion } = delivery;
+      this.lastExpiry = Math.max(this.lastExpiry, start + LEASE);
+      if (delivery.attempt!.isInRun) {
+        this.release(delivery);
+        delivery.suspicion = "run expired";
+        continue;
+      }
+      const suspicion = delivery.suspicion === "run expired" ? undefined : delivery.suspicion;
       const isIsolated = suspicion === "isolated";
       const latestStart = start + (isIsolated ? LEASE / 2 : LEASE);
       const isAmongOthers =
@@ -181,7 +188,6 @@ export class Model {
         isAmongOthers && (isLast ? !this.isOnLastExtra(delivery) : !isIsolated),
       );
       delivery.suspicion = isAmongOthers && !isLast && suspicion === undefined ? "suspected" : "isolated";
-      this.lastExpiry = Math.max(this.lastExpiry, start + LEASE);
     }
   }
 
@@ -198,7 +204,7 @@ export class Model {
   }
 
   /** Compares Weir's deliveries with the model's, and checks the attempts that it has begun. Both are by event id. */
-  observe(statuses: ReadonlyMap<string, Status>, begun: readonly string[]): void {
+  observe(statuses: ReadonlyMap<string, Status>, begun: readonly (readonly string[])[]): void {
     assert.equal(statuses.size, this.deliveries.length, "Each stored event must have one delivery.");
     for (const delivery of this.deliveries) {
       const status = statuses.get(delivery.id);
@@ -209,15 +215,11 @@ export class Model {
       assert(status === delivery.status, `${delivery.id} is ${status}, but should be ${delivery.status}.`);
       if (this.job !== undefined && !canChange(this.job, delivery)) this.job.owed.delete(delivery.id);
     }
-    for (const id of begun) {
-      const delivery = this.find(id)!;
-      const obstacle = this.obstacleTo(delivery);
-      assert(obstacle === undefined, `${id} was attempted, but ${obstacle}.`);
-      assert(!this.isTooOld(delivery), `${id} was attempted, but it is too old.`);
-      assert(!this.isReplaced(delivery), `${id} was attempted, but a later event replaces it.`);
-      delivery.attempt = { startedAt: this.now };
-      assert(delivery.suspicion !== "isolated" || begun.length === 1, `${id} was not handed out alone.`);
-    }
+    for (const run of begun)
+      this.begin(
+        run.map((id) => this.find(id)!),
+        begun.length === 1,
+      );
   }
 
   /** Weir has found nothing more to attempt, with reads of at least this many deliveries. */
@@ -243,7 +245,27 @@ export class Model {
     for (const { id } of this.deliveries) assert(!owed.has(id), `The job is ${state}, but has missed ${id}.`);
   }
 
-  private obstacleTo(delivery: Delivery): string | undefined {
+  private begin(run: readonly Delivery[], isOnlyRun: boolean): void {
+    const { kind, ordered, maxAge } = this.settings;
+    const isInRun = run.length > 1;
+    assert(
+      !isInRun || (kind === "pull" && ordered && maxAge === undefined),
+      "The subscription may not have runs.",
+    );
+    for (const [index, delivery] of run.entries()) {
+      const { id, key, suspicion } = delivery;
+      const obstacle = this.obstacleTo(delivery, run.slice(0, index));
+      assert(obstacle === undefined, `${id} was attempted, but ${obstacle}.`);
+      assert(!this.isTooOld(delivery), `${id} was attempted, but it is too old.`);
+      assert(!this.isReplaced(delivery), `${id} was attempted, but a later event replaces it.`);
+      assert(key === run[0]!.key, `${id} is in the run of another key.`);
+      assert(suspicion === undefined || !isInRun, `${id} is in a run, but its last lease expired.`);
+      assert(suspicion !== "isolated" || isOnlyRun, `${id} was not handed out alone.`);
+      delivery.attempt = { startedAt: this.now, isInRun };
+    }
+  }
+
+  private obstacleTo(delivery: Delivery, earlierInRun: readonly Delivery[] = []): string | undefined {
     if (!isUnfinished(delivery)) return `it is ${delivery.status}`;
     if (delivery.attempt !== undefined) return "it is in flight already";
     if (this.isPaused) return "the subscription is paused";
@@ -255,6 +277,7 @@ export class Model {
     const ahead = this.deliveries.find(
       (other) =>
         other.key === delivery.key &&
+        !earlierInRun.includes(other) &&
         (other.attempt || (isUnfinished(other) && other.place < delivery.place)),
     );
     return ahead && `${ahead.id} is ahead of it`;

@@ -94,9 +94,11 @@ export async function createRealSubscription(
   };
   const created = await createSubscription(db, { id: topic, restriction: { tenant: undefined } }, values, 1);
   assert(typeof created !== "string");
-  const { key } = created.subscription;
+  const { key, uid } = created.subscription;
   const receiver =
-    kind === "push" ? createWebhook(db, store, key, clock) : createPullClient(db, store, key, leaseMs);
+    kind === "push"
+      ? createWebhook(db, store, key, clock)
+      : createPullClient(db, store, { key, uid, ordered, isolatedTurnAt: 0 });
   const claimAll = () =>
     Promise.all(KEYS.map((partition) => takeOver(db, { group: GROUP, topic, partition, owner: "a" })));
   const log = KEYS.map(() => ({ records: [] as StoredEvent[], stored: 0 }));

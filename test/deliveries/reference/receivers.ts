@@ -10,9 +10,9 @@ import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { type EventSource, readDue } from "#postgres/deliveries/due.ts";
 import { type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
 import { claimQueues, reloadQueues, sweepQueues } from "#postgres/deliveries/leases.ts";
-import { acknowledge, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
-import { pull } from "#postgres/deliveries/pull/pull.ts";
-import { withQueue } from "#postgres/subscriptions/queue.ts";
+import { fail, type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
+import { acknowledge, pull } from "#postgres/deliveries/pull/pull.ts";
+import { type PullQueue, withPullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import {
@@ -26,15 +26,15 @@ import { createSender, type SenderOptions } from "../../../workers/deliveries/se
 import { createSlotPool } from "../../../workers/deliveries/slots.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { type Clock } from "./clock.ts";
-import { type Outcome } from "./commands.ts";
+import { type Outcome, type PullOptions } from "./commands.ts";
 
 /** The way in which a subscription's deliveries are attempted. */
 export interface Receiver {
-  /** The ids of the events whose attempts have begun. The caller empties it. */
-  readonly begun: string[];
+  /** The ids of the events whose attempts have begun, in runs. The caller empties it. */
+  readonly begun: string[][];
   readonly scheduler?: LocalScheduler;
   /** Begins attempts, reading `limit` deliveries at a time. Returns whether it has looked at all that are due. */
-  begin(limit: number): Promise<boolean>;
+  begin(limit: number, options: PullOptions, acknowledged: readonly string[]): Promise<boolean>;
   /** Ends the attempt of this event, and records it. */
   end(id: string, outcome: Outcome): Promise<void>;
   /** Gives back the pull lease of this event. */
@@ -49,28 +49,32 @@ export interface Receiver {
 export const MAX_ROUNDS = 2_000;
 
 /** A client that pulls as PullDeliveries does. */
-export function createPullClient(db: Database, store: EventSource, key: number, leaseMs: number): Receiver {
+export function createPullClient(db: Database, store: EventSource, queue: PullQueue): Receiver {
   const leases = new Map<string, PullLease>();
-  const begun: string[] = [];
+  const begun: string[][] = [];
   return {
     begun,
-    async begin(limit) {
+    async begin(count, { maxRunLength = 1, isOthersTurn }, acknowledged) {
+      const acks = acknowledged.map((id) => leases.get(id)!);
+      queue.isolatedTurnAt = isOthersTurn ? Infinity : 0;
       for (let round = 0; round < MAX_ROUNDS; round++) {
-        const pulled = await withQueue(db, key, async (locked) =>
-          locked.subscription.state === "ACTIVE" ? pull(locked, store, limit, leaseMs) : undefined,
-        );
-        for (const lease of pulled?.leased ?? []) {
+        const pulled = await pull(db, store, queue, { count, maxRunLength }, acks.splice(0));
+        assert(pulled.leased.length <= count, "The pull has too many deliveries.");
+        for (const lease of pulled.leased) {
           leases.set(lease.eventId, lease);
-          begun.push(lease.eventId);
+          if (!lease.continuesRun) begun.push([]);
+          assert(begun.at(-1)!.push(lease.eventId) <= maxRunLength, "A run is too long.");
         }
-        if (pulled?.nextDueMs !== 0) return true;
+        if (pulled.nextDueMs !== 0) return true;
         if (pulled.leased.length > 0) return false;
       }
       assert.fail("The pull does not end.");
     },
-    release: (id) => withQueue(db, key, (locked) => release(locked, [leases.get(id)!])),
+    release: (id) => withPullQueue(db, queue, [], (locked) => release(locked, [leases.get(id)!])),
     async end(id, outcome) {
-      await withQueue(db, key, (locked) => acknowledge(locked, store, [leases.get(id)!], { outcome }));
+      if (outcome === "SUCCEEDED") await acknowledge(db, queue, [leases.get(id)!]);
+      else
+        await withPullQueue(db, queue, [], (locked) => fail(locked, store, [leases.get(id)!], { outcome }));
     },
   };
 }
@@ -88,7 +92,7 @@ const HTTP_STATUS = { SUCCEEDED: 200, RETRYABLE: 500, REJECTED: 400 };
  */
 export function createWebhook(db: Database, store: EventSource, key: number, clock: Clock): Receiver {
   const requests = new Map<string, (outcome: Outcome) => void>();
-  const begun: string[] = [];
+  const begun: string[][] = [];
   let dispatcher: Dispatcher | undefined;
   let mustRecord = false;
 
@@ -98,7 +102,7 @@ export function createWebhook(db: Database, store: EventSource, key: number, clo
     const answer = (outcome: Outcome): void =>
       resolve({ attempt: { time, durationMs: 1, outcome, httpStatus: HTTP_STATUS[outcome] } });
     requests.set(event.id, answer);
-    begun.push(event.id);
+    begun.push([event.id]);
     return { result: promise, abort: () => answer("RETRYABLE") };
   };
   const sending: SenderOptions = {

@@ -11,7 +11,7 @@ import { applyMaxAges } from "#postgres/deliveries/expiry.ts";
 import { claimQueues, sweepQueues } from "#postgres/deliveries/leases.ts";
 import { FRONT } from "#postgres/deliveries/position.ts";
 import { applyUpdates } from "#postgres/deliveries/transitions.ts";
-import { pauseSubscription } from "#postgres/subscriptions/store.ts";
+import { pauseSubscription, resumeSubscription } from "#postgres/subscriptions/store.ts";
 
 import { useDatabase } from "../fixture.ts";
 import { createQueue, MINUTE, PULL, type QueueOptions } from "./queue.ts";
@@ -65,6 +65,7 @@ it("a paused subscription's deliveries expire, and a retry or a backfill starts 
   await queue.wait(MAX_AGE - MINUTE);
   await pass();
   expect(await queue.states()).toEqual(["a PENDING", "b EXPIRED", "c PENDING"]);
+  await queue.locked(resumeSubscription);
   expect((await queue.pull()).map(({ eventId }) => eventId)).toEqual(["a"]);
 });
 

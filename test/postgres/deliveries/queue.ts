@@ -6,8 +6,10 @@ import { DEFAULT_TENANT_LIMITS } from "#core/tenants/limits.ts";
 import { createEventStore } from "#event-store/postgres/index.ts";
 import { takeOver } from "#postgres/consumers/claims.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { acknowledge, type PullLease } from "#postgres/deliveries/pull/leases.ts";
-import { pull, type Pulled } from "#postgres/deliveries/pull/pull.ts";
+import { type Demand } from "#postgres/deliveries/pull/choose.ts";
+import { fail, type PullLease } from "#postgres/deliveries/pull/leases.ts";
+import { acknowledge, pull, type Pulled } from "#postgres/deliveries/pull/pull.ts";
+import { type PullQueue } from "#postgres/deliveries/pull/queue.ts";
 import { retryDelivery } from "#postgres/deliveries/repair.ts";
 import { takeStep } from "#postgres/recoveries/steps.ts";
 import {
@@ -49,7 +51,8 @@ interface Queue {
   persist(...events: StoredEvent[]): Promise<unknown>;
   /** Stores events that were accepted so long ago. */
   store(ages: Readonly<Record<string, number>>): Promise<unknown>;
-  pull(): Promise<Pulled["leased"]>;
+  readonly pullQueue: PullQueue;
+  pull(demand?: Partial<Demand>, acks?: readonly PullLease[]): Promise<Pulled["leased"]>;
   end(leases: readonly PullLease[], outcome: "SUCCEEDED" | "RETRYABLE", delayMs?: number): Promise<unknown>;
   /** Pulls and acknowledges all that it can, and returns the events' ids. */
   drain(): Promise<string[]>;
@@ -74,7 +77,8 @@ export async function createQueue(
   const values = { description: "", filter: `source = "/${id}"`, ordered, retry, destination, secrets: null };
   const created = await createSubscription(db, { id, restriction }, values, 100);
   if (typeof created === "string") throw new Error(created);
-  const { key } = created.subscription;
+  const { key, uid } = created.subscription;
+  const pullQueue = { key, uid, ordered, isolatedTurnAt: 0 };
   const store = createEventStore(db);
   const locked = async <T>(work: (queue: LockedQueue) => Promise<T>) => (await withQueue(db, key, work))!;
   let offset = 0n;
@@ -103,9 +107,12 @@ export async function createQueue(
         [key],
       )
     ).rows;
-  const lease = async () => (await locked((queue) => pull(queue, store, 10, MINUTE))).leased;
+  const lease: Queue["pull"] = async (demand, acks) =>
+    (await pull(db, store, pullQueue, { count: 10, ...demand }, acks)).leased;
   const end = (leases: readonly PullLease[], outcome: "SUCCEEDED" | "RETRYABLE", delayMs?: number) =>
-    locked((queue) => acknowledge(queue, store, leases, { outcome, delayMs }));
+    outcome === "SUCCEEDED"
+      ? acknowledge(db, pullQueue, leases)
+      : locked((queue) => fail(queue, store, leases, { outcome, delayMs }));
 
   async function start(given: Pick<RecoveryRange, "mode"> & Partial<RecoveryRange>) {
     const range = { since: 0n, until: null, byFailureTime: false, filter: "", ...given };
@@ -135,6 +142,7 @@ export async function createQueue(
     locked,
     event,
     persist,
+    pullQueue,
     pull: lease,
     end,
     store: (ages: Readonly<Record<string, number>>) =>

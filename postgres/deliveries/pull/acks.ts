@@ -1,0 +1,87 @@
+import type pg from "pg";
+
+import { encodeArray, encodeTimestamptzs } from "../../db/encoding/binary-format.ts";
+import { microsSql } from "../../db/encoding/columns.ts";
+import { type Statement } from "../../db/pipeline.ts";
+import { CHANGE, unindexed } from "../../schema/delivery-states.ts";
+import { IS_ISOLATED } from "../gate.ts";
+import { unparkFirstOf } from "../ordering.ts";
+import { recordUpdates } from "../transitions.ts";
+import { type DeliveryUpdate, QUEUED_COLUMNS, type QueuedRow, toQueuedDelivery } from "../updates.ts";
+import { LEASE_DURATION_MS, type PullLease } from "./leases.ts";
+import { type LockedPullQueue, type PullQueue } from "./queue.ts";
+
+// An acknowledgement leaves nothing to decide, so it changes its delivery without reading it first. A pull can then read the
+// queue in the same round trip, and already finds the next delivery of an order key.
+
+/** What a client's acknowledgements did. */
+export interface Acknowledged {
+  /** The leases that were still current. */
+  readonly acknowledged: readonly PullLease[];
+  /** Other deliveries had waited for them, and may be due now. */
+  readonly hasUnblocked: boolean;
+}
+
+// OFFSET keeps it a lookup by id for each lease. The main query sees the deliveries as they were before the update.
+const ACKNOWLEDGE = `
+with current as materialized (
+  select found.* from unnest($2::int8[], $3::timestamptz[]) as lease (delivery, time), lateral (
+    select ${QUEUED_COLUMNS}, ${IS_ISOLATED} as is_isolated,
+      ${microsSql("leased_at")} as leased_at, ${LEASE_DURATION_MS} as duration_ms
+    from delivery.delivery where id = lease.delivery and ${unindexed("subscription = $1 and leased_at = lease.time")} offset 0
+  ) as found
+), changed as (${CHANGE.acknowledge("array(select delivery from current)")})
+select * from current`;
+
+const UNPARK = unparkFirstOf(`(
+  select distinct subscription, order_key from delivery.delivery where id = any($2::int8[]) and ${unindexed("subscription = $1")})`);
+
+interface Row extends QueuedRow {
+  readonly is_isolated: boolean;
+  readonly leased_at: string;
+  readonly duration_ms: number;
+}
+
+/** The statements that mark the deliveries of these leases as delivered. {@link recordAcks} must follow in their transaction. */
+export function acknowledging(
+  { key, ordered }: PullQueue,
+  leases: readonly PullLease[],
+): readonly Statement[] {
+  if (leases.length === 0) return [];
+  const ids = encodeArray(
+    "int8",
+    leases.map(({ id }) => id),
+  );
+  const times = encodeTimestamptzs(leases.map(({ leasedAt }) => leasedAt));
+  return [
+    { name: "pull.acknowledge", text: ACKNOWLEDGE, values: [key, ids, times] },
+    ...(ordered ? [{ name: "pull.unpark", text: UNPARK, values: [key, ids] }] : []),
+  ];
+}
+
+/** Records the successful attempts, given the results of {@link acknowledging}. */
+export function recordAcks(
+  { tx, subscription }: LockedPullQueue,
+  [changed, unparked]: readonly pg.QueryResult[],
+): Acknowledged {
+  const rows: readonly Row[] = changed?.rows ?? [];
+  // A request can name a lease twice.
+  const updates = new Map(rows.map((row) => [BigInt(row.delivery), toUpdate(row)]));
+  recordUpdates(
+    tx,
+    [{ subscription, isPull: true, updates: [...updates.values()] }],
+    new Set(updates.keys()),
+  );
+  return {
+    acknowledged: Array.from(updates, ([id, { attempt }]) => ({ id, leasedAt: attempt!.time })),
+    hasUnblocked: Boolean(unparked?.rowCount) || rows.some((row) => row.is_isolated),
+  };
+}
+
+function toUpdate(row: Row): DeliveryUpdate {
+  return {
+    delivery: toQueuedDelivery(row),
+    transition: { state: "DELIVERED", attemptCount: row.attempt_count + 1 },
+    attempt: { time: BigInt(row.leased_at), durationMs: row.duration_ms, outcome: "SUCCEEDED", probe: false },
+  };
+}

@@ -1,0 +1,82 @@
+import type pg from "pg";
+
+import { type PullDestination } from "#core/subscriptions/subscription.ts";
+
+import { orm } from "../../db/orm.ts";
+import { type Statement } from "../../db/pipeline.ts";
+import { type Database } from "../../db/pool.ts";
+import { pipelinedTransaction, RollbackError, type Tx } from "../../db/tx.ts";
+import { subscriptions } from "../../schema/tables/deliveries.ts";
+import { QUEUE_SETTINGS, type SubscriptionRow } from "../../subscriptions/queue.ts";
+import { isNamed, type SubscriptionRef } from "../../subscriptions/restriction.ts";
+
+/** Planner settings for the pool that serves pull clients. Planning a pull's statements takes longer than running them. */
+export const PULL_SETTINGS: Readonly<Record<string, string>> = {
+  ...QUEUE_SETTINGS,
+  plan_cache_mode: "force_generic_plan",
+};
+
+/** What a server remembers of a pull subscription, so that a call can send its statements without looking it up first. */
+export interface PullQueue extends Readonly<Pick<SubscriptionRow, "key" | "uid" | "ordered">> {
+  /** Until then, by `performance.now()`, an isolated delivery is handed out only if no other is due. */
+  isolatedTurnAt: number;
+}
+
+/** A transaction that holds a pull subscription's queue lock, and the subscription as of that lock. */
+export interface LockedPullQueue {
+  readonly tx: Tx;
+  readonly subscription: Pick<SubscriptionRow, "key" | "id" | "state" | "retry"> & {
+    readonly destination: PullDestination;
+  };
+}
+
+/** The subscription of a {@link PullQueue} has been deleted. Another may have its name by now. */
+export class QueueGoneError extends RollbackError {}
+
+/** Looks a subscription up. Returns undefined if there is none. */
+export async function findPullQueue(
+  db: Database,
+  ref: SubscriptionRef,
+): Promise<PullQueue | "not pulled" | undefined> {
+  const { key, uid, ordered, destination } = subscriptions;
+  const [row] = await orm(db.pool)
+    .select({ key, uid, ordered, destination })
+    .from(subscriptions)
+    .where(isNamed(ref));
+  if (row === undefined) return undefined;
+  if (row.destination.kind !== "pull") return "not pulled";
+  return { key: row.key, uid: row.uid, ordered: row.ordered, isolatedTurnAt: 0 };
+}
+
+const LOCK = "select from delivery.queue where subscription = $1 for no key update";
+
+// A separate statement, because a join would return the subscription as it was before the wait for the lock. It compares
+// the uid, because after a failover or a restore another subscription can get the key.
+const SUBSCRIPTION = `
+select key, id, state, retry, destination from delivery.subscription where key = $1 and uid = $2 and deleted_at is null`;
+
+/**
+ * Runs `work` in a transaction with the queue lock. The round trip that takes the lock also runs `first`, and `work` gets
+ * their results.
+ *
+ * @throws QueueGoneError after undoing `first`.
+ */
+export async function withPullQueue<T>(
+  db: Database,
+  { key, uid }: PullQueue,
+  first: readonly Statement[],
+  work: (locked: LockedPullQueue, results: readonly pg.QueryResult[]) => Promise<T>,
+): Promise<T> {
+  const locking = [
+    { name: "pull.lock", text: LOCK, values: [key] },
+    { name: "pull.subscription", text: SUBSCRIPTION, values: [key, uid] },
+  ];
+  let value: T;
+  await pipelinedTransaction(db, [...locking, ...first], async (tx, [, found, ...results]) => {
+    const [subscription] = found!.rows as LockedPullQueue["subscription"][];
+    if (subscription === undefined) throw new QueueGoneError("The subscription has been deleted.");
+    value = await work({ tx, subscription }, results);
+    return [];
+  });
+  return value!;
+}

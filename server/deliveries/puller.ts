@@ -1,0 +1,168 @@
+import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
+import { WRITTEN_BYTES } from "#core/tenants/written-bytes.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type EventSource } from "#postgres/deliveries/due.ts";
+import { type Demand } from "#postgres/deliveries/pull/choose.ts";
+import { type PullLease, release } from "#postgres/deliveries/pull/leases.ts";
+import { acknowledge, pull, type Pulled } from "#postgres/deliveries/pull/pull.ts";
+import { type LockedPullQueue, type PullQueue, withPullQueue } from "#postgres/deliveries/pull/queue.ts";
+import { type SubscriptionRef } from "#postgres/subscriptions/restriction.ts";
+import { wakeQueues } from "#postgres/subscriptions/wakeups.ts";
+import { createHoldCheck } from "../restores/check.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { toConnectError } from "../rpc/errors.ts";
+import { workOf } from "../tenants/work.ts";
+import { createPullQueues } from "./pull-queues.ts";
+import { type PullWaiters } from "./pull-waiters.ts";
+import { createRunGate } from "./run-gate.ts";
+
+export interface PullOptions {
+  readonly database: Database;
+  readonly store: EventSource;
+  readonly withPermit: AdminLimiter;
+  readonly waiters: PullWaiters;
+  /** Ends the waits when the server stops. */
+  readonly stopping: AbortSignal;
+}
+
+/** A valid call of PullDeliveries. */
+export interface PullRequest {
+  readonly demand: Demand;
+  readonly acks: readonly PullLease[];
+  readonly waitMs: number;
+}
+
+/** Runs the transactions of pull clients within the server's limits, and wakes the pulls that wait for their effects. */
+export interface Puller {
+  /** Commits the acknowledgements, and then pulls until it finds deliveries or the wait is over. */
+  pull(ref: SubscriptionRef, context: HandlerContext, request: PullRequest): Promise<Pulled>;
+  /** Returns the leases that were still current. */
+  acknowledge(
+    ref: SubscriptionRef,
+    context: HandlerContext,
+    acks: readonly PullLease[],
+  ): Promise<readonly PullLease[]>;
+  /** Runs any other change of leases. */
+  change<T>(
+    ref: SubscriptionRef,
+    context: HandlerContext,
+    work: (locked: LockedPullQueue, store: EventSource) => Promise<T>,
+  ): Promise<T>;
+}
+
+/** A wait ends this long before the call's deadline, so that leased deliveries still reach the client. */
+const DEADLINE_MARGIN_MS = 500;
+/** How long a pull that does not wait may spend on parking and coalescing before it finds something. */
+const MAX_CLEARING_MS = 2_000;
+/** The failed attempt before a delivery is pulled again, and its new lease. */
+const REDELIVERY_BYTES = WRITTEN_BYTES.attempt + WRITTEN_BYTES.delivery;
+
+/** The error for a pull or acknowledgement that gets no permit. */
+export function pullCapacityReached(): ConnectError {
+  const message = "Too many concurrent pulls. Retry later.";
+  return toConnectError({ code: Code.Unavailable, reason: "PULL_CAPACITY", message, retryAfterMs: 1_000 });
+}
+
+export function createPuller({ database, store, withPermit, waiters, stopping }: PullOptions): Puller {
+  const rejectIfHeld = createHoldCheck();
+  const areRunsSupported = createRunGate(database);
+  const usePullQueue = createPullQueues(database);
+
+  function withQueue<T>(
+    ref: SubscriptionRef,
+    context: HandlerContext,
+    work: (queue: PullQueue) => Promise<T>,
+  ): Promise<T> {
+    return withPermit(context, () => usePullQueue(ref, work));
+  }
+
+  function wake({ key }: PullQueue): void {
+    waiters.wake(key);
+    wakeQueues(database, [key]);
+  }
+
+  async function change<T>(
+    queue: PullQueue,
+    work: (locked: LockedPullQueue, store: EventSource) => Promise<T>,
+  ): Promise<T> {
+    const result = await withPullQueue(database, queue, [], (locked) => work(locked, store));
+    wake(queue);
+    return result;
+  }
+
+  async function acknowledgeOnly(
+    queue: PullQueue,
+    acks: readonly PullLease[],
+  ): Promise<readonly PullLease[]> {
+    const { acknowledged, hasUnblocked } = await acknowledge(database, queue, acks);
+    if (hasUnblocked) wake(queue);
+    return acknowledged;
+  }
+
+  async function pullOnce(
+    queue: PullQueue,
+    context: HandlerContext,
+    demand: Demand,
+    acks: readonly PullLease[],
+  ): Promise<Pulled> {
+    const { maxRunLength = 1 } = demand;
+    const mayRun = queue.ordered && maxRunLength > 1 && (await areRunsSupported());
+    let pulled: Pulled;
+    try {
+      await rejectIfHeld(database.pool);
+      workOf(context).charge();
+      pulled = await pull(database, store, queue, mayRun ? demand : { ...demand, maxRunLength: 1 }, acks);
+    } catch (error) {
+      // A hold, a tenant's limit or an outage of the event store must not make the client repeat its work.
+      if (acks.length > 0) await acknowledgeOnly(queue, acks);
+      throw error;
+    }
+    const { leased, hasUnblocked, nextDueMs } = pulled;
+    if (hasUnblocked && nextDueMs === 0) wake(queue);
+    workOf(context).record({
+      bytes: leased.filter(({ state }) => state === "RETRYING").length * REDELIVERY_BYTES,
+    });
+    // A lease that reaches nobody would cost the delivery an attempt.
+    if (context.signal.aborted && leased.length > 0) await change(queue, (locked) => release(locked, leased));
+    context.signal.throwIfAborted();
+    return pulled;
+  }
+
+  async function pullOrWait(
+    ref: SubscriptionRef,
+    context: HandlerContext,
+    { demand, acks, waitMs }: PullRequest,
+  ): Promise<Pulled> {
+    const started = performance.now();
+    const limitMs = (context.timeoutMs() ?? Infinity) - DEADLINE_MARGIN_MS;
+    const remaining = (ms: number): number => started + Math.min(ms, limitMs) - performance.now();
+    const isDone = ({ hasFound, nextDueMs }: Pulled): boolean =>
+      hasFound || remaining(nextDueMs === 0 ? Math.max(waitMs, MAX_CLEARING_MS) : waitMs) <= 0;
+
+    using resources = new DisposableStack();
+    let waiter: ReturnType<PullWaiters["join"]>;
+    const first = await withQueue(ref, context, (queue) => {
+      if (waitMs > 0) waiter = resources.use(waiters.join(queue.key));
+      return pullOnce(queue, context, demand, acks);
+    });
+    if (isDone(first)) return first;
+
+    const ended = AbortSignal.any([context.signal, stopping]);
+    let pulled = first;
+    while (!isDone(pulled)) {
+      if (pulled.nextDueMs > 0) {
+        if (waiter === undefined) throw pullCapacityReached();
+        await waiter.wait(Math.min(remaining(waitMs), pulled.nextDueMs), ended);
+        if (stopping.aborted) break;
+      }
+      pulled = await withQueue(ref, context, (queue) => pullOnce(queue, context, demand, []));
+    }
+    return { ...pulled, acknowledged: first.acknowledged };
+  }
+
+  return {
+    pull: pullOrWait,
+    acknowledge: (ref, context, acks) => withQueue(ref, context, (queue) => acknowledgeOnly(queue, acks)),
+    change: (ref, context, work) => withQueue(ref, context, (queue) => change(queue, work)),
+  };
+}
