@@ -1,23 +1,35 @@
-import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
+import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
 import { checkKeys } from "../check-keys.ts";
-import { type DeliveryService } from "../gen/weir/v1/delivery_pb.ts";
+import { type DeliveryService, type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
-import { backoffMs, isRetryable } from "../rpc/retry.ts";
-import { createTimers, pause } from "../timers.ts";
+import { isRetryable } from "../rpc/retry.ts";
+import { createTimers } from "../timers.ts";
+import { watchEventLoop } from "./event-loop.ts";
 import { bindHandler, type ConsumedDelivery, type ConsumeHandler } from "./handler.ts";
-import { createLeaseKeeper } from "./leases.ts";
-import { createScheduler, type Demand } from "./scheduler.ts";
+import { type CallTimes, createLeaseKeeper } from "./leases.ts";
+import { createLossLog } from "./lost-leases.ts";
+import { createPullLoop } from "./pull-loop.ts";
+import { createScheduler, type Task } from "./scheduler.ts";
 
 export type { ConsumedDelivery, ConsumeHandler };
 
 /** Options of `consume`. */
 export interface ConsumeOptions {
   /**
-   * The most deliveries held at once, from their pull to their acknowledgement. By default, ten handlers run at once, and up
-   * to 500 more deliveries are prefetched if the handlers are quick.
+   * How many handlers run at once; add `prefetch: true` to keep quick ones busy. Without that, it is also the most deliveries
+   * held from their pull to their acknowledgement, so each handler waits for Weir between two events. Default 10.
    */
   readonly concurrency?: number | undefined;
+  /**
+   * Fetches ahead at any `concurrency`, which makes quick handlers several times faster. It is on by default unless
+   * `concurrency` is set, and does nothing if the subscription has a maximum age or coalesces. The consumer holds what its handlers
+   * can finish in 200 ms, up to 500 deliveries, and gives back what has not begun in half a second.
+   *
+   * If you set it to true, consecutive events of an ordered key also come together, and run one after another. A crash can
+   * then repeat several of them, so a handler can see 1, 2, 3, 1, 2, 3.
+   */
+  readonly prefetch?: boolean | undefined;
   /** Aborting it stops pulling. `consume` resolves once the running handlers have finished and Weir has their results. */
   readonly signal?: AbortSignal | undefined;
   /** How long stopping may take, in milliseconds. Handlers that are still running are then abandoned. Default: no limit. */
@@ -27,7 +39,7 @@ export interface ConsumeOptions {
    * to expire, and it no longer counts towards `concurrency` or delays stopping.
    */
   readonly maxLeaseMs?: number | undefined;
-  /** Called with whatever a handler throws, and when one is abandoned. Default: write to `console.error`. */
+  /** Called with whatever a handler throws, when one is abandoned, and when a lease is lost. Default: write to `console.error`. */
   readonly onError?: ((error: unknown, delivery: ConsumedDelivery) => unknown) | undefined;
   /** Called when the first pull succeeds, and again after each outage. */
   readonly onOpen?: (() => void) | undefined;
@@ -35,11 +47,8 @@ export interface ConsumeOptions {
   readonly onLost?: ((error: WeirError) => void) | undefined;
 }
 
-/** Shorter than the idle timeout of common proxies. */
-const WAIT_MS = 20_000;
-const PULL_TIMEOUT_MS = WAIT_MS + 10_000;
-/** How long stopping waits for a pull from a backlog. Cancelling it could leave deliveries leased to nobody. */
-const LAST_PULL_MS = 2_000;
+/** How long stopping waits for a pull. Cancelling it could leave deliveries leased to nobody. */
+const LAST_PULL_MS = 5_000;
 const OUTAGE_LOG_MS = 60_000;
 /** Reasons that carry no RetryInfo but are not caused by the request. */
 const TRANSIENT_REASONS: readonly unknown[] = ["INTERNAL", "CANCELLED"];
@@ -52,9 +61,19 @@ export async function consume<Data>(
   options: ConsumeOptions = {},
   hasFreshTokens = false,
 ): Promise<void> {
-  checkKeys(options, ["concurrency", "maxLeaseMs", "signal", "stopTimeoutMs", "onError", "onOpen", "onLost"]);
+  checkKeys(options, [
+    "concurrency",
+    "prefetch",
+    "maxLeaseMs",
+    "signal",
+    "stopTimeoutMs",
+    "onError",
+    "onOpen",
+    "onLost",
+  ]);
   const {
     concurrency,
+    prefetch,
     maxLeaseMs = 3_600_000,
     signal,
     stopTimeoutMs = Infinity,
@@ -68,32 +87,54 @@ export async function consume<Data>(
     throw new TypeError("onError must be a function");
   if (concurrency !== undefined && (!Number.isInteger(concurrency) || concurrency < 1))
     throw new RangeError(`concurrency must be an integer of at least 1, not ${JSON.stringify(concurrency)}`);
+  if (prefetch !== undefined && typeof prefetch !== "boolean")
+    throw new TypeError(
+      "prefetch must be true or false. The consumer chooses the number of deliveries itself.",
+    );
   if (!(maxLeaseMs >= 1)) throw new RangeError(`maxLeaseMs must be at least 1, not ${maxLeaseMs}`);
   if (typeof stopTimeoutMs !== "number" || !(stopTimeoutMs >= 0))
     throw new RangeError(`stopTimeoutMs must be a number of at least 0, not ${stopTimeoutMs}`);
 
   const subscription = name.includes("/") ? name : `subscriptions/${name}`;
   const stopping = new AbortController();
-  const pulling = new AbortController();
+  const givingUp = new AbortController();
   const timers = createTimers();
   const permanentErrors: unknown[] = [];
   const prepareCall = bindHandler(handler, onError);
-  const leases = createLeaseKeeper({ service, subscription, onFailure });
-  let onChange = (): void => {};
-  const scheduler = createScheduler({ concurrency, maxLeaseMs, onChange: () => onChange() });
-  const nextChange = (): Promise<void> => new Promise((resolve) => (onChange = resolve));
-  let hasBacklog = false;
+  const logLoss = createLossLog();
+  const eventLoop = watchEventLoop();
+  const { blockedMs } = eventLoop;
+  const shared = { service, subscription, onFailure, blockedMs, stopping: stopping.signal };
+  const expectsPull = (): boolean => loop.carriesAcks() && !scheduler.awaitsResults();
+  const leases = createLeaseKeeper({ ...shared, expectsPull });
+  const scheduler = createScheduler({ concurrency, prefetch, maxLeaseMs, blockedMs, onChange });
+  let wake = (): void => {};
+  const nextChange = (): Promise<void> => new Promise((resolve) => (wake = resolve));
+  const loop = createPullLoop({
+    ...shared,
+    acks: leases.acks,
+    scheduler,
+    nextChange,
+    givingUp: givingUp.signal,
+    onDeliveries,
+    onOpen,
+    onLost,
+  });
   let isOverdue = false;
   const isDone = (): boolean => isOverdue || scheduler.isIdle();
+
+  function onChange(): void {
+    leases.acks.schedule();
+    wake();
+  }
 
   function stop(): void {
     if (stopping.signal.aborted) return;
     stopping.abort();
-    if (hasBacklog) timers.set(LAST_PULL_MS, () => pulling.abort());
-    else pulling.abort();
+    timers.set(LAST_PULL_MS, () => givingUp.abort());
     timers.set(stopTimeoutMs, () => {
       isOverdue = true;
-      pulling.abort();
+      givingUp.abort();
       onChange();
     });
     scheduler.stop();
@@ -108,75 +149,36 @@ export async function consume<Data>(
     return undefined;
   }
 
-  /** Resolves with the number of deliveries that it got. */
-  async function pull(demand: Demand, waitMs: number): Promise<number> {
-    const sentAt = performance.now();
-    const { deliveries, lease, mayPrefetch } = await service.pullDeliveries(
-      { subscription, ...demand, wait: durationFromMs(waitMs) },
-      { signal: pulling.signal, timeoutMs: PULL_TIMEOUT_MS },
-    );
-    hasBacklog = deliveries.length >= demand.maxCount;
-    if (deliveries.length === 0) return 0;
+  function onDeliveries({ deliveries, lease, mayPrefetch }: PullDeliveriesResponse, times: CallTimes): void {
     const receivedAt = performance.now();
-    const kept = leases.keep(
-      deliveries.map(({ ackId }) => ackId),
-      durationMs(lease!),
-      receivedAt - sentAt,
-    );
-    scheduler.add(
-      deliveries.map((pulled, index) => ({
-        name: pulled.name,
-        isIsolated: pulled.isolated,
-        mayRelease: mayPrefetch,
-        receivedAt,
-        lease: kept[index]!,
-        call: prepareCall(pulled, kept[index]!.signal),
-      })),
-    );
-    return deliveries.length;
-  }
-
-  async function pullUntilStopped(): Promise<void> {
-    const isStopping = (): boolean => stopping.signal.aborted;
-    let isOpen = false;
-    let failures = 0;
-    while (!isStopping()) {
-      const demand = scheduler.demand();
-      if (demand === undefined) {
-        await nextChange();
-        // So that one pull asks for all the slots that become free together.
-        await pause(0);
-        continue;
-      }
-      // The first pull does not wait either, so that onOpen is prompt.
-      const waitMs = isOpen && !hasBacklog ? WAIT_MS : 0;
-      let count: number;
-      try {
-        count = await pull(demand, waitMs);
-      } catch (error) {
-        const retryAfterMs = isStopping() ? undefined : onFailure(error);
-        if (retryAfterMs === undefined) return;
-        isOpen = false;
-        onLost(weirErrorOf(error)!);
-        await pause(backoffMs(failures++, retryAfterMs), stopping.signal);
-        continue;
-      }
-      if (!isOpen) onOpen?.();
-      // A server that is shutting down ends every wait at once.
-      else if (count === 0 && waitMs > 0) await pause(backoffMs(0), stopping.signal);
-      [isOpen, failures] = [true, 0];
-    }
+    const ackIds = deliveries.map(({ ackId }) => ackId);
+    const kept = leases.keep(ackIds, durationMs(lease!), times, (index, message) => {
+      const task = tasks[index]!;
+      if (onError === undefined) logLoss(task.name, message);
+      else task.call.report(new Error(message));
+    });
+    const tasks: readonly Task[] = deliveries.map((pulled, index) => ({
+      name: pulled.name,
+      isIsolated: pulled.isolated,
+      continuesRun: pulled.continuesRun,
+      mayRelease: mayPrefetch,
+      receivedAt,
+      lease: kept[index]!,
+      call: prepareCall(pulled, kept[index]!.signal),
+    }));
+    scheduler.add(tasks);
   }
 
   signal?.addEventListener("abort", stop);
   if (signal?.aborted === true) stop();
   try {
-    await pullUntilStopped();
+    await loop.run();
   } finally {
     signal?.removeEventListener("abort", stop);
     stop();
     while (!isDone()) await nextChange();
     timers.clearAll();
+    eventLoop.close();
     leases.close();
     scheduler.abandonAll(
       new Error(`The handler was still running ${stopTimeoutMs} ms after the consumer was stopped.`),

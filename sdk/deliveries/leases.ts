@@ -2,14 +2,18 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { type CallOptions, type Client, Code, ConnectError } from "@connectrpc/connect";
 import { type DeliveryService } from "../gen/weir/v1/delivery_pb.ts";
 import { backoffMs } from "../rpc/retry.ts";
-import { createTimers, pause } from "../timers.ts";
-import { createBatcher } from "./batcher.ts";
+import { createTimers, pause, type Timer } from "../timers.ts";
+import { describeError } from "./describe-error.ts";
 import { RejectDelivery, ReleaseDelivery, RetryDelivery } from "./errors.ts";
+import { type EventLoopWatch } from "./event-loop.ts";
+import { explainLoss } from "./lost-leases.ts";
+import {
+  createResultQueue,
+  type Receipt,
+  type ResultQueue,
+  type ResultQueueOptions,
+} from "./result-queue.ts";
 
-/** The most deliveries or ack ids in one call. */
-export const MAX_BATCH = 500;
-/** Weir keeps 4 KiB. */
-const MAX_ERROR_LENGTH = 4_096;
 /** A lease is extended this many times within its duration, so that it survives a failed call. */
 const EXTENSIONS_PER_LEASE = 3;
 const ENDED = "The lease has ended.";
@@ -27,149 +31,199 @@ export interface Lease {
   abandon(reason: Error): void;
 }
 
-export interface LeaseOptions {
+export interface LeaseOptions extends Omit<ResultQueueOptions, "send">, Pick<EventLoopWatch, "blockedMs"> {
   readonly service: Client<typeof DeliveryService>;
   readonly subscription: string;
-  /** Called for each failed call. Returns the delay that the server asked for, or undefined if a retry would not help. */
-  readonly onFailure: (error: unknown) => number | undefined;
+}
+
+/** How long a call took, and for how much of that time the event loop was blocked. */
+export interface CallTimes {
+  readonly durationMs: number;
+  readonly blockedMs: number;
 }
 
 /** The leases of one consumer. */
 export interface LeaseKeeper {
-  /** Takes over the leases of a pull that has just returned after `pullMs`. */
-  keep(ackIds: readonly string[], leaseMs: number, pullMs: number): Lease[];
+  /** The acknowledgements that Weir does not have yet. */
+  readonly acks: ResultQueue;
+  /** Takes over the leases of a pull that has just returned. `onLoss` is called once for each that it loses. */
+  keep(
+    ackIds: readonly string[],
+    leaseMs: number,
+    pull: CallTimes,
+    onLoss: (index: number, message: string) => void,
+  ): Lease[];
   /** Cancels the results that are being sent, whose promises may then never settle, and sends no more. */
   close(): void;
 }
 
-export function createLeaseKeeper({ service, subscription, onFailure }: LeaseOptions): LeaseKeeper {
+type Response = { readonly expiredAckIds: readonly string[] } | undefined;
+
+/** The start or the latest extension of a lease. */
+interface Term {
+  /** By `performance.now()`. */
+  readonly endsAt: number;
+  /** How long the event loop had been blocked before it. */
+  readonly blockedMs: number;
+}
+
+export function createLeaseKeeper(options: LeaseOptions): LeaseKeeper {
+  const { service, subscription, onFailure, blockedMs } = options;
   const timers = createTimers();
   // Node.js would warn about a shared signal's many listeners.
   const calls = new Set<AbortController>();
   let isClosed = false;
 
-  async function send(call: (options: CallOptions) => Promise<unknown>): Promise<void> {
-    if (isClosed) return;
+  /** Resolves with the ack ids whose leases had ended. */
+  async function send(call: (callOptions: CallOptions) => Promise<Response>): Promise<readonly string[]> {
+    if (isClosed) return [];
     const controller = new AbortController();
     calls.add(controller);
-    await call({ signal: controller.signal }).finally(() => calls.delete(controller));
+    const response = await call({ signal: controller.signal }).finally(() => calls.delete(controller));
+    return response?.expiredAckIds ?? [];
   }
 
-  const ack = createBatcher(MAX_BATCH, (ackIds: string[]) =>
-    send((options) => service.ackDeliveries({ subscription, ackIds }, options)),
-  );
+  const acks = createResultQueue({
+    ...options,
+    send: (ackIds) => send((callOptions) => service.ackDeliveries({ subscription, ackIds }, callOptions)),
+  });
   // If the call reaches a server of Weir 0.5, the leases expire. A nack could fail a delivery that no handler has seen.
-  const release = createBatcher(MAX_BATCH, (ackIds: string[]) =>
-    send((options) => isImplemented(service.releaseDeliveries({ subscription, ackIds }, options))),
-  );
+  const releases = createResultQueue({
+    ...options,
+    expectsPull: () => false,
+    send: (ackIds) =>
+      send((callOptions) => ifImplemented(service.releaseDeliveries({ subscription, ackIds }, callOptions))),
+  });
 
-  async function fail(ackId: string, thrown: unknown, options: CallOptions): Promise<void> {
-    if (thrown instanceof ReleaseDelivery) return await release(ackId);
-    const error = describe(thrown).slice(0, MAX_ERROR_LENGTH).toWellFormed();
-    const request = { subscription, ackIds: [ackId], error };
-    if (thrown instanceof RejectDelivery && (await isImplemented(service.rejectDeliveries(request, options))))
-      return;
+  async function nackOrReject(ackId: string, thrown: unknown, callOptions: CallOptions): Promise<Response> {
+    const request = { subscription, ackIds: [ackId], error: describeError(thrown) };
+    const rejected =
+      thrown instanceof RejectDelivery &&
+      (await ifImplemented(service.rejectDeliveries(request, callOptions)));
+    if (rejected) return rejected;
     const delayMs = thrown instanceof RetryDelivery ? thrown.delayMs : undefined;
     const delay = delayMs === undefined ? {} : { delay: durationFromMs(Math.ceil(delayMs)) };
-    await service.nackDeliveries({ ...request, ...delay }, options);
+    return await service.nackDeliveries({ ...request, ...delay }, callOptions);
   }
 
-  function keep(ackIds: readonly string[], leaseMs: number, pullMs: number): Lease[] {
+  async function fail(ackId: string, thrown: unknown, deadline: number): Promise<Receipt> {
+    if (thrown instanceof ReleaseDelivery) return await releases.add(ackId, deadline);
+    for (let failures = 0; performance.now() < deadline; failures += 1) {
+      try {
+        const expired = await send((callOptions) => nackOrReject(ackId, thrown, callOptions));
+        return expired.length === 0 ? "recorded" : failures === 0 ? "expired" : "unknown";
+      } catch (error) {
+        const retryAfterMs = isClosed ? undefined : onFailure(error);
+        if (retryAfterMs === undefined) break;
+        const delayMs = Math.min(backoffMs(failures, retryAfterMs), deadline - performance.now());
+        await new Promise<void>((resolve) => timers.set(Math.max(0, delayMs), resolve));
+      }
+    }
+    return "unknown";
+  }
+
+  const keep: LeaseKeeper["keep"] = (ackIds, leaseMs, pull, onLoss) => {
     const held = new Map(ackIds.map((ackId) => [ackId, new AbortController()]));
     const allEnded = new AbortController();
     const intervalMs = leaseMs / EXTENSIONS_PER_LEASE;
-    // The leases began at some time during the pull, and near its end if it waited.
-    let expiry = timers.set(leaseMs - Math.min(pullMs, leaseMs / 10), dropAll);
+    let term: Term;
+    let expiry: Timer | undefined;
 
-    function drop(ackId: string, reason?: Error): void {
-      if (reason !== undefined) held.get(ackId)?.abort(reason);
-      held.delete(ackId);
-      if (held.size > 0) return;
+    function beginTerm(next: Term): void {
+      term = next;
       timers.clear(expiry);
-      allEnded.abort();
+      if (held.size === 0) return;
+      expiry = timers.set(Math.max(0, term.endsAt - performance.now()), () => {
+        for (const ackId of held.keys()) lose(ackId, true);
+      });
     }
 
-    function dropAll(reason: string = ENDED): void {
-      for (const ackId of held.keys()) drop(ackId, new Error(reason));
+    /** Stops extending a lease. Returns false if it had stopped already. */
+    function drop(ackId: string, reason?: Error): boolean {
+      if (reason !== undefined) held.get(ackId)?.abort(reason);
+      if (!held.delete(ackId)) return false;
+      if (held.size === 0) {
+        timers.clear(expiry);
+        allEnded.abort();
+      }
+      return true;
     }
 
-    async function extendWhileHeld(): Promise<void> {
+    function lose(ackId: string, hasRunOut: boolean): void {
+      if (drop(ackId, new Error(ENDED))) report(ackId, term, hasRunOut);
+    }
+
+    function report(ackId: string, last: Term, hasRunOut: boolean): void {
+      onLoss(
+        ackIds.indexOf(ackId),
+        explainLoss({ leaseMs, hasRunOut, blockedMs: blockedMs() - last.blockedMs }),
+      );
+    }
+
+    async function extendWhileHeld(firstDelayMs: number): Promise<void> {
       const { signal } = allEnded;
-      for (let delayMs = intervalMs, failures = 0; ;) {
+      for (let delayMs = firstDelayMs, failures = 0; ;) {
         await pause(delayMs, signal);
         if (signal.aborted) return;
         try {
           const sentAt = performance.now();
+          const next = { endsAt: sentAt + leaseMs, blockedMs: blockedMs() };
           const request = { subscription, ackIds: [...held.keys()], lease: durationFromMs(leaseMs) };
           const { expiredAckIds } = await service.extendLeases(request, { signal });
-          const elapsedMs = performance.now() - sentAt;
-          timers.clear(expiry);
-          if (held.size > 0) expiry = timers.set(Math.max(0, leaseMs - elapsedMs), dropAll);
-          for (const ackId of expiredAckIds) drop(ackId, new Error(ENDED));
-          [delayMs, failures] = [Math.max(0, intervalMs - elapsedMs), 0];
+          for (const ackId of expiredAckIds) lose(ackId, performance.now() >= term.endsAt);
+          beginTerm(next);
+          [delayMs, failures] = [Math.max(0, sentAt + intervalMs - performance.now()), 0];
         } catch (error) {
           if (held.size === 0) return;
           const retryAfterMs = onFailure(error);
-          if (retryAfterMs === undefined) dropAll("The lease cannot be extended.");
+          if (retryAfterMs === undefined)
+            for (const ackId of held.keys()) drop(ackId, new Error("The lease cannot be extended."));
           delayMs = Math.min(intervalMs, backoffMs(failures++, retryAfterMs));
         }
       }
     }
 
-    /** Retries for the length of a lease, even if it has run out: Weir accepts a result until it has recorded the expiry. */
-    async function end(ackId: string, call: () => Promise<unknown>): Promise<void> {
-      drop(ackId);
-      const deadline = performance.now() + leaseMs;
-      for (let failures = 0; performance.now() < deadline; failures += 1) {
-        try {
-          await call();
-          return;
-        } catch (error) {
-          const retryAfterMs = isClosed ? undefined : onFailure(error);
-          if (retryAfterMs === undefined) return;
-          const delayMs = Math.min(backoffMs(failures, retryAfterMs), deadline - performance.now());
-          await new Promise<void>((resolve) => timers.set(Math.max(0, delayMs), resolve));
-        }
-      }
+    /** Sends a result even if the lease has run out, because Weir accepts it until it has recorded the expiry. */
+    async function end(ackId: string, sendResult: (deadline: number) => Promise<Receipt>): Promise<void> {
+      const [wasHeld, last] = [drop(ackId), term];
+      const receipt = await sendResult(performance.now() + leaseMs);
+      if (!wasHeld || receipt === "recorded") return;
+      const hasRunOut = performance.now() >= last.endsAt;
+      if (receipt === "expired" || hasRunOut) report(ackId, last, hasRunOut);
     }
 
-    void extendWhileHeld();
+    // The leases began near the end of the pull, but its response may have waited while the event loop was blocked.
+    const elapsedMs = Math.min(pull.durationMs, pull.blockedMs + leaseMs / 10);
+    beginTerm({ endsAt: performance.now() - elapsedMs + leaseMs, blockedMs: blockedMs() - pull.blockedMs });
+    void extendWhileHeld(Math.max(0, intervalMs - elapsedMs));
     return Array.from(held, ([ackId, { signal }]) => ({
       signal,
-      ack: () => end(ackId, () => ack(ackId)),
-      fail: (thrown) => end(ackId, () => send((options) => fail(ackId, thrown, options))),
-      release: () => end(ackId, () => release(ackId)),
-      abandon: (reason) => drop(ackId, reason),
+      ack: () => end(ackId, (deadline) => acks.add(ackId, deadline)),
+      fail: (thrown) => end(ackId, (deadline) => fail(ackId, thrown, deadline)),
+      release: () => end(ackId, (deadline) => releases.add(ackId, deadline)),
+      abandon: (reason) => void drop(ackId, reason),
     }));
-  }
+  };
 
   return {
+    acks,
     keep,
     close() {
       isClosed = true;
       timers.clearAll();
+      acks.close();
+      releases.close();
       for (const call of calls) call.abort();
     },
   };
 }
 
-/** Waits for a call. Returns false instead of rejecting if the server lacks the method. */
-async function isImplemented(call: Promise<unknown>): Promise<boolean> {
+/** Waits for a call. Returns undefined instead of rejecting if the server lacks the method. */
+async function ifImplemented(call: Promise<Response>): Promise<Response> {
   try {
-    await call;
-    return true;
+    return await call;
   } catch (error) {
-    if (ConnectError.from(error).code === Code.Unimplemented) return false;
+    if (ConnectError.from(error).code === Code.Unimplemented) return undefined;
     throw error;
-  }
-}
-
-/** Any value can be thrown, and some cannot be converted to a string. */
-function describe(error: unknown): string {
-  try {
-    if (error instanceof Error || typeof error === "string") return String(error);
-    return `The handler threw ${JSON.stringify(error)}`;
-  } catch {
-    return "The handler failed.";
   }
 }

@@ -11,8 +11,14 @@ const MAX_LEASE_MS = 60_000;
 const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 const names = (length: number): string[] => Array.from({ length }, (_, index) => `e${index}`);
 
-function setUp(concurrency?: number) {
-  const scheduler = createScheduler({ concurrency, maxLeaseMs: MAX_LEASE_MS, onChange() {} });
+function setUp(concurrency?: number, prefetch?: boolean, blockedMs = () => 0) {
+  const scheduler = createScheduler({
+    concurrency,
+    prefetch,
+    blockedMs,
+    maxLeaseMs: MAX_LEASE_MS,
+    onChange() {},
+  });
   const log = { run: [], ack: [], fail: [], release: [], abandon: [], report: [] } as Record<
     string,
     string[]
@@ -32,10 +38,14 @@ function setUp(concurrency?: number) {
           release: take("release"),
           abandon: note("abandon"),
         };
-        const call = { run: take("run", handlerMs), report: note("report") };
+        const call = {
+          run: name === "fails" ? () => Promise.reject(new Error(name)) : take("run", handlerMs),
+          report: note("report"),
+        };
         return {
           name,
           isIsolated: false,
+          continuesRun: false,
           mayRelease: true,
           receivedAt: performance.now(),
           lease,
@@ -112,7 +122,8 @@ test("an isolated delivery begins after the others' acks, and nothing is pulled 
   await pass(100 + ACK_MS);
   expect([log["ack"], scheduler.demand()]).toEqual([["a", "isolated"], undefined]);
   await pass(1);
-  expect(scheduler.demand()).toEqual({ maxCount: 10, prefetchCount: 0 });
+  // The prefetch has grown by one for "a", and isolation leaves it as it is.
+  expect(scheduler.demand()).toEqual({ maxCount: 10, prefetchCount: 1 });
 });
 
 test("isolation holds up a consumer for two seconds at most", async () => {
@@ -121,4 +132,48 @@ test("isolation holds up a consumer for two seconds at most", async () => {
   add(["isolated"], Infinity, { isIsolated: true });
   await pass(2_000);
   expect([log["run"], scheduler.demand()?.maxCount]).toEqual([["a", "isolated"], 8]);
+});
+
+test.each([
+  // Four handlers of 50 ms fit into 200 ms, in each slot or in one run.
+  [2, true, { maxCount: 2, prefetchCount: 8, maxRunLength: 4 }],
+  [undefined, false, { maxCount: 10, prefetchCount: 0 }],
+])("with the concurrency %s, follows prefetch: %s", async (concurrency, prefetch, demand) => {
+  const { scheduler, add } = setUp(concurrency, prefetch);
+  add(names(10), 50);
+  await pass(1_000);
+  expect(scheduler.demand()).toEqual(demand);
+});
+
+test("a pull may replace the deliveries whose acks it carries", async () => {
+  const { scheduler, add } = setUp(10);
+  add(names(10), 1);
+  await pass(ACK_MS / 2);
+  expect(scheduler.demand(7)).toEqual({ maxCount: 7, prefetchCount: 0 });
+});
+
+test("a run's deliveries begin one after another, beside other keys, and those after a failure are released", async () => {
+  const { log, add } = setUp(10, true);
+  add(["a", "b", "fails", "c", "d"], 20, { continuesRun: true });
+  add(["other"], 20);
+  await pass(19);
+  expect(log["run"]).toEqual(["a", "other"]);
+  await pass(100);
+  expect(log).toMatchObject({ run: ["a", "other", "b"], fail: ["fails"], release: ["c", "d"] });
+});
+
+test("the rest of a run goes back while a slow handler is still running", async () => {
+  const { log, add } = setUp(1, true);
+  add(["a", "b", "c"], 5_000, { continuesRun: true });
+  await pass(500);
+  expect(log).toMatchObject({ run: ["a"], release: ["b", "c"] });
+});
+
+test("after a handler has blocked the event loop, the next begins only when Weir has its result", async () => {
+  const { scheduler, log, add } = setUp(10, undefined, (): number => log["run"]!.length * 4_000);
+  add(["a", "b"], 20);
+  await pass(20 + ACK_MS - 1);
+  expect([log["run"], scheduler.awaitsResults()]).toEqual([["a"], true]);
+  await pass(100);
+  expect(log["ack"]).toEqual(["a", "b"]);
 });

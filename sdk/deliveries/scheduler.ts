@@ -1,6 +1,8 @@
 import { type Timer, MAX_TIMER_MS } from "../timers.ts";
+import { type EventLoopWatch } from "./event-loop.ts";
 import { type HandlerCall } from "./handler.ts";
-import { type Lease, MAX_BATCH } from "./leases.ts";
+import { type Lease } from "./leases.ts";
+import { MAX_BATCH } from "./result-queue.ts";
 
 const DEFAULT_CONCURRENCY = 10;
 /** A consumer prefetches what its handlers can finish in this time. */
@@ -9,7 +11,9 @@ const PREFETCH_MS = 200;
 const MAX_WAIT_MS = 500;
 /** How long an isolated delivery waits for the others to finish, and how long it then holds up new ones. */
 const ISOLATION_MS = 1_000;
-/** How often those two limits are checked while a delivery is subject to one. */
+/** After the event loop was blocked, new handlers wait for this long at most until Weir has the results so far. */
+const CATCH_UP_MS = 1_000;
+/** How often those three limits are checked while a delivery is subject to one. */
 const TICK_MS = 25;
 /** Pulling pauses while this many results have not reached Weir. */
 const MAX_UNSENT = 2 * MAX_BATCH;
@@ -20,6 +24,8 @@ const MAX_ABANDONED = 100;
 export interface Task {
   readonly name: string;
   readonly isIsolated: boolean;
+  /** It may begin only after the task before it has succeeded. */
+  readonly continuesRun: boolean;
   readonly mayRelease: boolean;
   /** By `performance.now()`. */
   readonly receivedAt: number;
@@ -31,13 +37,17 @@ export interface Task {
 export interface Demand {
   readonly maxCount: number;
   readonly prefetchCount: number;
+  /** How many of them may have the same order key. Default 1. */
+  readonly maxRunLength?: number;
 }
 
 /** Decides when a consumer's deliveries begin, and how many more it should pull. */
 export interface Scheduler {
   add(tasks: readonly Task[]): void;
-  /** Undefined if nothing should be pulled now. */
-  demand(): Demand | undefined;
+  /** Undefined if nothing should be pulled now. `ackCount` is the number of acknowledgements that the pull would carry. */
+  demand(ackCount?: number): Demand | undefined;
+  /** Whether something waits until Weir has the results so far. */
+  awaitsResults(): boolean;
   /** Whether nothing is left but abandoned handlers. */
   isIdle(): boolean;
   /** From now on, releases deliveries instead of beginning them, where it may. */
@@ -46,17 +56,21 @@ export interface Scheduler {
   abandonAll(reason: Error): void;
 }
 
-export interface SchedulerOptions {
-  /** If set, it limits all that is held, so nothing is prefetched. */
+export interface SchedulerOptions extends Pick<EventLoopWatch, "blockedMs"> {
   readonly concurrency: number | undefined;
+  readonly prefetch: boolean | undefined;
   readonly maxLeaseMs: number;
-  /** Called whenever `demand` or `isIdle` may have changed. */
+  /** Called whenever `demand`, `awaitsResults` or `isIdle` may have changed. */
   readonly onChange: () => void;
 }
 
-export function createScheduler({ concurrency, maxLeaseMs, onChange }: SchedulerOptions): Scheduler {
+export function createScheduler(options: SchedulerOptions): Scheduler {
+  const { concurrency, maxLeaseMs, blockedMs, onChange } = options;
+  const prefetches = options.prefetch ?? concurrency === undefined;
   const slots = concurrency ?? DEFAULT_CONCURRENCY;
-  const waiting = new Set<Task>();
+  /** The tasks that have not begun, each with the one before it in its run. */
+  const waiting = new Map<Task, Task | undefined>();
+  const succeeded = new WeakSet<Task>();
   /** The tasks that have a slot. */
   const active = new Set<Task>();
   /** By name, a function that abandons each running handler. */
@@ -66,35 +80,59 @@ export function createScheduler({ concurrency, maxLeaseMs, onChange }: Scheduler
   const unsent = new Set<Task>();
   /** Nothing is pulled until this task has ended, or until this time. */
   let isolation: { readonly task: Task; readonly until: number } | undefined;
+  /** No handler begins until Weir has all results, or until this time. */
+  let catchUpUntil: number | undefined;
+  let seenBlockedMs = 0;
   let meanMs: number | undefined;
   let prefetch = 0;
   let isStopping = false;
   let tick: Timer | undefined;
 
   const freeSlots = (): number => slots - active.size - Math.max(0, abandoned.size - MAX_ABANDONED);
+  const perHandler = (): number => Math.min(Math.floor(PREFETCH_MS / meanMs!), MAX_BATCH);
+  const awaitsResults = (): boolean =>
+    isStopping || isolation !== undefined || catchUpUntil !== undefined || unsent.size >= MAX_UNSENT;
 
   function advance(): void {
-    for (const task of waiting) {
-      const waitedMs = performance.now() - task.receivedAt - (task.isIsolated ? ISOLATION_MS : 0);
+    let now = performance.now();
+    checkEventLoop(unsent.size > 0);
+    for (const [task, previous] of waiting) {
+      const waitedMs = now - task.receivedAt - (task.isIsolated ? ISOLATION_MS : 0);
       const isAlone = waiting.size + active.size + unsent.size === 1;
       if (task.lease.signal.aborted) waiting.delete(task);
-      else if (abandoned.has(task.name)) {
+      else if (task.mayRelease && (isStopping || waitedMs >= MAX_WAIT_MS)) {
+        prefetch = 0;
+        void settle(task, task.lease.release());
+      } else if (previous !== undefined && !succeeded.has(previous)) {
+        if (!waiting.has(previous) && !active.has(previous)) void settle(task, task.lease.release());
+      } else if (abandoned.has(task.name)) {
         const error = new Error("The handler of an earlier attempt is still running.");
         void settle(task, task.lease.fail(error));
         task.call.report(error);
-      } else if (task.mayRelease && (isStopping || waitedMs >= MAX_WAIT_MS)) {
-        prefetch = 0;
-        void settle(task, task.lease.release());
-      } else if (freeSlots() <= 0) break;
-      else if (!running.has(task.name) && (!task.isIsolated || isAlone || waitedMs >= 0)) void run(task);
+      } else if (freeSlots() <= 0 || catchUpUntil !== undefined) break;
+      else if (!running.has(task.name) && (!task.isIsolated || isAlone || waitedMs >= 0)) {
+        void run(task);
+        checkEventLoop(true);
+        now = performance.now();
+      }
     }
-    if (isolation !== undefined && performance.now() >= isolation.until) isolation = undefined;
-    if (waiting.size > 0 || isolation !== undefined)
-      tick ??= setTimeout(() => {
-        tick = undefined;
-        advance();
-      }, TICK_MS);
+    if (isolation !== undefined && now >= isolation.until) isolation = undefined;
+    if (waiting.size > 0 || isolation !== undefined || catchUpUntil !== undefined)
+      tick ??= setTimeout(onTick, TICK_MS);
     onChange();
+  }
+
+  /** Handlers that block the event loop one after another would keep all results and extensions from being sent. */
+  function checkEventLoop(mayHaveResults: boolean): void {
+    const totalMs = blockedMs();
+    if (totalMs > seenBlockedMs && mayHaveResults) catchUpUntil = performance.now() + CATCH_UP_MS;
+    seenBlockedMs = totalMs;
+  }
+
+  function onTick(): void {
+    tick = undefined;
+    if (unsent.size === 0 || performance.now() >= (catchUpUntil ?? 0)) catchUpUntil = undefined;
+    advance();
   }
 
   async function run(task: Task): Promise<void> {
@@ -131,7 +169,7 @@ export function createScheduler({ concurrency, maxLeaseMs, onChange }: Scheduler
       call.report(failure.error);
       // Each failure is a call of its own, and keeping the slot limits their number.
       await sent;
-    }
+    } else if (!lease.signal.aborted) succeeded.add(task);
     active.delete(task);
     adjustPrefetch(task, performance.now() - startedAt);
     advance();
@@ -149,31 +187,38 @@ export function createScheduler({ concurrency, maxLeaseMs, onChange }: Scheduler
   /** Growing by one for each delivery doubles it with each pull, so a consumer that crashes early has held few. */
   function adjustPrefetch({ mayRelease, isIsolated }: Task, durationMs: number): void {
     meanMs = 0.9 * (meanMs ?? durationMs) + 0.1 * durationMs;
-    const isAllowed = concurrency === undefined && mayRelease && !isIsolated;
-    prefetch = isAllowed ? Math.min(prefetch + 1, slots * Math.floor(PREFETCH_MS / meanMs), MAX_BATCH) : 0;
+    if (isIsolated) return;
+    prefetch = prefetches && mayRelease ? Math.min(prefetch + 1, slots * perHandler(), MAX_BATCH) : 0;
   }
 
   return {
     add(tasks) {
-      for (const task of tasks) {
-        waiting.add(task);
+      for (const [index, task] of tasks.entries()) {
+        waiting.set(task, task.continuesRun ? tasks[index - 1] : undefined);
         if (task.isIsolated) isolation = { task, until: task.receivedAt + 2 * ISOLATION_MS };
       }
       advance();
     },
-    demand() {
-      const free = freeSlots() - waiting.size - (concurrency === undefined ? 0 : unsent.size);
-      if (isolation !== undefined || unsent.size >= MAX_UNSENT || free + prefetch / 2 <= 0) return undefined;
+    demand(ackCount = 0) {
+      const unsentCount = Math.max(0, unsent.size - ackCount);
+      const free = freeSlots() - waiting.size - (prefetches ? 0 : unsentCount);
+      if (awaitsResults() || free + prefetch / 2 <= 0) return undefined;
       const maxCount = Math.min(Math.max(free, 1), MAX_BATCH);
-      return { maxCount, prefetchCount: Math.min(free + prefetch, MAX_BATCH) - maxCount };
+      const prefetchCount = Math.min(free + prefetch, MAX_BATCH) - maxCount;
+      return {
+        maxCount,
+        prefetchCount,
+        ...(options.prefetch && prefetch > 0 && { maxRunLength: perHandler() }),
+      };
     },
+    awaitsResults,
     isIdle: () => waiting.size + active.size + unsent.size === 0,
     stop() {
       isStopping = true;
       advance();
     },
     abandonAll(reason) {
-      for (const { lease } of waiting) lease.abandon(reason);
+      for (const { lease } of waiting.keys()) lease.abandon(reason);
       waiting.clear();
       for (const abandon of running.values()) abandon(reason);
       clearTimeout(tick);

@@ -1,0 +1,147 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { Code } from "@connectrpc/connect";
+import { type PullDeliveriesResponse } from "../gen/weir/v1/delivery_pb.ts";
+import { type WeirError, weirErrorOf } from "../rpc/error.ts";
+import { backoffMs } from "../rpc/retry.ts";
+import { pause } from "../timers.ts";
+import { type CallTimes, type LeaseOptions } from "./leases.ts";
+import { type ResultQueue } from "./result-queue.ts";
+import { type Demand, type Scheduler } from "./scheduler.ts";
+
+// A consumer makes two kinds of call. A pull leases deliveries and returns at once. A wait can last long, but leases nothing,
+// so neither a stop nor a proxy that cuts it off can leave a delivery leased to nobody.
+
+/** Shorter than the idle timeout of common proxies. */
+const WAIT_MS = 20_000;
+const MIN_WAIT_MS = 500;
+/** How long waits stay short after one was cut off. The cause may have been a crash rather than a proxy. */
+const SHORTENED_MS = 3_600_000;
+const TIMEOUT_MS = WAIT_MS + 10_000;
+
+export interface PullLoopOptions extends Pick<
+  LeaseOptions,
+  "service" | "subscription" | "onFailure" | "blockedMs"
+> {
+  readonly acks: ResultQueue;
+  readonly scheduler: Pick<Scheduler, "demand" | "isIdle">;
+  /** Resolves when the scheduler's demand may have changed, or the consumer stops. */
+  readonly nextChange: () => Promise<void>;
+  /** Ends the loop, and cancels a wait. */
+  readonly stopping: AbortSignal;
+  /** Cancels a pull. */
+  readonly givingUp: AbortSignal;
+  /** Called with each response that has deliveries. */
+  readonly onDeliveries: (response: PullDeliveriesResponse, times: CallTimes) => void;
+  readonly onOpen: (() => void) | undefined;
+  readonly onLost: (error: WeirError) => void;
+}
+
+/** Keeps a scheduler supplied with deliveries, one call at a time. */
+export interface PullLoop {
+  /** Resolves when the consumer stops. */
+  run(): Promise<void>;
+  /** Whether its next call can come soon, and can carry acknowledgements. */
+  carriesAcks(): boolean;
+}
+
+export function createPullLoop(options: PullLoopOptions): PullLoop {
+  const { service, subscription, acks, scheduler, stopping, givingUp, onFailure, onOpen, onLost } = options;
+  /** The last call was answered by a server that knows the fields that Weir 0.6 lacks. */
+  let isCurrentServer = false;
+  let isMoreDue = true;
+  let isWaiting = false;
+  let shortened = { waitMs: WAIT_MS, until: 0 };
+
+  async function call(
+    request: Parameters<typeof service.pullDeliveries>[0] & Pick<Demand, "maxCount">,
+    signal: AbortSignal,
+  ): Promise<PullDeliveriesResponse> {
+    const [sentAt, blockedBefore] = [performance.now(), options.blockedMs()];
+    const response = await service.pullDeliveries(request, { signal, timeoutMs: TIMEOUT_MS });
+    const count = response.deliveries.length;
+    isCurrentServer = response.acceptsAcks;
+    isMoreDue = isCurrentServer ? response.moreDue : count >= request.maxCount;
+    if (count > 0)
+      options.onDeliveries(response, {
+        durationMs: performance.now() - sentAt,
+        blockedMs: options.blockedMs() - blockedBefore,
+      });
+    return response;
+  }
+
+  async function pull({ maxRunLength = 1, ...counts }: Demand): Promise<void> {
+    const carried = isCurrentServer ? acks.carry() : undefined;
+    const runs = isCurrentServer && maxRunLength > 1 && { acceptsRuns: true, maxRunLength };
+    let response: PullDeliveriesResponse | undefined;
+    try {
+      response = await call({ subscription, ...counts, ...runs, ackIds: carried?.ackIds ?? [] }, givingUp);
+    } finally {
+      carried?.end(response?.acceptsAcks ? response.expiredAckIds : undefined);
+    }
+  }
+
+  /** An older server leases what becomes due, so this too says how many deliveries are wanted. */
+  async function wait({ maxCount, prefetchCount }: Demand): Promise<void> {
+    const startedAt = performance.now();
+    const waitMs = startedAt < shortened.until ? shortened.waitMs : WAIT_MS;
+    const request = {
+      subscription,
+      maxCount,
+      prefetchCount,
+      waitOnly: isCurrentServer,
+      wait: durationFromMs(waitMs),
+    };
+    isWaiting = true;
+    acks.schedule();
+    try {
+      const { deliveries } = await call(request, stopping);
+      // A server that is shutting down ends every wait at once.
+      if (!isMoreDue && deliveries.length === 0) await pause(backoffMs(0), stopping);
+    } catch (error) {
+      const halfMs = Math.floor((performance.now() - startedAt) / 2);
+      // Every error of Weir's own has a reason, so something in between has ended the call.
+      if (weirErrorOf(error)?.reason === undefined && halfMs >= MIN_WAIT_MS)
+        shortened = { waitMs: Math.min(halfMs, waitMs), until: startedAt + SHORTENED_MS };
+      throw error;
+    } finally {
+      isWaiting = false;
+    }
+  }
+
+  async function run(): Promise<void> {
+    const isStopping = (): boolean => stopping.aborted;
+    let isOpen = false;
+    let failures = 0;
+    while (!isStopping()) {
+      const ackCount = isCurrentServer ? acks.ready : 0;
+      const demand = scheduler.demand(ackCount);
+      if (demand === undefined) {
+        await options.nextChange();
+        // So that one pull asks for all the slots that become free together.
+        await pause(0);
+        continue;
+      }
+      try {
+        await (isMoreDue || ackCount > 0 ? pull(demand) : wait(demand));
+      } catch (error) {
+        // During an upgrade, the call can reach an older server, which rejects unknown fields in JSON.
+        const mayBeOlder = isCurrentServer && weirErrorOf(error)?.code === Code.InvalidArgument;
+        // The next call does not wait, so that onOpen is prompt.
+        [isCurrentServer, isMoreDue] = [false, true];
+        if (mayBeOlder) continue;
+        const retryAfterMs = isStopping() ? undefined : onFailure(error);
+        if (retryAfterMs === undefined) return;
+        isOpen = false;
+        onLost(weirErrorOf(error)!);
+        await pause(backoffMs(failures++, retryAfterMs), stopping);
+        continue;
+      }
+      if (!isOpen) onOpen?.();
+      [isOpen, failures] = [true, 0];
+      // Handlers that need no I/O finish meanwhile, so that the next pull carries all their acknowledgements.
+      if (!scheduler.isIdle()) await pause(0);
+    }
+  }
+
+  return { run, carriesAcks: () => isCurrentServer && !isWaiting };
+}

@@ -1,0 +1,141 @@
+import { backoffMs } from "../rpc/retry.ts";
+import { createTimers } from "../timers.ts";
+
+/** The most deliveries or ack ids in one call. */
+export const MAX_BATCH = 500;
+/** How long results wait for a pull that can carry them. */
+const LINGER_MS = 100;
+/** If that pull has not returned after this long, they are sent again by themselves. */
+const CARRY_MS = 1_000;
+
+/**
+ * What became of a result. It is "unknown" if Weir could not be reached, or if it called a repeat expired, since the first call
+ * may have been what ended the lease.
+ */
+export type Receipt = "recorded" | "expired" | "unknown";
+
+/** Results that a pull has taken along. */
+export interface Carried {
+  readonly ackIds: string[];
+  /** Call it when the pull ends, with the expired ack ids if Weir has recorded the others. */
+  end(expiredAckIds: readonly string[] | undefined): void;
+}
+
+/**
+ * Sends results of one kind in batches, until Weir has them. Every call begins with the oldest that is not confirmed, so no
+ * delivery of a run is acknowledged before an earlier one.
+ */
+export interface ResultQueue {
+  /** A consumer that is stopping waits for it until `deadline`, by `performance.now()`. It never rejects. */
+  add(ackId: string, deadline: number): Promise<Receipt>;
+  /** How many results a pull could carry now. */
+  readonly ready: number;
+  carry(): Carried;
+  /** Call it when `expectsPull` may have become false. */
+  schedule(): void;
+  /** Sends no more. The promises of `add` may then never settle. */
+  close(): void;
+}
+
+export interface ResultQueueOptions {
+  /** Resolves with the ack ids whose leases had ended. */
+  readonly send: (ackIds: string[]) => Promise<readonly string[]>;
+  /** Called for each failed call. Returns the delay that the server asked for, or undefined if a retry would not help. */
+  readonly onFailure: (error: unknown) => number | undefined;
+  /** Whether it is worth waiting for a pull to carry the results. */
+  readonly expectsPull: () => boolean;
+  readonly stopping: AbortSignal;
+}
+
+interface Entry {
+  readonly ackId: string;
+  readonly deadline: number;
+  readonly resolve: (receipt: Receipt) => void;
+  calls: number;
+}
+
+export function createResultQueue({
+  send,
+  onFailure,
+  expectsPull,
+  stopping,
+}: ResultQueueOptions): ResultQueue {
+  const entries = new Set<Entry>();
+  const timers = createTimers();
+  /** The batch that is being sent, or that waits for a retry. */
+  let current: readonly Entry[] | undefined;
+  let sendAt = Infinity;
+  let failures = 0;
+  let isClosed = false;
+
+  function schedule(): void {
+    if (isClosed || current !== undefined || entries.size === 0) return;
+    const delayMs = expectsPull() ? LINGER_MS : 0;
+    if (performance.now() + delayMs >= sendAt) return;
+    sendAt = performance.now() + delayMs;
+    timers.set(delayMs, () => void sendBatch());
+  }
+
+  function begin(): readonly Entry[] {
+    timers.clearAll();
+    sendAt = Infinity;
+    current = [...entries].slice(0, MAX_BATCH);
+    for (const entry of current) entry.calls += 1;
+    return current;
+  }
+
+  function confirm(batch: readonly Entry[], expiredAckIds: readonly string[]): void {
+    const expired = new Set(expiredAckIds);
+    for (const entry of batch) {
+      entries.delete(entry);
+      entry.resolve(!expired.has(entry.ackId) ? "recorded" : entry.calls === 1 ? "expired" : "unknown");
+    }
+    if (batch !== current) return;
+    timers.clearAll();
+    [current, failures] = [undefined, 0];
+    schedule();
+  }
+
+  async function sendBatch(): Promise<void> {
+    const batch = begin();
+    try {
+      confirm(batch, batch.length === 0 ? [] : await send(batch.map(({ ackId }) => ackId)));
+    } catch (error) {
+      if (isClosed) return;
+      const retryAfterMs = onFailure(error);
+      // Those that nobody waits for stay in the queue, so that later ones cannot overtake them.
+      for (const { deadline, resolve } of entries)
+        if (retryAfterMs === undefined || (stopping.aborted && performance.now() >= deadline))
+          resolve("unknown");
+      timers.set(backoffMs(failures++, retryAfterMs), () => void sendBatch());
+    }
+  }
+
+  return {
+    schedule,
+    add: (ackId, deadline) =>
+      new Promise((resolve) => {
+        entries.add({ ackId, deadline, resolve, calls: 0 });
+        schedule();
+      }),
+    get ready() {
+      return current === undefined ? Math.min(entries.size, MAX_BATCH) : 0;
+    },
+    carry() {
+      if (this.ready === 0) return { ackIds: [], end() {} };
+      const batch = begin();
+      timers.set(CARRY_MS, () => void sendBatch());
+      return {
+        ackIds: batch.map(({ ackId }) => ackId),
+        end(expiredAckIds) {
+          if (expiredAckIds !== undefined) confirm(batch, expiredAckIds);
+          else if (batch === current && !isClosed) void sendBatch();
+        },
+      };
+    },
+    close() {
+      isClosed = true;
+      timers.clearAll();
+    },
+  };
+}
