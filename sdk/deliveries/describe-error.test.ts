@@ -1,0 +1,28 @@
+import { expect, test } from "vitest";
+
+import { describeError } from "./describe-error.ts";
+
+const refused = Object.assign(new AggregateError([new Error("at ::1"), new Error("at 127.0.0.1")]), {
+  code: "ECONNREFUSED",
+});
+const cycle = new Error("a");
+cycle.cause = new Error("b", { cause: cycle });
+
+test.each([
+  [
+    new TypeError("fetch failed", { cause: refused }),
+    "TypeError: fetch failed; caused by AggregateError (ECONNREFUSED); caused by Error: at ::1; caused by Error: at 127.0.0.1",
+  ],
+  [cycle, "Error: a; caused by Error: b"],
+  [new Error("a", { cause: { authorization: "secret" } }), "Error: a"],
+  [{ status: 1 }, 'The handler threw {"status":1}'],
+  [1n, "The handler failed."],
+])("describes %s", (thrown, text) => {
+  expect(describeError(thrown)).toBe(text);
+});
+
+test("a long message leaves room for its cause", () => {
+  expect(describeError(new Error("x".repeat(10_000), { cause: "disk full" })).slice(0, 4_096)).toContain(
+    "disk full",
+  );
+});
