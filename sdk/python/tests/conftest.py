@@ -1,20 +1,24 @@
 """Fixtures for a real Weir, named by WEIR_URL and WEIR_TOKEN. test/sdk/python.slow.test.ts starts one."""
 
+import asyncio
 import os
 import threading
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, field
 from email.message import Message
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
 from urllib.parse import urlsplit
 from uuid import uuid4
 
 import pytest
 
 import weir
+from weir.gen.weir.v1.delivery_pb import AckDeliveriesRequest, PullDeliveriesRequest
 
 # In seconds. It only ends a test that hangs.
 LIMIT = 60
@@ -44,9 +48,22 @@ class Proxy(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.client = weir.Client(self.url, os.environ["WEIR_TOKEN"], timeout=LIMIT)
 
+    def pulls(self) -> list[PullDeliveriesRequest]:
+        return [PullDeliveriesRequest.from_binary(body) for body in self.requests["PullDeliveries"]]
+
+    def acks(self) -> list[list[str]]:
+        """The ack ids of each pull that carried some, and then those of each call of AckDeliveries."""
+        alone = [AckDeliveriesRequest.from_binary(body).ack_ids for body in self.requests["AckDeliveries"]]
+        return [each.ack_ids for each in self.pulls() if each.ack_ids] + alone
+
 
 class ProxyHandler(BaseHTTPRequestHandler):
     server: Proxy
+
+    def handle(self) -> None:
+        # A consumer that stops does not wait for the response.
+        with suppress(ConnectionError):
+            super().handle()
 
     def do_POST(self) -> None:
         method = self.path.rpartition("/")[2]
@@ -72,6 +89,10 @@ class ProxyHandler(BaseHTTPRequestHandler):
         return answer
 
 
+def async_client(url: str | None = None) -> weir.AsyncClient:
+    return weir.AsyncClient(url or os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"], timeout=LIMIT)
+
+
 def lose_response(body: bytes, forward: Forward) -> None:
     assert forward(body).status == 200
 
@@ -93,12 +114,6 @@ def stored(client: weir.Client, source: str, count: int) -> list[weir.Event]:
     return list(client.search(f'source = "{source}"', order_by="time", with_data=True))
 
 
-@pytest.fixture(autouse=True)
-def short_pulls(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Stopping a consumer waits for its pull."""
-    monkeypatch.setattr("weir._consume.PULL_WAIT", 0.1)
-
-
 @pytest.fixture
 def client() -> weir.Client:
     return weir.Client(os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"], timeout=LIMIT)
@@ -115,3 +130,31 @@ def proxy() -> Iterator[Proxy]:
         threading.Thread(target=server.serve_forever, args=(0.02,)).start()
         yield server
         server.shutdown()
+
+
+Consuming = Callable[..., AbstractContextManager[None]]
+
+
+@pytest.fixture(params=["blocking", pytest.param("async", marks=pytest.mark.release)])
+def consuming(request: pytest.FixtureRequest, proxy: Proxy) -> Consuming:
+    """Runs a consumer through the proxy, and stops it at the end of the block."""
+
+    @contextmanager
+    def consuming(name: str, handler: Callable[..., object], **options: Any) -> Iterator[None]:  # noqa: ANN401
+        options["stop"], has_returned = threading.Event(), threading.Event()
+
+        def consume() -> None:
+            if request.param == "blocking":
+                proxy.client.consume(name, handler, **options)
+            else:
+                asyncio.run(async_client(proxy.url).consume(name, handler, **options))
+            has_returned.set()
+
+        threading.Thread(target=consume, daemon=True).start()
+        try:
+            yield
+        finally:
+            options["stop"].set()
+        assert has_returned.wait(LIMIT)
+
+    return consuming

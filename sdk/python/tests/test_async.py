@@ -1,10 +1,9 @@
 import asyncio
-import os
 import threading
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from conftest import LIMIT, Forward, Proxy, lose_response, respond, stored, until
+from conftest import LIMIT, Forward, Proxy, async_client, lose_response, respond, stored, until
 from connectrpc.errors import ConnectError
 from opentelemetry import trace
 from test_consume import DELIVERED, deliveries, subscribe
@@ -14,10 +13,6 @@ import weir
 from weir.gen.weir.v1.delivery_connect import DeliveryServiceClient
 from weir.gen.weir.v1.delivery_pb import AckDeliveriesRequest, DeliveryState, PullDeliveriesRequest
 from weir.gen.weir.v1.ingest_pb import BatchCreateEventsRequest
-
-
-def async_client(url: str | None = None) -> weir.AsyncClient:
-    return weir.AsyncClient(url or os.environ["WEIR_URL"], os.environ["WEIR_TOKEN"], timeout=LIMIT)
 
 
 @pytest.mark.release

@@ -1,18 +1,13 @@
 """One bad event must not stop a consumer. Both clients share the code, so the async cases are in the release tier."""
 
-import asyncio
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 import pytest
-from conftest import LIMIT, Answer, Forward, Proxy, respond, until
+from conftest import LIMIT, Answer, Consuming, Forward, Proxy, respond, until
 from opentelemetry import trace
-from test_async import async_client
 from test_consume import DELIVERED, deliveries, subscribe
 from test_transport import PRELUDE, run
 
@@ -20,32 +15,6 @@ import weir
 from weir.gen.weir.v1 import delivery_pb as pb
 
 FAILED, PENDING = pb.DeliveryState.FAILED, pb.DeliveryState.PENDING
-Consuming = Callable[..., AbstractContextManager[None]]
-
-
-@pytest.fixture(params=["blocking", pytest.param("async", marks=pytest.mark.release)])
-def consuming(request: pytest.FixtureRequest, proxy: Proxy) -> Consuming:
-    """Runs a consumer through the proxy, and stops it at the end of the block."""
-
-    @contextmanager
-    def consuming(name: str, handler: Callable[..., object], **options: Any) -> Iterator[None]:  # noqa: ANN401
-        options["stop"], has_returned = threading.Event(), threading.Event()
-
-        def consume() -> None:
-            if request.param == "blocking":
-                proxy.client.consume(name, handler, **options)
-            else:
-                asyncio.run(async_client(proxy.url).consume(name, handler, **options))
-            has_returned.set()
-
-        threading.Thread(target=consume, daemon=True).start()
-        try:
-            yield
-        finally:
-            options["stop"].set()
-        assert has_returned.wait(LIMIT)
-
-    return consuming
 
 
 def by_id(client: weir.Client, name: str) -> dict[str, pb.Delivery]:
@@ -88,6 +57,8 @@ def test_bad_options_are_refused(client: weir.Client) -> None:
         weir.RetryDelivery("Milliseconds", delay=600_000)
     with pytest.raises(ValueError, match="stop_timeout must be"):
         client.consume("unknown", print, stop_timeout=-1)
+    with pytest.raises(TypeError, match="prefetch must be"):
+        client.consume("unknown", print, prefetch=100)  # type: ignore[arg-type]
     with pytest.raises(TypeError, match="on_error must be"):
         client.consume("unknown", print, on_error=lambda _error: None)  # type: ignore[arg-type, misc]
 
@@ -200,7 +171,7 @@ def test_an_isolated_delivery_runs_alone(
 
 @pytest.mark.release
 def test_a_lease_ends_by_the_local_clock_and_the_late_ack_is_sent(
-    client: weir.Client, consuming: Consuming, proxy: Proxy, source: str
+    client: weir.Client, consuming: Consuming, proxy: Proxy, source: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     name, has_ended = subscribe(client, source, "a", lease=1), threading.Event()
 
@@ -209,8 +180,9 @@ def test_a_lease_ends_by_the_local_clock_and_the_late_ack_is_sent(
 
     proxy.faults["ExtendLeases"] = [hang] * 10
     with consuming(name, lambda _, delivery: until(delivery.lease_lost.is_set), concurrency=1):
-        until(lambda: proxy.requests["AckDeliveries"])
+        until(proxy.acks)
     has_ended.set()
+    assert caplog.text.count("Weir could not be reached in time") == 1
 
 
 @pytest.mark.release
@@ -230,7 +202,7 @@ def test_it_fetches_ahead_and_releases_what_has_not_begun(
         until(lambda: len(attempts) == 150)
     assert attempts == [1] * 150
     assert count(client, name, DELIVERED) == 150
-    assert len(proxy.requests["AckDeliveries"]) < 100
+    assert len(proxy.acks()) < 100
 
 
 @pytest.mark.release
@@ -238,7 +210,11 @@ def test_an_explicit_concurrency_counts_what_is_not_acknowledged(
     client: weir.Client, consuming: Consuming, proxy: Proxy, source: str
 ) -> None:
     name = subscribe(client, source, "abcde")
-    proxy.faults["AckDeliveries"] = [respond(503)] * 100
+
+    def refuse_acks(body: bytes, forward: Forward) -> Answer:
+        return Answer(503) if pb.PullDeliveriesRequest.from_binary(body).ack_ids else forward(body)
+
+    proxy.faults.update(AckDeliveries=[respond(503)] * 100, PullDeliveries=[refuse_acks] * 100)
     with consuming(name, print, concurrency=2):
         until(lambda: len(proxy.requests["AckDeliveries"]) >= 3)
         assert sum(each.leased for each in deliveries(client, name)) == 2
@@ -266,4 +242,4 @@ def test_with_an_older_server_it_nacks_a_rejection_and_never_fetches_ahead(
         until(lambda: count(client, name, DELIVERED, FAILED) == 50)
     failed = by_id(client, name)["0"]
     assert (failed.failure_reason, last_error(failed)) == ("RETRIES_EXHAUSTED", "RejectDelivery: No customer")
-    assert not any(pb.PullDeliveriesRequest.from_binary(b).prefetch_count for b in proxy.requests["PullDeliveries"])
+    assert not any(each.prefetch_count for each in proxy.pulls())

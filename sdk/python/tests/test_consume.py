@@ -19,16 +19,27 @@ from weir.gen.weir.v1.subscription_pb import CreateSubscriptionRequest, Pull, Re
 DELIVERED = pb.DeliveryState.DELIVERED
 
 
-def subscribe(client: weir.Client, source: str, ids: Sequence[str], lease: int = LIMIT, attempts: int = 21) -> str:
+def subscribe(
+    client: weir.Client,
+    source: str,
+    ids: Sequence[str],
+    lease: int = LIMIT,
+    attempts: int = 21,
+    *,
+    ordered: bool = False,
+) -> str:
     """Creates a pull subscription with one delivery for each id, and returns its name."""
     subscription = Subscription(
         filter=f'source = "{source}"',
+        ordered=ordered,
         destination=oneof("pull", Pull(lease=Duration(seconds=lease))),
         retry=RetryPolicy(delays=[Duration.from_seconds(0.01)] * (attempts - 1)),
     )
     request = CreateSubscriptionRequest(subscription_id=source[1:], subscription=subscription)
     client.service(SubscriptionServiceClientSync).create_subscription(request)
-    client.publish_all({"source": source, "type": "t", "id": each, "data": {"id": each}} for each in ids)
+    client.publish_all(
+        {"source": source, "type": "t", "id": each, "subject": "key", "data": {"id": each}} for each in ids
+    )
     stored(client, source, len(ids))
     return f"subscriptions{source}"
 

@@ -83,6 +83,7 @@ class AsyncClient(BaseClient):
         handler: Callable[[Event, AsyncDelivery], object],
         *,
         concurrency: int | None = None,
+        prefetch: bool | None = None,
         max_lease: float = 3600,
         stop: asyncio.Event | None = None,
         stop_timeout: float | None = None,
@@ -95,7 +96,16 @@ class AsyncClient(BaseClient):
         """
         service = self.service(DeliveryServiceClient)
         consumer = Consumer(
-            service, subscription, handler, concurrency, max_lease, stop, stop_timeout, on_error, is_async=True
+            service,
+            subscription,
+            handler,
+            concurrency,
+            prefetch,
+            max_lease,
+            stop,
+            stop_timeout,
+            on_error,
+            is_async=True,
         )
         running = asyncio.create_task(consumer.run())
         try:

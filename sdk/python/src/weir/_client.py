@@ -91,6 +91,7 @@ class Client(BaseClient):
         handler: Callable[[Event, Delivery], object],
         *,
         concurrency: int | None = None,
+        prefetch: bool | None = None,
         max_lease: float = 3600,
         stop: threading.Event | None = None,
         stop_timeout: float | None = None,
@@ -99,10 +100,17 @@ class Client(BaseClient):
         """Calls `handler` for each delivery of a pull subscription, given by id or name, in threads.
 
         Returning acknowledges the delivery. Raising records a failed attempt, which Weir retries; see also
-        RejectDelivery and RetryDelivery. Errors go to `on_error`, or else to the log. Outages are waited out.
+        RejectDelivery and RetryDelivery. Errors and lost leases go to `on_error`, or else to the log. Outages are
+        waited out.
 
-        `concurrency` limits the deliveries that it holds. Without it, 10 handlers run, and it fetches ahead if they are
-        quick. A lease is extended while its handler runs. After `max_lease` seconds, the handler is abandoned: that is
+        `concurrency` handlers run at once, 10 by default; add `prefetch=True` to keep quick ones busy. Without that, it
+        also limits the deliveries that are held, so each handler waits for Weir between two events.
+
+        `prefetch` fetches ahead at any `concurrency`. It is on by default unless `concurrency` is set, and does nothing
+        if the subscription has a maximum age or coalesces. If you set it to True, consecutive events of an ordered key
+        also come together, and run one after another. A crash can then repeat several of them.
+
+        A lease is extended while its handler runs. After `max_lease` seconds, the handler is abandoned: that is
         reported as a TimeoutError, and another delivery takes its place.
 
         It stops pulling when `stop` is set, on KeyboardInterrupt, or on a WeirError that a retry would not help. It
@@ -111,7 +119,16 @@ class Client(BaseClient):
         """
         service = self.service(DeliveryServiceClient)
         consumer = Consumer(
-            service, subscription, handler, concurrency, max_lease, stop, stop_timeout, on_error, is_async=False
+            service,
+            subscription,
+            handler,
+            concurrency,
+            prefetch,
+            max_lease,
+            stop,
+            stop_timeout,
+            on_error,
+            is_async=False,
         )
         running = None
         try:

@@ -16,25 +16,29 @@ from typing import Any
 
 from opentelemetry import context
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
-from protobuf.wkt import Duration
 
-from ._errors import WeirError, backoff, decoded_errors, is_retryable
+from ._errors import WeirError, is_retryable
 from ._event import Event, to_event
-from ._handler import AsyncDelivery, DaemonThreads, Delivery, check_callback
-from ._leases import MAX_BATCH, Lease, Leases, Result, result_of
+from ._event_loop import EventLoopWatch
+from ._handler import DaemonThreads, check_callback
+from ._leases import Calls, Lease, Leases
+from ._pull import Puller
+from ._results import ACK, MAX_BATCH, RELEASE, Results, result_of
 from .gen.weir.v1.delivery_connect import DeliveryServiceClient
 from .gen.weir.v1.delivery_pb import PullDeliveriesRequest
 
 log = logging.getLogger("weir")
 
 DEFAULT_CONCURRENCY = 10
-# It is short because stopping lets a pull finish: a cancelled pull would cost its deliveries an attempt.
-PULL_WAIT = 2.0
 # `stop` is polled, because it can be an event of threading or of asyncio. The time limits are checked as often.
 STOP_POLL = 0.05
 # It fetches ahead what the handlers can begin in this time.
 PREFETCH_TIME = 0.2
 RELEASE_AFTER = 0.5
+# A handler that is this quick may finish before a wait begins.
+QUICK_HANDLER = 0.02
+# After the event loop was blocked, new handlers wait for this long at most until Weir has the results so far.
+CATCH_UP = 1
 # How long an isolated delivery waits for the others, and then they for it.
 ISOLATION_WAIT = 1
 # How long stopping waits for `on_error`, and for a handler that has just reached `max_lease`.
@@ -56,6 +60,7 @@ class Consumer:
     subscription: str
     handler: Callable[[Event, Any], object]
     concurrency: int | None
+    prefetch: bool | None
     max_lease: float
     stop: threading.Event | asyncio.Event | None
     stop_timeout: float | None
@@ -72,6 +77,9 @@ class Consumer:
         self.slots = DEFAULT_CONCURRENCY if self.concurrency is None else self.concurrency
         if not isinstance(self.slots, int) or self.slots < 1:
             raise ValueError(f"concurrency must be an integer of at least 1, not {self.concurrency!r}.")
+        if not isinstance(self.prefetch, bool | None):
+            raise TypeError("prefetch must be True or False. The consumer chooses the number of deliveries itself.")
+        self.prefetches = self.concurrency is None if self.prefetch is None else self.prefetch
         if not self.max_lease > 0:
             raise ValueError(f"max_lease must be more than 0 seconds, not {self.max_lease}.")
         if self.stop_timeout is not None and not self.stop_timeout >= 0:
@@ -80,7 +88,11 @@ class Consumer:
             self.subscription = f"subscriptions/{self.subscription}"
         self.caller_context = context.get_current()
         self.threads, self.tasks, self.changed = DaemonThreads(), asyncio.TaskGroup(), asyncio.Event()
-        self.leases = Leases(self.service, self.subscription, self.tasks, self.should_retry, self.free_slot)
+        self.watch, self.seen_blocked, self.catch_up_until = EventLoopWatch(), 0.0, 0.0
+        calls = Calls(self.service, self.subscription, self.tasks, self.should_retry, self.should_stop)
+        self.leases = Leases(calls, self.watch, self.is_async, self.notify_loss)
+        self.results = Results(calls, self.leases, self.free_slot)
+        self.puller = Puller(calls, self.leases, self.results, self.receive)
         # The user's code runs outside the task group, which would wait for it.
         self.handler_tasks: set[asyncio.Task[None]] = set()
         self.error_tasks: set[asyncio.Task[None]] = set()
@@ -88,8 +100,8 @@ class Consumer:
         self.running: dict[str, Lease] = {}
         self.abandoned: set[Lease] = set()
         self.in_slots: set[Lease] = set()
-        self.is_pulling = self.is_closed = self.may_prefetch = False
-        self.pull_failures, self.next_pull = 0, 0.0
+        self.unlogged_losses: dict[str, list[str]] = {}
+        self.is_closed = False
         self.ahead, self.mean_duration = 0, 0.0
 
     async def run(self) -> None:
@@ -116,7 +128,7 @@ class Consumer:
             self.stopping.set()
             if self.stop_timeout is not None:
                 deadline.reschedule(asyncio.get_running_loop().time() + self.stop_timeout)
-            while self.is_pulling or self.waiting or self.has_work(self.max_lease + GRACE):
+            while self.puller.call or self.waiting or self.has_work(self.max_lease + GRACE):
                 await self.step()
         finally:
             self.is_closed = True
@@ -124,26 +136,26 @@ class Consumer:
     async def step(self) -> None:
         """Does all that is due, and waits for a change."""
         self.changed.clear()
+        self.watch.tick()
         for lease in self.running.values():
             if lease.run_time() >= self.max_lease and lease not in self.abandoned:
                 self.abandon(lease, "max_lease")
         for lease in self.abandoned & self.in_slots:
             if len(self.abandoned - self.in_slots) < MAX_ABANDONED:
                 self.free_slot(lease)
-        kept: list[Lease] = []
-        while self.waiting and not (kept and len(self.in_slots) >= self.slots):
-            if not self.dispatch(lease := self.waiting.popleft()):
-                kept.append(lease)
-        self.waiting.extendleft(reversed(kept))
-        if (request := self.next_request()) is not None:
-            self.is_pulling = True
-            self.tasks.create_task(self.pull(request))
+        await self.dispatch_all()
+        if self.should_stop():
+            self.puller.stop()
+        awaits_results = self.awaits_results()
+        if self.puller.is_ready() and not awaits_results:
+            self.pull()
+        self.results.flush(expects_pull=self.puller.carries_acks() and not awaits_results)
         timer = asyncio.get_running_loop().call_later(STOP_POLL, self.changed.set)
         await self.changed.wait()
         timer.cancel()
 
     def has_work(self, max_run_time: float) -> bool:
-        return bool(self.leases.unreported) or any(each.run_time() < max_run_time for each in self.running.values())
+        return bool(self.results.unreported) or any(each.run_time() < max_run_time for each in self.running.values())
 
     def should_stop(self) -> bool:
         return self.stopping.is_set() or (self.stop is not None and self.stop.is_set())
@@ -160,64 +172,82 @@ class Consumer:
         self.fail(error)
         return False
 
-    def next_request(self) -> PullDeliveriesRequest | None:
-        if self.is_pulling or self.should_stop() or time.monotonic() < self.next_pull:
-            return None
+    def pull(self) -> None:
+        """Asks for as many deliveries as there is room for, if any."""
+        acks = self.results.ready_acks() if self.puller.accepts_acks else []
         free, ahead = self.slots - len(self.in_slots) - len(self.waiting), 0
-        if self.concurrency is not None:
-            free -= len(self.leases.unreported.keys() - self.in_slots)
-        elif len(self.leases.unreported) >= MAX_UNREPORTED:
-            return None
-        elif self.may_prefetch:
+        if not self.prefetches:
+            free -= len(self.results.unreported.keys() - self.in_slots - {*acks})
+        elif self.puller.may_prefetch:
             ahead = self.ahead
-        if free + ahead / 2 <= 0 or self.is_isolating():
-            return None
+        if free + ahead / 2 <= 0 or (not acks and self.should_delay_wait()):
+            return
         count = min(max(free, 1), MAX_BATCH)
-        return PullDeliveriesRequest(
-            subscription=self.subscription,
-            max_count=count,
-            prefetch_count=min(free + ahead, MAX_BATCH) - count,
-            wait=Duration.from_seconds(PULL_WAIT),
+        request = PullDeliveriesRequest(
+            subscription=self.subscription, max_count=count, prefetch_count=min(free + ahead, MAX_BATCH) - count
         )
+        if self.prefetch and ahead > 0:
+            request.accepts_runs, request.max_run_length = True, self.per_handler()
+        self.puller.start(request, acks)
+
+    def should_delay_wait(self) -> bool:
+        """Otherwise each event of an ordered key would take three calls: a wait, an acknowledgement and a pull."""
+        would_wait = self.puller.accepts_acks and not self.puller.is_more_due
+        return would_wait and any(max(each.run_time(), self.mean_duration) < QUICK_HANDLER for each in self.in_slots)
+
+    def receive(self, leases: list[Lease]) -> None:
+        self.waiting += leases
+        self.changed.set()
+
+    def awaits_results(self) -> bool:
+        """Whether pulling must pause, and results be sent at once."""
+        is_full = self.prefetches and len(self.results.unreported) >= MAX_UNREPORTED
+        return self.is_catching_up() or self.should_stop() or is_full or self.is_isolating()
+
+    def is_catching_up(self) -> bool:
+        """Handlers that block the event loop one after another would keep results and extensions from being sent."""
+        if (blocked := self.watch.blocked()) > self.seen_blocked:
+            self.seen_blocked, self.catch_up_until = blocked, time.monotonic() + CATCH_UP
+        if not self.results.unreported:
+            self.catch_up_until = 0
+        return time.monotonic() < self.catch_up_until
 
     def is_isolating(self) -> bool:
         # One that waits for its own earlier handler could hold up the others until `max_lease`.
-        startable = (each for each in self.waiting if each.pulled.name not in self.running)
-        return any(each.pulled.isolated and each.run_time() < ISOLATION_WAIT for each in (*startable, *self.in_slots))
+        is_next = any(each.pulled.isolated and each.pulled.name not in self.running for each in self.waiting)
+        return is_next or any(each.pulled.isolated and each.run_time() < ISOLATION_WAIT for each in self.in_slots)
 
-    async def pull(self, request: PullDeliveriesRequest) -> None:
-        sent = time.monotonic()
-        try:
-            with decoded_errors():
-                response = await self.service.pull_deliveries(request, timeout_ms=int(PULL_WAIT + 10) * 1000)
-        except WeirError as error:
-            if self.should_retry(error, "pull from"):
-                self.next_pull = time.monotonic() + backoff(self.pull_failures, error.retry_after)
-            self.pull_failures += 1
-        else:
-            self.pull_failures, self.may_prefetch = 0, response.may_prefetch
-            if response.deliveries:
-                self.waiting += self.leases.hold(response, sent, AsyncDelivery if self.is_async else Delivery)
-            else:
-                # A server that is shutting down ends every wait at once.
-                self.next_pull = time.monotonic() + backoff(0)
-        self.is_pulling = False
-        self.changed.set()
+    async def dispatch_all(self) -> None:
+        kept: list[Lease] = []
+        while self.waiting and not (kept and len(self.in_slots) >= self.slots):
+            lease = self.waiting.popleft()
+            if (kept and lease.previous is kept[-1]) or not self.dispatch(lease):
+                kept.append(lease)
+            elif self.is_async and lease.began is not None:
+                # The handler begins now, so the next one is held back if it blocks the event loop.
+                await asyncio.sleep(0)
+        self.waiting.extendleft(reversed(kept))
 
     def dispatch(self, lease: Lease) -> bool:
         """Starts the handler or gives the lease up. Returns False if it must go on waiting."""
         now, earlier = time.monotonic(), self.running.get(lease.pulled.name)
         due = lease.pull.received + (ISOLATION_WAIT if lease.pulled.isolated else 0)
-        if lease.delivery.lease_lost.is_set() or now >= lease.pull.expiry:
-            lease.lose()
+        if not lease.is_held() or lease.term.has_run_out():
+            self.leases.report_loss(lease)
+            # This saves the attempt, unless Weir has recorded the expiry.
+            self.results.add(lease, RELEASE)
         elif lease.pull.may_release and (self.should_stop() or now >= due + RELEASE_AFTER):
             self.ahead = 0
-            self.leases.report(lease, Result("release"))
+            self.results.add(lease, RELEASE)
+        elif lease.previous is not None and not lease.previous.has_succeeded:
+            if lease.previous.is_held():
+                return False
+            self.results.add(lease, RELEASE)
         elif earlier in self.abandoned:
             error = TimeoutError("The handler of an earlier attempt is still running.")
-            self.leases.report(lease, result_of(error))
+            self.results.add(lease, result_of(error))
             self.notify(error, lease)
-        elif earlier or len(self.in_slots) >= self.slots or (now < due and self.has_work(self.max_lease)):
+        elif earlier or not self.has_room() or (now < due and self.has_work(self.max_lease)):
             return False
         else:
             lease.began, self.running[lease.pulled.name] = now, lease
@@ -225,14 +255,19 @@ class Consumer:
             start(self.handle(lease), self.handler_tasks)
         return True
 
+    def has_room(self) -> bool:
+        return len(self.in_slots) < self.slots and not self.is_catching_up()
+
     def free_slot(self, lease: Lease) -> None:
         self.changed.set()
-        if lease in self.in_slots:
-            self.in_slots.remove(lease)
+        if lease in self.in_slots and not lease.pulled.isolated:
             duration = max(lease.run_time(), 1e-6)
             self.mean_duration = 0.9 * (self.mean_duration or duration) + 0.1 * duration
-            justified = 0 if lease.pulled.isolated else self.slots * int(PREFETCH_TIME / self.mean_duration)
-            self.ahead = min(self.ahead + 1, MAX_BATCH, justified)
+            self.ahead = min(self.ahead + 1, MAX_BATCH, self.slots * self.per_handler())
+        self.in_slots.discard(lease)
+
+    def per_handler(self) -> int:
+        return min(int(PREFETCH_TIME / self.mean_duration), MAX_BATCH)
 
     def abandon(self, lease: Lease, limit: str) -> None:
         self.abandoned.add(lease)
@@ -240,7 +275,7 @@ class Consumer:
         self.notify(TimeoutError(f"The handler did not finish within {limit}, and is abandoned."), lease)
 
     async def handle(self, lease: Lease) -> None:
-        result = Result("ack")
+        result = ACK
         try:
             with self.trace_of(lease):
                 returned = await self.call(self.handler, to_event(lease.pulled.event), lease.delivery)
@@ -263,24 +298,42 @@ class Consumer:
             del self.running[lease.pulled.name]
             self.abandoned.discard(lease)
         if not self.is_closed:
-            self.leases.report(lease, result)
+            lease.has_succeeded = result == ACK and lease.is_held()
+            self.results.add(lease, result)
+            self.changed.set()
         # A failure keeps its slot until it is reported, because each may need a call of its own. So does an
         # isolated delivery, because the next one could crash the process.
-        if result.kind == "ack" and not lease.pulled.isolated:
+        if result == ACK and not lease.pulled.isolated:
             self.free_slot(lease)
 
     def notify(self, error: BaseException, lease: Lease) -> None:
+        if not self.start_on_error(error, lease):
+            with self.trace_of(lease):
+                log.error("The handler failed on %s", lease.pulled.name, exc_info=error)
+
+    def notify_loss(self, lease: Lease, message: str) -> None:
+        # Hundreds can be lost at once, so those with the same message share a line.
+        def log_all() -> None:
+            first, *others = self.unlogged_losses.pop(message)
+            log.error("Lost the lease of %s. %s", f"{first} and {len(others)} more" if others else first, message)
+
+        if not self.start_on_error(RuntimeError(message), lease):
+            if message not in self.unlogged_losses:
+                asyncio.get_running_loop().call_soon(log_all)
+            self.unlogged_losses.setdefault(message, []).append(lease.pulled.name)
+
+    def start_on_error(self, error: BaseException, lease: Lease) -> bool:
         async def call(on_error: Callable[..., object]) -> None:
             try:
                 await self.call(on_error, error, lease.delivery)
             except Exception:
                 log.exception("on_error failed on %r of %s", error, lease.pulled.name)
 
+        if self.on_error is None or len(self.error_tasks) >= self.slots + MAX_ERROR_CALLS:
+            return False
         with self.trace_of(lease):
-            if self.on_error is not None and len(self.error_tasks) < self.slots + MAX_ERROR_CALLS:
-                start(call(self.on_error), self.error_tasks)
-            else:
-                log.error("The handler failed on %s", lease.pulled.name, exc_info=error)
+            start(call(self.on_error), self.error_tasks)
+        return True
 
     async def call(self, function: Callable[..., object], *arguments: object) -> object:
         if inspect.iscoroutinefunction(function):

@@ -4,8 +4,9 @@ import asyncio
 import contextvars
 import inspect
 import threading
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from queue import SimpleQueue
@@ -80,7 +81,7 @@ class DaemonThreads:
         self.calls.put((function, future))
         return future
 
-    def run(self, function: Callable[..., object], *arguments: object) -> asyncio.Future[object]:
+    def run(self, function: Callable[..., object], *arguments: object) -> Awaitable[object]:
         """Like asyncio.to_thread."""
 
         def call() -> object:
@@ -90,7 +91,13 @@ class DaemonThreads:
                 # A future of asyncio cannot hold this error, and would never end.
                 raise RuntimeError("The handler raised StopIteration.") from error
 
-        return asyncio.wrap_future(self.submit(partial(contextvars.copy_context().run, call)))
+        async def outcome(future: Future[object]) -> object:
+            # asyncio replaces this error with a copy that lacks its cause.
+            with suppress(TimeoutError):
+                await asyncio.wrap_future(future)
+            return future.result()
+
+        return outcome(self.submit(partial(contextvars.copy_context().run, call)))
 
     def close(self) -> None:
         """Each thread ends when its call has."""

@@ -1,49 +1,50 @@
-"""Extends the leases of a consumer, and tells Weir how each has ended."""
+"""Extends the leases of a consumer, and explains those that it loses. Times are those of time.monotonic."""
 
 import asyncio
 import time
-import traceback
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
-from connectrpc.code import Code
 from protobuf.wkt import Duration
 
 from ._errors import WeirError, backoff, decoded_errors
-from ._handler import AsyncDelivery, Delivery, RejectDelivery, RetryDelivery
+from ._event_loop import EventLoopWatch
+from ._handler import AsyncDelivery, Delivery
 from .gen.weir.v1 import delivery_pb as pb
 from .gen.weir.v1.delivery_connect import DeliveryServiceClient
 
-MAX_BATCH = 500
 # A lease is extended this many times within its duration, so that it survives a failed call.
 EXTENSIONS_PER_LEASE = 3
 
 
-class Result(NamedTuple):
-    """Equal results are reported in one call."""
+class Calls(NamedTuple):
+    """What the parts of a consumer need to call Weir in the background."""
 
-    kind: Literal["ack", "nack", "reject", "release"]
-    error: str = ""
-    delay: float | None = None
+    service: DeliveryServiceClient
+    subscription: str
+    tasks: asyncio.TaskGroup
+    should_retry: Callable[[WeirError, str], bool]
+    should_stop: Callable[[], bool]
 
 
-def result_of(error: BaseException) -> Result:
-    text = "".join(traceback.format_exception_only(error)).strip().removeprefix(f"{RejectDelivery.__module__}.")
-    # Weir keeps 4 KiB.
-    text = text[:4096].encode(errors="replace").decode()
-    delay = error.delay if isinstance(error, RetryDelivery) else None
-    return Result("reject" if isinstance(error, RejectDelivery) else "nack", text, delay)
+class Term(NamedTuple):
+    """The start or the latest extension of a lease."""
+
+    expiry: float
+    blocked: float
+    """How long the event loop had been blocked before it."""
+
+    def has_run_out(self) -> bool:
+        return time.monotonic() >= self.expiry
 
 
 @dataclass
 class Pull:
-    """What the leases of one response share. Times are those of time.monotonic."""
+    """What the leases of one response share."""
 
     seconds: float
     received: float
-    expiry: float
     may_release: bool
     extended: dict[str, "Lease"] = field(default_factory=dict)
     extending: asyncio.Task[None] = field(init=False)
@@ -54,11 +55,19 @@ class Lease:
     pulled: pb.PulledDelivery
     delivery: Delivery | AsyncDelivery
     pull: Pull
+    term: Term
+    previous: "Lease | None"
+    """The one before it in its run, which must succeed before it begins."""
     began: float | None = None
+    has_succeeded: bool = False
 
     def run_time(self) -> float:
         """The seconds since its handler began."""
         return 0 if self.began is None else time.monotonic() - self.began
+
+    def is_held(self) -> bool:
+        """Whether it neither is lost nor has a result."""
+        return self.pulled.ack_id in self.pull.extended
 
     def stop_extending(self) -> None:
         if self.pull.extended.pop(self.pulled.ack_id, None) and not self.pull.extended:
@@ -71,106 +80,74 @@ class Lease:
 
 @dataclass
 class Leases:
-    """Makes its calls in the background, as tasks of `tasks`."""
+    calls: Calls
+    watch: EventLoopWatch
+    is_async: bool
+    on_loss: Callable[[Lease, str], None]
 
-    service: DeliveryServiceClient
-    subscription: str
-    tasks: asyncio.TaskGroup
-    should_retry: Callable[[WeirError, str], bool]
-    on_reported: Callable[[Lease], None]
-    unreported: dict[Lease, float] = field(default_factory=dict)
-    """Those with a result that Weir has not confirmed, each with the time at which to give up."""
-    queues: dict[Result, list[Lease]] = field(default_factory=dict)
-
-    def hold(
-        self, response: pb.PullDeliveriesResponse, sent: float, delivery_class: type[Delivery | AsyncDelivery]
-    ) -> list[Lease]:
-        """Extends each lease until it is lost or has a result. `sent` is when the pull began."""
+    def hold(self, response: pb.PullDeliveriesResponse, sent: float, blocked: float) -> list[Lease]:
+        """Extends each lease until it is lost or has a result. `sent` and `blocked` are from the start of the pull."""
         now, seconds = time.monotonic(), (response.lease or Duration()).to_seconds()
-        # The leases began at some time during the call, and near its end if it had to wait.
-        pull = Pull(seconds, now, now - min(now - sent, seconds / 10) + seconds, response.may_prefetch)
+        # The leases began near the end of the call, but its response may have waited while the event loop was blocked.
+        term = Term(now - min(now - sent, self.watch.blocked() - blocked + seconds / 10) + seconds, blocked)
+        pull, last = Pull(seconds, now, response.may_prefetch), None
         for each in response.deliveries:
-            pull.extended[each.ack_id] = Lease(each, delivery_class(each.name, each.attempt), pull)
-        pull.extending = self.tasks.create_task(self.keep(pull))
+            delivery = (AsyncDelivery if self.is_async else Delivery)(each.name, each.attempt)
+            last = pull.extended[each.ack_id] = Lease(each, delivery, pull, term, last if each.continues_run else None)
+        pull.extending = self.calls.tasks.create_task(self.keep(pull, term))
         return list(pull.extended.values())
 
-    async def keep(self, pull: Pull) -> None:
-        # The local clock ends the leases too, because a consumer that is cut off gets no answer.
-        with suppress(TimeoutError):
-            while pull.extended:
-                async with asyncio.timeout(pull.expiry - time.monotonic()):
-                    await asyncio.sleep(pull.expiry - pull.seconds * (1 - 1 / EXTENSIONS_PER_LEASE) - time.monotonic())
-                    if not await self.extend(pull):
-                        break
+    async def keep(self, pull: Pull, term: Term | None) -> None:
+        try:
+            while pull.extended and term is not None:
+                # The local clock ends the leases too, because a consumer that is cut off gets no answer.
+                async with asyncio.timeout(term.expiry - time.monotonic()):
+                    await asyncio.sleep(term.expiry - pull.seconds * (1 - 1 / EXTENSIONS_PER_LEASE) - time.monotonic())
+                    term = await self.extend(pull)
+        except TimeoutError:
+            for lease in list(pull.extended.values()):
+                self.report_loss(lease, has_run_out=True)
         for lease in list(pull.extended.values()):
             lease.lose()
 
-    async def extend(self, pull: Pull) -> bool:
-        """Retries until it succeeds. Returns False if that would not help."""
-        request = pb.ExtendLeasesRequest(subscription=self.subscription, lease=Duration.from_seconds(pull.seconds))
-        failures = 0
+    async def extend(self, pull: Pull) -> Term | None:
+        """Retries until it succeeds. Returns None if that would not help."""
+        duration, failures = Duration.from_seconds(pull.seconds), 0
+        request = pb.ExtendLeasesRequest(subscription=self.calls.subscription, lease=duration)
         while True:
-            sent, request.ack_ids = time.monotonic(), list(pull.extended)
+            term, request.ack_ids = Term(time.monotonic() + pull.seconds, self.watch.blocked()), list(pull.extended)
             try:
                 with decoded_errors():
-                    response = await self.service.extend_leases(request)
+                    response = await self.calls.service.extend_leases(request)
                 break
             except WeirError as error:
-                if not self.should_retry(error, "extend the leases of"):
-                    return False
+                if not self.calls.should_retry(error, "extend the leases of"):
+                    return None
                 await asyncio.sleep(min(pull.seconds / EXTENSIONS_PER_LEASE, backoff(failures, error.retry_after)))
                 failures += 1
-        pull.expiry = sent + pull.seconds
         for ack_id in pull.extended.keys() & response.expired_ack_ids:
-            pull.extended[ack_id].lose()
-        return True
+            self.report_loss(pull.extended[ack_id])
+        for lease in pull.extended.values():
+            lease.term = term
+        return term
 
-    def report(self, lease: Lease, result: Result) -> None:
-        """Also for a lost lease, which Weir may still accept. It is retried until the lease must have expired."""
-        lease.stop_extending()
-        self.unreported[lease] = time.monotonic() + lease.pull.seconds
-        if result in self.queues:
-            self.queues[result].append(lease)
+    def report_loss(self, lease: Lease, *, has_run_out: bool = False) -> None:
+        """Names the likely cause and the remedy, unless the lease is already known to be lost."""
+        if lease.delivery.lease_lost.is_set():
+            return
+        lease.lose()
+        expired = f"The lease of {lease.pull.seconds:g} s expired, so the event may be handled again."
+        lengthen = "or lengthen the lease with `weir subscriptions update ID --lease`."
+        if not (has_run_out or lease.term.has_run_out()):
+            cause = "Weir ended the lease early, probably because the delivery was cancelled or its event was erased."
+            remedy = "`weir deliveries get` shows what became of it."
+        elif (blocked := self.watch.blocked() - lease.term.blocked) < lease.pull.seconds / EXTENSIONS_PER_LEASE:
+            cause = f"{expired} Weir could not be reached in time."
+            remedy = f"Check the connection and `weir status`, {lengthen}"
+        elif self.is_async:
+            cause = f"{expired} The event loop was blocked for {blocked:.1f} s."
+            remedy = f"Move synchronous work to `asyncio.to_thread`, lower the concurrency, {lengthen}"
         else:
-            self.queues[result] = [lease]
-            self.tasks.create_task(self.drain(result))
-
-    async def drain(self, result: Result) -> None:
-        queue, failures = self.queues[result], 0
-        while done := queue[:MAX_BATCH]:
-            try:
-                await self.send(result, [lease.pulled.ack_id for lease in done])
-                failures = 0
-            except WeirError as error:
-                if self.should_retry(error, "report a result to"):
-                    left = self.unreported[done[-1]] - time.monotonic()
-                    await asyncio.sleep(min(backoff(failures, error.retry_after), left))
-                    failures += 1
-                    done = [lease for lease in done if self.unreported[lease] <= time.monotonic()]
-            for lease in done:
-                queue.remove(lease)
-                del self.unreported[lease]
-                self.on_reported(lease)
-        del self.queues[result]
-
-    async def send(self, result: Result, ids: list[str]) -> None:
-        service, name, text = self.service, self.subscription, result.error
-        try:
-            with decoded_errors():
-                if result.kind == "ack":
-                    await service.ack_deliveries(pb.AckDeliveriesRequest(subscription=name, ack_ids=ids))
-                elif result.kind == "release":
-                    await service.release_deliveries(pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids))
-                elif result.kind == "reject":
-                    rejection = pb.RejectDeliveriesRequest(subscription=name, ack_ids=ids, error=text)
-                    await service.reject_deliveries(rejection)
-                else:
-                    delay = None if result.delay is None else Duration.from_seconds(result.delay)
-                    request = pb.NackDeliveriesRequest(subscription=name, ack_ids=ids, error=text, delay=delay)
-                    await service.nack_deliveries(request)
-        except WeirError as error:
-            if error.code != Code.UNIMPLEMENTED or result.kind in ("ack", "nack"):
-                raise
-            # The server is of Weir 0.5. What it cannot release expires, because a nack could use the last attempt.
-            if result.kind == "reject":
-                await self.send(Result("nack", text), ids)
+            cause = f"{expired} The process was paused, or other threads held the GIL, for {blocked:.1f} s."
+            remedy = f"Move long computations to another process, {lengthen}"
+        self.on_loss(lease, f"{cause} {remedy}")

@@ -1,0 +1,86 @@
+"""Fetches a consumer's deliveries, with one call at a time. All durations are in seconds.
+
+There are two kinds of call. A pull leases deliveries and returns at once. A wait can last long, but leases nothing, so
+neither a stop nor a proxy that cuts it off can leave a delivery leased to nobody.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable
+
+from protobuf.wkt import Duration
+
+from ._errors import WeirError, backoff, decoded_errors
+from ._leases import Calls, Lease, Leases
+from ._results import Results
+from .gen.weir.v1.delivery_pb import PullDeliveriesRequest
+
+# Shorter than the idle timeout of common proxies.
+WAIT = 20.0
+# A server of Weir 0.6 leases at the end of a wait, so stopping must let that finish.
+OLDER_SERVER_WAIT = 2.0
+MIN_WAIT = 0.5
+# How long waits stay short after one was cut off. The cause may have been a crash rather than a proxy.
+SHORTENED_FOR = 3600
+TIMEOUT = 30
+# Stopping gives up on a pull that has taken this long.
+LAST_PULL = 10
+
+
+class Puller:
+    def __init__(self, calls: Calls, leases: Leases, results: Results, on_end: Callable[[list[Lease]], None]) -> None:
+        self.calls, self.leases, self.results, self.on_end = calls, leases, results, on_end
+        self.call: asyncio.Task[None] | None = None
+        # What the last response said. Only a server that accepts acknowledgements knows `wait_only` and runs.
+        self.accepts_acks, self.may_prefetch, self.is_more_due = False, False, True
+        self.is_waiting = False
+        self.failures, self.sent, self.not_before = 0, 0.0, 0.0
+        self.short_wait, self.short_until = WAIT, 0.0
+
+    def is_ready(self) -> bool:
+        return self.call is None and time.monotonic() >= self.not_before
+
+    def carries_acks(self) -> bool:
+        """Whether its next call can come soon, and can carry acknowledgements."""
+        return self.accepts_acks and not self.is_waiting
+
+    def start(self, request: PullDeliveriesRequest, acks: list[Lease]) -> None:
+        """Pulls, or waits if there is no reason to. A wait keeps the counts, because it may reach an older server."""
+        self.sent, request.ack_ids = time.monotonic(), self.results.carry(acks)
+        if not (self.is_more_due or acks):
+            wait = self.short_wait if self.sent < self.short_until else WAIT
+            request.wait = Duration.from_seconds(wait if self.accepts_acks else min(wait, OLDER_SERVER_WAIT))
+            self.is_waiting = request.wait_only = self.accepts_acks
+        self.call = self.calls.tasks.create_task(self.send(request, acks))
+
+    def stop(self) -> None:
+        """Cancels a wait, or a pull that seems to hang."""
+        if self.call is not None and (self.is_waiting or time.monotonic() >= self.sent + LAST_PULL):
+            self.call.cancel()
+            self.call = None
+
+    async def send(self, request: PullDeliveriesRequest, acks: list[Lease]) -> None:
+        blocked, leased, expired = self.leases.watch.blocked(), [], None
+        try:
+            with decoded_errors():
+                response = await self.calls.service.pull_deliveries(request, timeout_ms=TIMEOUT * 1000)
+        except WeirError as error:
+            now = time.monotonic()
+            # Every error of Weir's own has a reason, so something in between has ended the call.
+            if request.wait is not None and error.reason is None and (half := (now - self.sent) / 2) >= MIN_WAIT:
+                self.short_wait, self.short_until = min(half, request.wait.to_seconds()), now + SHORTENED_FOR
+            if self.calls.should_retry(error, "pull from"):
+                self.not_before = now + backoff(self.failures, error.retry_after)
+            self.failures, self.accepts_acks, self.is_more_due = self.failures + 1, False, True
+        else:
+            self.failures, self.accepts_acks, self.is_more_due = 0, response.accepts_acks, response.more_due
+            self.may_prefetch = response.may_prefetch
+            expired = response.expired_ack_ids if response.accepts_acks else None
+            if response.deliveries:
+                leased = self.leases.hold(response, self.sent, blocked)
+            elif request.wait is not None and not response.more_due:
+                # A server that is shutting down ends every wait at once.
+                self.not_before = time.monotonic() + backoff(0)
+        self.call, self.is_waiting = None, False
+        self.results.end_carry(acks, expired)
+        self.on_end(leased)

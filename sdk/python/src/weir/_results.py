@@ -1,0 +1,170 @@
+"""Tells Weir how each lease of a consumer has ended. All durations are in seconds."""
+
+import asyncio
+import math
+import time
+import traceback
+from collections import Counter, defaultdict
+from collections.abc import Callable
+from itertools import islice
+from typing import Literal, NamedTuple
+
+from connectrpc.code import Code
+from protobuf.wkt import Duration
+
+from ._errors import WeirError, backoff, decoded_errors
+from ._handler import RejectDelivery, RetryDelivery
+from ._leases import Calls, Lease, Leases
+from .gen.weir.v1 import delivery_pb as pb
+
+MAX_BATCH = 500
+# How long acknowledgements wait for a pull that can carry them.
+LINGER = 0.1
+# If that pull has not returned after this long, they are sent again by themselves.
+MAX_CARRY = 1
+# What Weir keeps of an error.
+MAX_ERROR_BYTES = 4096
+MAX_ERRORS = 10
+SEPARATOR = b"; caused by "
+
+
+class Result(NamedTuple):
+    """Equal results are reported in one call."""
+
+    kind: Literal["ack", "nack", "reject", "release"]
+    error: str = ""
+    delay: float | None = None
+
+
+ACK, RELEASE = Result("ack"), Result("release")
+
+
+def result_of(error: BaseException) -> Result:
+    delay = error.delay if isinstance(error, RetryDelivery) else None
+    return Result("reject" if isinstance(error, RejectDelivery) else "nack", describe(error), delay)
+
+
+def describe(error: BaseException) -> str:
+    """The error, followed by the causes and group members that its traceback would show."""
+    errors, texts = [error], []
+    # The loop also visits what it appends.
+    for each in islice(errors, MAX_ERRORS):
+        text = "".join(traceback.format_exception_only(each)).strip().removeprefix(f"{RejectDelivery.__module__}.")
+        texts.append(text.encode(errors="replace"))
+        members = each.exceptions[:MAX_ERRORS] if isinstance(each, BaseExceptionGroup) else ()
+        for cause in (*members, each.__cause__ if each.__suppress_context__ else each.__context__):
+            if cause is not None and not any(cause is seen for seen in errors):
+                errors.append(cause)
+    if len(SEPARATOR.join(texts)) > MAX_ERROR_BYTES:
+        # A long message must leave room for its causes.
+        share = (MAX_ERROR_BYTES + len(SEPARATOR)) // len(texts) - len(SEPARATOR)
+        texts = [text[:share] for text in texts]
+    return SEPARATOR.join(texts).decode(errors="ignore")
+
+
+class Results:
+    """Each call begins with the oldest unconfirmed result of its kind, so a run is acknowledged in order."""
+
+    def __init__(self, calls: Calls, leases: Leases, on_reported: Callable[[Lease], None]) -> None:
+        self.calls, self.leases, self.on_reported = calls, leases, on_reported
+        # The results that the consumer waits for, each with the time at which it was added.
+        self.unreported: dict[Lease, float] = {}
+        # The results that Weir has not confirmed, oldest first, each with the number of times that it was sent.
+        self.queues = defaultdict[Result, Counter[Lease]](Counter)
+        self.sending: set[Result] = set()
+        self.carried_until = 0.0
+
+    def add(self, lease: Lease, result: Result) -> None:
+        """Also for a lost lease, because Weir accepts a result until it has recorded the expiry."""
+        lease.stop_extending()
+        self.unreported[lease], self.queues[result][lease] = time.monotonic(), 0
+
+    def ready_acks(self) -> list[Lease]:
+        """Those that a pull could carry now."""
+        return [] if ACK in self.sending else list(islice(self.queues[ACK], MAX_BATCH))
+
+    def carry(self, acks: list[Lease]) -> list[str]:
+        self.carried_until = time.monotonic() + MAX_CARRY if acks else 0
+        return self.begin(ACK, acks)
+
+    def end_carry(self, acks: list[Lease], expired: list[str] | None) -> None:
+        """`expired` is None if the pull failed, or if an older server ignored the acknowledgements."""
+        self.carried_until = 0
+        if expired is not None:
+            self.confirm(ACK, acks, expired)
+
+    def flush(self, *, expects_pull: bool) -> None:
+        """Sends all results but the acknowledgements that a pull carries, or soon will."""
+        now = time.monotonic()
+        for result, queue in self.queues.items():
+            added = next((self.unreported[lease] for lease in queue if lease in self.unreported), None)
+            if added is None or result in self.sending:
+                continue
+            if result != ACK or now >= max(self.carried_until, added + LINGER if expects_pull else 0):
+                self.sending.add(result)
+                self.calls.tasks.create_task(self.send_batch(result))
+
+    def begin(self, result: Result, batch: list[Lease]) -> list[str]:
+        self.queues[result].update(batch)
+        return [lease.pulled.ack_id for lease in batch]
+
+    def confirm(self, result: Result, batch: list[Lease], expired: list[str]) -> None:
+        for lease in batch:
+            is_first_call = self.queues[result].pop(lease, 0) == 1
+            # If a repeat finds the lease ended, the first call may have been what ended it.
+            self.settle(lease, is_lost=lease.pulled.ack_id in expired and (is_first_call or lease.term.has_run_out()))
+
+    def settle(self, lease: Lease, *, is_lost: bool) -> None:
+        if self.unreported.pop(lease, None) is not None:
+            if is_lost:
+                self.leases.report_loss(lease)
+            self.on_reported(lease)
+
+    async def send_batch(self, result: Result) -> None:
+        """Retries until it succeeds, or the consumer waits for none of the queue."""
+        queue, failures = self.queues[result], 0
+        while awaited := [lease for lease in queue if lease in self.unreported]:
+            batch = list(islice(queue, MAX_BATCH))
+            try:
+                self.confirm(result, batch, await self.send(result, self.begin(result, batch)))
+                break
+            except WeirError as error:
+                if self.calls.should_retry(error, "report a result to"):
+                    await asyncio.sleep(min(backoff(failures, error.retry_after), self.time_left(awaited[-1], result)))
+                    failures += 1
+                    awaited = [lease for lease in awaited if self.time_left(lease, result) <= 0]
+                # They stay in the queue, so that later ones cannot overtake them.
+                for lease in awaited:
+                    self.settle(lease, is_lost=lease.term.has_run_out())
+        self.sending.remove(result)
+        if result != ACK and self.unreported.keys().isdisjoint(queue):
+            del self.queues[result]
+
+    def time_left(self, lease: Lease, result: Result) -> float:
+        """A result is retried until its lease must have expired, and an acknowledgement at least until the stop."""
+        if result == ACK and not self.calls.should_stop():
+            return math.inf
+        return self.unreported.get(lease, -math.inf) + lease.pull.seconds - time.monotonic()
+
+    async def send(self, result: Result, ids: list[str]) -> list[str]:
+        """Returns the ack ids whose leases had ended."""
+        service, name, text = self.calls.service, self.calls.subscription, result.error
+        try:
+            with decoded_errors():
+                if result.kind == "ack":
+                    ack = pb.AckDeliveriesRequest(subscription=name, ack_ids=ids)
+                    return (await service.ack_deliveries(ack)).expired_ack_ids
+                if result.kind == "release":
+                    release = pb.ReleaseDeliveriesRequest(subscription=name, ack_ids=ids)
+                    return (await service.release_deliveries(release)).expired_ack_ids
+                if result.kind == "reject":
+                    rejection = pb.RejectDeliveriesRequest(subscription=name, ack_ids=ids, error=text)
+                    return (await service.reject_deliveries(rejection)).expired_ack_ids
+                delay = None if result.delay is None else Duration.from_seconds(result.delay)
+                nack = pb.NackDeliveriesRequest(subscription=name, ack_ids=ids, error=text, delay=delay)
+                return (await service.nack_deliveries(nack)).expired_ack_ids
+        except WeirError as error:
+            if error.code != Code.UNIMPLEMENTED or result.kind in ("ack", "nack"):
+                raise
+            # The server is of Weir 0.5. What it cannot release expires, because a nack could use the last attempt.
+            return await self.send(Result("nack", text), ids) if result.kind == "reject" else []
