@@ -3,6 +3,8 @@ import { createTimers } from "../timers.ts";
 
 /** The most deliveries or ack ids in one call. */
 export const MAX_BATCH = 500;
+/** More results than this are worth a call of their own, which Weir can record while the consumer handles its next pull. */
+const MAX_CARRIED = 250;
 /** How long results wait for a pull that can carry them. */
 const LINGER_MS = 100;
 /** If that pull has not returned after this long, they are sent again by themselves. */
@@ -70,7 +72,7 @@ export function createResultQueue({
 
   function schedule(): void {
     if (isClosed || current !== undefined || entries.size === 0) return;
-    const delayMs = expectsPull() ? LINGER_MS : 0;
+    const delayMs = entries.size <= MAX_CARRIED && expectsPull() ? LINGER_MS : 0;
     if (performance.now() + delayMs >= sendAt) return;
     sendAt = performance.now() + delayMs;
     timers.set(delayMs, () => void sendBatch());
@@ -119,7 +121,7 @@ export function createResultQueue({
         schedule();
       }),
     get ready() {
-      return current === undefined ? Math.min(entries.size, MAX_BATCH) : 0;
+      return current === undefined && entries.size <= MAX_CARRIED ? entries.size : 0;
     },
     carry() {
       if (this.ready === 0) return { ackIds: [], end() {} };
