@@ -1,10 +1,11 @@
 import { getOption } from "@bufbuild/protobuf";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { DeliveryService, DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
 import { scope } from "#gen/weir/v1/options_pb.ts";
 
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
+import { queryOnce } from "../faults/query.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { createCaller } from "../telemetry/caller.ts";
 import { createSubscriber } from "../tenants/subscriber.ts";
@@ -38,6 +39,69 @@ describe("a pull subscription", () => {
     expect((await fixture.clients.deliveries.ackDeliveries(request)).expiredAckIds).toEqual([]);
     expect(await queue.delivery("a")).toMatchObject({ state: DeliveryState.DELIVERED, attemptCount: 1 });
     expect((await fixture.clients.deliveries.nackDeliveries(request)).expiredAckIds).toEqual(request.ackIds);
+  });
+
+  it("commits the acknowledgements of a pull before its wait, and reports those that came too late", async () => {
+    const queue = await fixture.pull();
+    await queue.publish("a");
+    const { subscription, ackIds } = leases(queue, await pull(queue));
+    const waiting = fixture.clients.deliveries.pullDeliveries({
+      subscription,
+      ackIds: [...ackIds, ...ackIds, "1-1"],
+      wait: millis(25_000),
+    });
+    expect(await queue.until("a", "DELIVERED")).toMatchObject({ attemptCount: 1, attempts: [{}] });
+    await queue.publish("b");
+    expect(await waiting).toMatchObject({ deliveries: [{}], acceptsAcks: true, expiredAckIds: ["1-1"] });
+  });
+
+  it.each(["paused", "on hold"])("commits the acknowledgements of a pull while it is %s", async (state) => {
+    const queue = await fixture.pull();
+    await queue.publish("a");
+    const request = leases(queue, await pull(queue));
+    if (state === "paused") await fixture.clients.subscriptions.pauseSubscription({ name: queue.name });
+    else {
+      await queryOnce(fixture.weir.databaseUrl, "insert into admin.restore default values");
+      onTestFinished(
+        async () => void (await queryOnce(fixture.weir.databaseUrl, "delete from admin.restore")),
+      );
+      await vi.waitUntil(
+        () =>
+          pull(queue).then(
+            () => false,
+            () => true,
+          ),
+        30_000,
+      );
+    }
+    const answer = await fixture.clients.deliveries.pullDeliveries(request).catch(weirErrorOf);
+    expect(answer).toMatchObject(state === "paused" ? { expiredAckIds: [] } : { reason: "RESTORE_HOLD" });
+    expect((await queue.delivery("a")).state).toBe(DeliveryState.DELIVERED);
+  });
+
+  it("tells a client that only waits of a due delivery, and leases nothing", async () => {
+    const queue = await fixture.pull();
+    const request = { subscription: queue.name, waitOnly: true };
+    expect((await fixture.clients.deliveries.pullDeliveries(request)).moreDue).toBe(false);
+    const waiting = fixture.clients.deliveries.pullDeliveries({ ...request, wait: millis(25_000) });
+    await queue.publish("a");
+    expect(await waiting).toMatchObject({ deliveries: [], moreDue: true });
+    expect(await pull(queue)).toMatchObject([{ attempt: 1 }]);
+  });
+
+  it("is found again after it was deleted and created under the same name", async () => {
+    const { subscriptions } = fixture.clients;
+    const queue = await fixture.pull();
+    await queue.publish("old");
+    const request = leases(queue, await pull(queue));
+    await subscriptions.deleteSubscription({ name: queue.name });
+    await subscriptions.createSubscription({
+      subscriptionId: queue.source.slice(1),
+      subscription: { filter: `source = "${queue.source}"`, destination: { case: "pull", value: {} } },
+    });
+    await queue.publish("new");
+    const { deliveries, expiredAckIds } = await fixture.clients.deliveries.pullDeliveries(request);
+    expect([idsOf(deliveries), expiredAckIds]).toEqual([["new"], request.ackIds]);
   });
 
   it("counts a nack and an expired lease as failed attempts", async () => {

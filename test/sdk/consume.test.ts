@@ -1,8 +1,15 @@
 import { once } from "node:events";
+import { setImmediate, setTimeout as sleep } from "node:timers/promises";
+import { fromBinary } from "@bufbuild/protobuf";
 import { context, trace } from "@opentelemetry/api";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
 import { AttemptOutcome, DeliveryState } from "../../sdk/deliveries.ts";
+import {
+  type PullDeliveriesRequest,
+  PullDeliveriesRequestSchema,
+  PullDeliveriesResponseSchema,
+} from "../../sdk/gen/weir/v1/delivery_pb.ts";
 import {
   type ConsumeHandler,
   createWeirClient,
@@ -202,6 +209,131 @@ test("stopping acknowledges what was handled, and releases what was prefetched",
   expect(releases()).toBeGreaterThan(0);
 });
 
+/** A client whose calls of PullDeliveries go through a proxy, which does not pass on a cancellation. */
+async function clientBehind(
+  proxy: (request: PullDeliveriesRequest, response: Promise<Response>) => Promise<Response>,
+): Promise<WeirClient> {
+  return createWeirClient({
+    baseUrl: fixture.weir.baseUrl,
+    token: await fixture.weir.token(),
+    async fetch(url, init) {
+      if (!(url as string).endsWith("PullDeliveries")) return fetch(url, init);
+      const request = fromBinary(PullDeliveriesRequestSchema, init!.body as Uint8Array);
+      const response = fetch(url, { ...init, signal: null }).catch(never);
+      return Promise.race([
+        proxy(request, response),
+        once(init!.signal!, "abort").then(() => Response.error()),
+      ]);
+    },
+  });
+}
+
+test("a pull carries the acknowledgements of the last one", async () => {
+  const subscription = await fixture.pull();
+  await subscription.publish(...idsUpTo(6));
+  const carried: number[] = [];
+  const client = await clientBehind(({ ackIds }, response) => (carried.push(ackIds.length), response));
+  const consumer = startConsuming(client, subscription, () => {}, { concurrency: 3 });
+  await expect.poll(() => carried).toEqual([0, 3, 3, 0]);
+  await consumer.stop();
+});
+
+test.each(["wait", "pull"])(
+  "a stop while the response to a %s is on its way uses no attempt and leaves no lease",
+  async (kind) => {
+    const subscription = await fixture.pull();
+    const waiting = Promise.withResolvers<void>();
+    let hasWaited = false;
+    const client = await clientBehind(async ({ wait }, response) => {
+      if (wait !== undefined) waiting.resolve();
+      await response;
+      if (kind === "wait" ? wait !== undefined : hasWaited) void consumer.stop();
+      hasWaited ||= wait !== undefined;
+      await setImmediate();
+      return response;
+    });
+    const consumer = startConsuming(client, subscription, () => {});
+    await waiting.promise;
+    await subscription.publish("a");
+    await consumer.ended;
+    expect(await subscription.delivery("a")).toMatchObject({ leased: false, attemptCount: 0 });
+  },
+);
+
+test("after a proxy has cut off a wait, it waits less, and loses no event to the call that was left open", async () => {
+  const subscription = await fixture.pull({ lease: millis(600_000) });
+  const waits: bigint[] = [];
+  const client = await clientBehind((request, response) =>
+    request.wait !== undefined && waits.push(request.wait.seconds) === 1
+      ? sleep(1_100, new Response(null, { status: 504 }))
+      : response,
+  );
+  const consumer = startConsuming(client, subscription, () => {}, { onLost() {} });
+  await expect.poll(() => waits[1]).toBeLessThan(20n);
+  await subscription.publish("a");
+  expect((await subscription.until("a", "DELIVERED")).attemptCount).toBe(1);
+  await consumer.stop();
+});
+
+test.each([true, undefined])(
+  "with prefetch: %s, an ordered key keeps its order through a failure, and only that uses an attempt",
+  async (prefetch) => {
+    const subscription = await fixture.pull({}, { ordered: true, retry: { delays: [millis(10)] } });
+    await subscription.publish(...idsUpTo(20));
+    let hasRun = false;
+    const client = await clientBehind(async (_, response) => {
+      const { deliveries } = fromBinary(PullDeliveriesResponseSchema, await (await response).clone().bytes());
+      hasRun ||= deliveries.length > 1;
+      return response;
+    });
+    const seen: string[] = [];
+    const handler: ConsumeHandler = async ({ id }, { attempt }) => {
+      await setImmediate();
+      if (id === "e5" && attempt === 1) throw new Error("once");
+      seen.push(`${id} ${attempt}`);
+    };
+    const consumer = startConsuming(client, subscription, handler, { prefetch });
+    await subscription.until("e19", "DELIVERED");
+    await consumer.stop();
+    expect([seen, hasRun]).toEqual([
+      idsUpTo(20).map((id) => `${id} ${id === "e5" ? 2 : 1}`),
+      prefetch === true,
+    ]);
+  },
+);
+
+test("a lease that is lost to a blocked event loop is logged with the remedy", async () => {
+  using logged = vi.spyOn(console, "error").mockReturnValue();
+  const subscription = await fixture.pull({ lease: millis(1_000) });
+  await subscription.publish("a");
+  const handler: ConsumeHandler = (_, { signal }) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100);
+    return once(signal, "abort");
+  };
+  const consumer = startConsuming(weir, subscription, handler, { onError: undefined });
+  await expect
+    .poll(() => logged.mock.calls.join())
+    .toMatch(/deliveries\/\d+.*event loop was blocked for .* worker thread/);
+  await consumer.stop();
+});
+
+test.each(["returns", "throws"])("a lease that ends just before its handler %s is reported", async (end) => {
+  const subscription = await fixture.pull();
+  await subscription.publish("a");
+  const onError = vi.fn<() => void>();
+  const handler: ConsumeHandler = async (_, { name }) => {
+    await weir.deliveries.cancelDelivery({ name });
+    void consumer.stop();
+    if (end === "throws") throw new Error("no");
+  };
+  const consumer = startConsuming(weir, subscription, handler, { onError });
+  await consumer.ended;
+  expect(onError.mock.lastCall).toMatchObject([
+    { message: expect.stringContaining("was cancelled") as string },
+    {},
+  ]);
+});
+
 test("a handler runs in its event's trace context", async () => {
   using _ = trackContext();
   const subscription = await fixture.pull();
@@ -236,6 +368,7 @@ test("rejects on a permanent error", async () => {
   const token = await fixture.weir.token({ scope: "events.read" });
   const reader = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
   await expect(reader.consume("any", () => {})).rejects.toThrow("deliveries.pull");
+  await expect(weir.consume("any", () => {}, { prefetch: 100 as never })).rejects.toThrow("true or false");
   await expect(weir.consume("any", () => {}, { concurrency: 0 })).rejects.toThrow(RangeError);
 });
 

@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { createConnectTransport } from "@connectrpc/connect-web";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { DeliveryState, RecoveryMode } from "#gen/weir/v1/delivery_pb.ts";
@@ -8,12 +9,14 @@ import { migrate } from "#event-store/setup.ts";
 import { SHOW_FEATURE_LEVEL } from "#postgres/db/version-gate.ts";
 
 import { type Child } from "../../dev/process/child.ts";
+import { createWeirClient } from "../../sdk/index.ts";
 import { runWithEnv } from "../cli/command.ts";
 import { type DeliveryFixture, startDeliveryFixture, type TestSubscription } from "../deliveries/fixture.ts";
 import { type Receiver, startReceiver } from "../deliveries/receiver.ts";
 import { untilCompleted } from "../deliveries/recovery.ts";
 import { queryOnce } from "../faults/query.ts";
 import { diagnose } from "../postgres/compatibility/diagnose.ts";
+import { startConsuming } from "../sdk/consuming.ts";
 import { createClients } from "../server/clients.ts";
 import { sketch, toMessage } from "../server/events.ts";
 import { defaultEventLog } from "../support/event-log.ts";
@@ -178,6 +181,40 @@ function declareTests(): void {
       const undo = { ...request, mode: RecoveryMode.UNDO_CANCEL, since: { seconds: 1n } };
       await untilCompleted(clients, (await clients.deliveries.recoverDeliveries(undo)).recovery!);
       expect((await queue.delivery("queued")).state).toBe(DeliveryState.PENDING);
+    },
+  );
+
+  test("beside the release, a pull gets no run", async () => {
+    const queue = await current!.pull({}, { ordered: true });
+    await queue.publish("a", "b");
+    const pulled = await current!.clients.deliveries.pullDeliveries({
+      subscription: queue.name,
+      acceptsRuns: true,
+    });
+    expect(pulled.deliveries).toHaveLength(1);
+  });
+
+  test.each(["binary", "JSON"])(
+    "a consumer whose calls in %s reach both versions in turn loses no acknowledgement",
+    async (format) => {
+      const queue = await current!.pull({ lease: { seconds: 600n } });
+      const ids = ["a", "b", "c", "d", "e", "f"];
+      await queue.publish(...ids);
+      let pulls = 0;
+      const transport = createConnectTransport({
+        baseUrl: "http://127.0.0.1",
+        useBinaryFormat: format === "binary",
+        async fetch(url, init) {
+          const { pathname } = new URL(url as string);
+          const { weir } =
+            (pathname.endsWith("PullDeliveries") ? ++pulls : pulls) % 2 === 0 ? previous! : current!;
+          (init!.headers as Headers).set("authorization", `Bearer ${await weir.token()}`);
+          return fetch(weir.baseUrl + pathname, init);
+        },
+      });
+      const consumer = startConsuming(createWeirClient({ transport }), queue, () => {}, { concurrency: 1 });
+      for (const id of ids) expect((await queue.until(id, "DELIVERED")).attemptCount).toBe(1);
+      await consumer.stop();
     },
   );
 

@@ -1,4 +1,4 @@
-import { beforeAll, expect, it } from "vitest";
+import { beforeAll, expect, it, vi } from "vitest";
 
 import { type Database } from "#postgres/db/pool.ts";
 import { extend, release } from "#postgres/deliveries/pull/leases.ts";
@@ -113,6 +113,20 @@ it("an isolated delivery that hangs holds up only the other isolated ones, for 3
   expect(await queue.drain()).toEqual(["later"]);
   await clock.advance(MINUTE / 2);
   expect(await queue.drain()).toHaveLength(2);
+});
+
+it("isolated deliveries take turns with a backlog behind them, and finish when nothing else is due", async () => {
+  const queue = await crashedWith({ a: 0, b: 0, c: 0, d: 0 });
+  let held = await queue.pull();
+  await queue.store({ w: 0, x: 0, y: 0, z: 0 });
+  using now = vi.spyOn(performance, "now");
+  const isolated = [];
+  for (const elapsedMs of [0, 999, 1_000, 5_000, 5_000, 5_000, 5_000]) {
+    now.mockReturnValue(elapsedMs);
+    held = await queue.pull({ count: 1 }, held);
+    isolated.push(held[0]!.isIsolated);
+  }
+  expect(isolated).toEqual([false, false, true, false, false, true, true]);
 });
 
 it("a released delivery keeps its place and its attempts, unless it was cancelled meanwhile", async () => {
