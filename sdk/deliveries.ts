@@ -47,7 +47,7 @@ export interface WeirDeliveryClient<Events = unknown> {
    * @param name a subscription's name, or just the id of one of the token's own.
    * @example
    * ```ts
-   * await weir.consume<Order>("invoices", (event) => sendInvoice(event.data), { concurrency: 20, signal });
+   * await weir.consume<Order>("invoices", (event) => sendInvoice(event.data), { concurrency: 20, prefetch: true, signal });
    * ```
    */
   consume<Data = unknown>(

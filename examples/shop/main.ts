@@ -104,7 +104,7 @@ await warehouse.consume(
     if (type === ORDER_PLACED && (await shipOrder(pool, String(extensions["tenant"]), data.id)))
       console.log(`job      order ${data.id} shipped`);
   },
-  { concurrency: 5, signal: stopping.signal },
+  { concurrency: 5, prefetch: true, signal: stopping.signal },
 );
 
 // An open order page would keep the server from closing.
