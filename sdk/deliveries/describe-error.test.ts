@@ -22,7 +22,7 @@ test.each([
 });
 
 test("a long message leaves room for its cause", () => {
-  expect(describeError(new Error("x".repeat(10_000), { cause: "disk full" })).slice(0, 4_096)).toContain(
-    "disk full",
-  );
+  const text = describeError(new Error("€".repeat(2_000), { cause: "disk full" }));
+  expect(text).toContain("disk full");
+  expect(new TextEncoder().encode(text).length).toBeLessThanOrEqual(4_096);
 });

@@ -1,5 +1,5 @@
 /** Weir keeps 4 KiB. */
-const MAX_LENGTH = 4_096;
+const MAX_BYTES = 4_096;
 const MAX_ERRORS = 10;
 const SEPARATOR = "; caused by ";
 
@@ -20,12 +20,18 @@ export function describeError(thrown: unknown): string {
   } catch {
     if (texts.length === 0) return "The handler failed.";
   }
+  const whole = texts.join(SEPARATOR);
+  if (truncate(whole, MAX_BYTES) === whole) return whole.toWellFormed();
   // A long message must leave room for its causes.
-  const share = texts.join(SEPARATOR).length > MAX_LENGTH ? MAX_LENGTH / texts.length : Infinity;
+  const share = Math.floor((MAX_BYTES + SEPARATOR.length) / texts.length) - SEPARATOR.length;
   return texts
-    .map((text) => text.slice(0, share))
+    .map((text) => truncate(text, share))
     .join(SEPARATOR)
     .toWellFormed();
+}
+
+function truncate(text: string, maxBytes: number): string {
+  return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(maxBytes)).read);
 }
 
 function describeOne(error: unknown): string {

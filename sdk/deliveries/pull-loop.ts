@@ -23,7 +23,7 @@ export interface PullLoopOptions extends Pick<
   "service" | "subscription" | "onFailure" | "blockedMs"
 > {
   readonly acks: ResultQueue;
-  readonly scheduler: Pick<Scheduler, "demand" | "isIdle">;
+  readonly scheduler: Pick<Scheduler, "demand" | "isIdle" | "resultExpectedMs">;
   /** Resolves when the scheduler's demand may have changed, or the consumer stops. */
   readonly nextChange: () => Promise<void>;
   /** Ends the loop, and cancels a wait. */
@@ -121,8 +121,14 @@ export function createPullLoop(options: PullLoopOptions): PullLoop {
         await pause(0);
         continue;
       }
+      const shouldPull = isMoreDue || ackCount > 0;
+      // A pull can soon acknowledge a quick handler's event and get the next of its key. With a wait, that takes three calls.
+      if (!shouldPull && isCurrentServer && scheduler.resultExpectedMs() > 0) {
+        await Promise.race([options.nextChange(), pause(scheduler.resultExpectedMs())]);
+        continue;
+      }
       try {
-        await (isMoreDue || ackCount > 0 ? pull(demand) : wait(demand));
+        await (shouldPull ? pull(demand) : wait(demand));
       } catch (error) {
         // During an upgrade, the call can reach an older server, which rejects unknown fields in JSON.
         const mayBeOlder = isCurrentServer && weirErrorOf(error)?.code === Code.InvalidArgument;

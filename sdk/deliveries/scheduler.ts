@@ -15,6 +15,8 @@ const ISOLATION_MS = 1_000;
 const CATCH_UP_MS = 1_000;
 /** How often those three limits are checked while a delivery is subject to one. */
 const TICK_MS = 25;
+/** A handler is quick if it usually takes less than this. */
+const QUICK_MS = 20;
 /** Pulling pauses while this many results have not reached Weir. */
 const MAX_UNSENT = 2 * MAX_BATCH;
 /** Further abandoned handlers keep their slots, so that they cannot fill the memory. */
@@ -48,6 +50,8 @@ export interface Scheduler {
   demand(ackCount?: number): Demand | undefined;
   /** Whether something waits until Weir has the results so far. */
   awaitsResults(): boolean;
+  /** How long it is worth waiting for the result of a quick handler. 0 if none is running. */
+  resultExpectedMs(): number;
   /** Whether nothing is left but abandoned handlers. */
   isIdle(): boolean;
   /** From now on, releases deliveries instead of beginning them, where it may. */
@@ -84,6 +88,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   let catchUpUntil: number | undefined;
   let seenBlockedMs = 0;
   let meanMs: number | undefined;
+  let lastStartedAt = 0;
   let prefetch = 0;
   let isStopping = false;
   let tick: Timer | undefined;
@@ -99,8 +104,8 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
     for (const [task, previous] of waiting) {
       const waitedMs = now - task.receivedAt - (task.isIsolated ? ISOLATION_MS : 0);
       const isAlone = waiting.size + active.size + unsent.size === 1;
-      if (task.lease.signal.aborted) waiting.delete(task);
-      else if (task.mayRelease && (isStopping || waitedMs >= MAX_WAIT_MS)) {
+      // Even after its lease has run out, a release saves the attempt unless Weir has recorded the expiry.
+      if (task.lease.signal.aborted || (task.mayRelease && (isStopping || waitedMs >= MAX_WAIT_MS))) {
         prefetch = 0;
         void settle(task, task.lease.release());
       } else if (previous !== undefined && !succeeded.has(previous)) {
@@ -138,6 +143,7 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
   async function run(task: Task): Promise<void> {
     const { name, lease, call } = task;
     const startedAt = performance.now();
+    lastStartedAt = startedAt;
     const limit = setTimeout(
       () =>
         abandon(new Error(`The handler ran longer than maxLeaseMs (${maxLeaseMs} ms), and is abandoned.`)),
@@ -212,6 +218,10 @@ export function createScheduler(options: SchedulerOptions): Scheduler {
       };
     },
     awaitsResults,
+    resultExpectedMs: () =>
+      running.size > 0 && (meanMs ?? 0) < QUICK_MS
+        ? Math.max(0, lastStartedAt + QUICK_MS - performance.now())
+        : 0,
     isIdle: () => waiting.size + active.size + unsent.size === 0,
     stop() {
       isStopping = true;

@@ -6,7 +6,7 @@ import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
 /** The pulls that wait for deliveries. Only the first of each subscription is woken, and it wakes the next as it leaves. */
 export interface PullWaiters extends Disposable {
   /** Joins before the first read, so that no notification is missed. Returns undefined if too many pulls wait. */
-  join(subscription: number): (Pick<Wakeup, "wait"> & Disposable) | undefined;
+  join(subscription: number, isWaitOnly: boolean): (Pick<Wakeup, "wait"> & Disposable) | undefined;
   /** Wakes a pull without the delay of a notification. */
   wake(subscription: number): void;
 }
@@ -14,6 +14,8 @@ export interface PullWaiters extends Disposable {
 export const MAX_WAITING_PULLS = 5_000;
 /** Covers lost notifications. */
 const POLL_MS = 1_000;
+/** A client that only waited has this long to pull before the next is woken. Otherwise one event would wake them all. */
+const HEAD_START_MS = 25;
 
 /** Connects to PostgreSQL only when the first pull waits. */
 export function createPullWaiters(notifications: Listener): PullWaiters {
@@ -32,7 +34,7 @@ export function createPullWaiters(notifications: Listener): PullWaiters {
 
   return {
     wake: wakeFirst,
-    join(key) {
+    join(key, isWaitOnly) {
       if (waiting >= MAX_WAITING_PULLS) return undefined;
       listener.open();
       const wakeup = createWakeup();
@@ -46,6 +48,7 @@ export function createPullWaiters(notifications: Listener): PullWaiters {
           waiting -= 1;
           queue.delete(wakeup);
           if (queue.size === 0) queues.delete(key);
+          else if (wasFirst && isWaitOnly) setTimeout(wakeFirst, HEAD_START_MS, key).unref();
           else if (wasFirst) wakeFirst(key);
         },
       };

@@ -142,7 +142,7 @@ export function createPuller({ database, store, withPermit, waiters, stopping }:
     using resources = new DisposableStack();
     let waiter: ReturnType<PullWaiters["join"]>;
     const first = await withQueue(ref, context, (queue) => {
-      if (waitMs > 0) waiter = resources.use(waiters.join(queue.key));
+      if (waitMs > 0) waiter = resources.use(waiters.join(queue.key, demand.isWaitOnly === true));
       return pullOnce(queue, context, demand, acks);
     });
     if (isDone(first)) return first;

@@ -24,17 +24,8 @@ function due(id: bigint, orderKey: bigint | null = null): DueDelivery {
 }
 
 function batchOf(ready: readonly DueDelivery[], rest: Partial<DueBatch> = {}): DueBatch {
-  return {
-    ready,
-    followers: new Map(),
-    isCutOff: false,
-    orphans: [],
-    blockedFrom: undefined,
-    nextDueMs: undefined,
-    next: END,
-    revision: 1,
-    ...rest,
-  };
+  const nothingElse = { followers: new Map(), orphans: [], blockedFrom: undefined, nextDueMs: undefined };
+  return { ready, ...nothingElse, isCutOff: false, next: END, revision: 1, ...rest };
 }
 
 function revisionOf(revision: number, ordered = false): DispatchState {
