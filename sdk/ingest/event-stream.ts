@@ -23,16 +23,16 @@ const NO_HTTP2: readonly unknown[] = ["ERR_HTTP2_ERROR", "ERR_SSL_TLSV1_ALERT_NO
 export function createStreamEvents(
   clientOptions: ClientOptions,
 ): Client<typeof IngestService>["streamEvents"] {
-  const transport =
-    clientOptions.transport ??
+  const transport = createTransport(clientOptions, (baseUrl) =>
     createConnectTransport({
-      baseUrl: clientOptions.baseUrl!,
+      baseUrl,
       httpVersion: "2",
       acceptCompression: [],
       pingIntervalMs: PING_INTERVAL_MS,
       nodeOptions: { maxSessionMemory: MAX_SESSION_MEMORY_MB },
-    });
-  const { streamEvents } = createClient(IngestService, createTransport({ ...clientOptions, transport }));
+    }),
+  );
+  const { streamEvents } = createClient(IngestService, transport);
 
   return async function* (requests, options) {
     let credit = 0;

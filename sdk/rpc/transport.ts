@@ -10,14 +10,17 @@ import { markUnsent } from "./unsent.ts";
 export { type ClientOptions, type WeirClientOptions };
 
 /**
- * Creates a transport that adds the token and the timeout to every call. Unless the options have a transport, it speaks
- * the Connect protocol in binary protobuf over fetch. Throws a TypeError for an invalid option.
+ * Creates a transport that adds the token and the timeout to every call. Unless the options have a transport, the calls go
+ * through the one from `createDefault`. Throws a TypeError for an invalid option.
  */
-export function createTransport(options: ClientOptions): Transport {
+export function createTransport(
+  options: ClientOptions,
+  createDefault: typeof createFetchTransport = createFetchTransport,
+): Transport {
   checkOptions(options);
   const { baseUrl, token, fetch } = options;
   const defaultTimeoutMs = normalizeTimeout(options.timeoutMs ?? 10_000);
-  const transport = options.transport ?? createFetchTransport(baseUrl!, fetch);
+  const transport = options.transport ?? createDefault(baseUrl!, fetch);
   return {
     async unary(method, signal, callTimeoutMs = defaultTimeoutMs, callHeader, input, values) {
       const timeoutMs = normalizeTimeout(callTimeoutMs);
