@@ -7,10 +7,10 @@ import {
   type NewEvent,
   type PlainEvent,
   type PlainReceipt,
-  toPlainEvent,
+  toParsedEvent,
   toPlainReceipt,
 } from "./cloudevents/plain-event.ts";
-import type { TypedEvent } from "./cloudevents/typed-event.ts";
+import type { FoundEvent, TypedEvent } from "./cloudevents/typed-event.ts";
 import type { WeirDeliveryClient } from "./deliveries.ts";
 import type { WeirEventTypeClient } from "./event-types.ts";
 import { IngestService } from "./gen/weir/v1/ingest_pb.ts";
@@ -19,6 +19,7 @@ import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
 import { createPublisher, type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
 import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
+import { checkSchemas, type SchemaOptions } from "./schemas/schema.ts";
 import type { TailOptions } from "./tail/follow.ts";
 import type { WeirTenantClient } from "./tenants.ts";
 import { isWorkerd, isWorkerdGlobalScope } from "./workerd.ts";
@@ -66,7 +67,7 @@ const TAIL_KEYS = [
  * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for tails, subscriptions,
  * event types, tenants and admin services is loaded on first use.
  *
- * `Events` is the interface that `weir types generate` writes. With it, an event's `type` decides the type of its
+ * `Events` is `typeof schemas`, or the interface that `weir types generate` writes. With it, an event's `type` decides the type of its
  * `data`. Without it, each method takes the type of the data as `Data`.
  */
 export interface WeirClient<Events = unknown>
@@ -75,7 +76,8 @@ export interface WeirClient<Events = unknown>
    * Publishes one event, filling in its id and time, and resolves once it is on the log. Concurrent calls share batches.
    * Transient failures are retried for 30 seconds, which never stores the event twice.
    *
-   * Rejects with a TypeError for an unknown key or a value that cannot be sent, and otherwise with a PublishError.
+   * Rejects with a TypeError for an unknown key, a value that cannot be sent or data that does not fit its schema, and
+   * otherwise with a PublishError.
    *
    * @example
    * ```ts
@@ -87,7 +89,7 @@ export interface WeirClient<Events = unknown>
     options?: { readonly signal?: AbortSignal | undefined },
   ): Promise<PlainReceipt>;
   /** Returns a stored event with its data. An event is stored a moment after it is published; until then, this fails with EVENT_NOT_FOUND. */
-  get<Data = unknown>(name: string, options?: CallOptions): Promise<TypedEvent<Events, PlainEvent<Data>>>;
+  get<Data = unknown>(name: string, options?: CallOptions): Promise<FoundEvent<Events, PlainEvent<Data>>>;
   /**
    * Yields all matching events as plain objects, newest first by default. The loop throws a TypeError for an unknown key.
    *
@@ -99,14 +101,14 @@ export interface WeirClient<Events = unknown>
   list<Data = unknown, HasData extends boolean = boolean>(
     query?: ListQuery & { readonly withData?: HasData | undefined },
     options?: CallOptions,
-  ): AsyncIterable<TypedEvent<Events, PlainEvent<Data>, HasData>>;
+  ): AsyncIterable<FoundEvent<Events, PlainEvent<Data>, HasData>>;
   /**
    * Yields matching events as plain objects as they are stored, and reconnects by itself. The loop throws a TypeError
    * for invalid options, and a TailError (from `@weir/sdk/tail`) if a retry would not help.
    */
   tail<Data = unknown, HasData extends boolean = boolean>(
     options?: Omit<TailOptions, "withPreview"> & { readonly withData?: HasData | undefined },
-  ): PlainTail<Data, TypedEvent<Events, PlainEvent<Data>, HasData>>;
+  ): PlainTail<Data, FoundEvent<Events, PlainEvent<Data>, HasData>>;
   /** Loads the services for operators: `(await weir.admin()).consumers.listConsumers({})`. */
   admin(): Promise<WeirAdminClient>;
   /**
@@ -154,21 +156,27 @@ export interface WeirClient<Events = unknown>
  * await weir.publish({ source: "/shop", type: "com.acme.order.placed", data: { amount: 120 } });
  * ```
  */
-export function createWeirClient<Events = unknown>(options: ClientOptions): WeirClient<Events>;
+export function createWeirClient<Events = unknown>(
+  options: ClientOptions & SchemaOptions<Events>,
+): WeirClient<Events>;
 /** Without `Events`, `type` and `data` are not checked. */
 export function createWeirClient(options: ClientOptions): WeirClient;
-export function createWeirClient(options: ClientOptions): WeirClient {
+export function createWeirClient(options: ClientOptions & SchemaOptions): WeirClient {
+  const { schemas } = options;
+  checkSchemas(schemas);
   const transport = createTransport(options);
   const ingest = createClient(IngestService, transport);
   const search = createClient(SearchService, transport);
-  const publisher: WeirClient["publisher"] = (publisherOptions) => {
+  const publisher = (publisherOptions?: PublisherOptions, checkedSchemas?: typeof schemas): Publisher => {
     if (isWorkerdGlobalScope())
       throw new TypeError(
         "Requests cannot share a publisher on workerd. Publish, or create the publisher, in the handler.",
       );
-    return createPublisher(ingest, publisherOptions, typeof options.token === "function");
+    return createPublisher(ingest, publisherOptions, typeof options.token === "function", checkedSchemas);
   };
-  const delivery = loadOnce(async () => (await import("./deliveries.ts")).createWeirDeliveryClient(options));
+  const delivery = loadOnce(async () =>
+    (await import("./deliveries.ts")).createWeirDeliveryClient<unknown>(options),
+  );
   let sharedPublisher: Publisher | undefined;
 
   const events: WeirClient["events"] = async function* (query = {}, callOptions) {
@@ -192,30 +200,34 @@ export function createWeirClient(options: ClientOptions): WeirClient {
     ingest,
     search,
     events,
-    publisher,
+    publisher: (publisherOptions) => publisher(publisherOptions, schemas),
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"]);
       sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS });
       // Only calls from one run of synchronous code are sure to belong to one request.
       if (isWorkerd()) queueMicrotask(() => (sharedPublisher = undefined));
-      return toPlainReceipt(await sharedPublisher.publish(fromNewEvent(event), publishOptions));
+      return toPlainReceipt(await sharedPublisher.publish(fromNewEvent(event, schemas), publishOptions));
     },
     async get(name, callOptions = {}) {
       if (typeof name !== "string") throw new TypeError("name must be a string");
       checkKeys(callOptions, CALL_KEYS);
-      return toPlainEvent((await search.getEvent({ name }, callOptions)).event!);
+      return toParsedEvent((await search.getEvent({ name }, callOptions)).event!, schemas);
     },
     async *list(query = {}, callOptions = {}) {
       checkKeys(query, LIST_KEYS);
       checkKeys(callOptions, CALL_KEYS);
       for await (const event of (query.withData ? eventsWithData : events)(query, callOptions))
-        yield toPlainEvent(event);
+        yield toParsedEvent(event, query.withData ? schemas : undefined);
     },
     tail: (tailOptions = {}) =>
-      lazyTail(async () => {
-        checkKeys(tailOptions, TAIL_KEYS);
-        return (await import("./tail.ts")).createWeirTailClient(options).tail(tailOptions);
-      }, tailOptions?.cursor),
+      lazyTail(
+        async () => {
+          checkKeys(tailOptions, TAIL_KEYS);
+          return (await import("./tail.ts")).createWeirTailClient(options).tail(tailOptions);
+        },
+        tailOptions?.cursor,
+        tailOptions?.withData ? schemas : undefined,
+      ),
     admin: loadOnce(async () => (await import("./admin.ts")).createWeirAdminClient(options)),
     subscriptions: lazyService(async () => (await delivery()).subscriptions),
     deliveries: lazyService(async () => (await delivery()).deliveries),

@@ -1,8 +1,10 @@
 import { type Client, createClient } from "@connectrpc/connect";
 import { consume, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
+import { withSchemas } from "./deliveries/handler.ts";
 import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
 import { SubscriptionService } from "./gen/weir/v1/subscription_pb.ts";
 import { type ClientOptions, createTransport } from "./rpc/transport.ts";
+import { checkSchemas, type SchemaOptions } from "./schemas/schema.ts";
 
 export { DeliveryService, SubscriptionService };
 export { type ConsumedDelivery, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
@@ -63,17 +65,25 @@ export interface WeirDeliveryClient<Events = unknown> {
  * Throws a TypeError for an invalid option.
  */
 export function createWeirDeliveryClient<Events = unknown>(
-  options: ClientOptions,
+  options: ClientOptions & SchemaOptions<Events>,
 ): WeirDeliveryClient<Events>;
 /** Without `Events`, `type` and `data` are not checked. */
 export function createWeirDeliveryClient(options: ClientOptions): WeirDeliveryClient;
-export function createWeirDeliveryClient(options: ClientOptions): WeirDeliveryClient {
+export function createWeirDeliveryClient(options: ClientOptions & SchemaOptions): WeirDeliveryClient {
+  const { schemas } = options;
+  checkSchemas(schemas);
   const transport = createTransport(options);
   const deliveries = createClient(DeliveryService, transport);
   return {
     subscriptions: createClient(SubscriptionService, transport),
     deliveries,
     consume: (name, handler, consumeOptions) =>
-      consume(deliveries, name, handler, consumeOptions, typeof options.token === "function"),
+      consume(
+        deliveries,
+        name,
+        withSchemas(handler, schemas),
+        consumeOptions,
+        typeof options.token === "function",
+      ),
   };
 }

@@ -27,6 +27,7 @@ export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliver
 export { RejectDelivery, RetryDelivery } from "./deliveries/errors.ts";
 export { type PlainTail } from "./lazy.ts";
 export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";
+export type { EventSchemas } from "./schemas/schema.ts";
 export { formatCloudEvent, type ParsedEvent, parseCloudEvent } from "./cloudevents/json-event.ts";
 export { type CloudEvent } from "./gen/io/cloudevents/v1/cloudevents_pb.ts";
 export { type Attempt, AttemptOutcome, type Delivery, DeliveryState } from "./gen/weir/v1/delivery_pb.ts";

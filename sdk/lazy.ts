@@ -1,4 +1,5 @@
-import { type PlainEvent, toPlainEvent } from "./cloudevents/plain-event.ts";
+import { type PlainEvent, toParsedEvent } from "./cloudevents/plain-event.ts";
+import type { EventSchemas } from "./schemas/schema.ts";
 import type { Tail } from "./tail/follow.ts";
 
 // Stand-ins for the parts of the client that are loaded on first use, so that a page downloads only what it calls.
@@ -38,7 +39,11 @@ export function lazyService<Service extends Record<string, UnaryMethod>>(
 }
 
 /** Opens the tail when the first loop starts. Until then, its cursor is `startCursor`. */
-export function lazyTail<Data>(open: () => Promise<Tail>, startCursor: string | undefined): PlainTail<Data> {
+export function lazyTail<Data>(
+  open: () => Promise<Tail>,
+  startCursor: string | undefined,
+  schemas: EventSchemas | undefined,
+): PlainTail<Data> {
   let tail: Tail | undefined;
   const load = loadOnce(async () => (tail = await open()));
   return {
@@ -51,7 +56,7 @@ export function lazyTail<Data>(open: () => Promise<Tail>, startCursor: string | 
       return {
         async next() {
           const next = await (await iterator()).next();
-          return next.done === true ? next : { value: toPlainEvent<Data>(next.value) };
+          return next.done === true ? next : { value: toParsedEvent<Data>(next.value, schemas) };
         },
         async return() {
           await (await iterator()).return?.();

@@ -5,6 +5,7 @@ import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloudeve
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import { activeTraceContext } from "./ingest/trace-context.ts";
 import { runInTransaction, type Statement, type Transaction } from "./outbox-transaction.ts";
+import type { SchemaOptions } from "./schemas/schema.ts";
 
 export { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "../core/outbox/install-sql.ts";
 export type { DrizzleTransaction, PgTransaction, Statement, Transaction } from "./outbox-transaction.ts";
@@ -25,7 +26,7 @@ const TEXT =
 /**
  * Records an event in the outbox as part of `tx`, and returns the event's name. Weir publishes it if and only if the
  * transaction commits. The payload is kept byte for byte, and the active OpenTelemetry span becomes the event's
- * `traceparent`. With `Events`, which `weir types generate` writes, `type` and `data` must agree with it.
+ * `traceparent`. With `schemas`, or with `Events`, which `weir types generate` writes, `type` and `data` must agree with it.
  *
  * `tx` is a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. Rejects with a TypeError if it is
  * one of their pools, whose statement would commit on its own, for an idempotency key that is empty or too long, and for
@@ -43,11 +44,16 @@ const TEXT =
 export function recordEvent<Events = unknown>(
   tx: Transaction,
   event: NoInfer<TypedEvent<Events, OutboxEvent>>,
+  options?: SchemaOptions<Events>,
 ): Promise<string>;
 /** Without `Events`, `type` and `data` are not checked. */
 export function recordEvent(tx: Transaction, event: OutboxEvent): Promise<string>;
-export async function recordEvent(tx: Transaction, event: OutboxEvent): Promise<string> {
-  const result = await runInTransaction(tx, recordEventStatement(event));
+export async function recordEvent(
+  tx: Transaction,
+  event: OutboxEvent,
+  options?: SchemaOptions,
+): Promise<string> {
+  const result = await runInTransaction(tx, recordEventStatement(event, options));
   // Some libraries return the rows themselves.
   const rows = (Array.isArray(result) ? result : (result as { rows: unknown }).rows) as { name: string }[];
   return rows[0]!.name;
@@ -65,14 +71,19 @@ export async function recordEvent(tx: Transaction, event: OutboxEvent): Promise<
 export function recordEventStatement<Events = unknown>(
   event: NoInfer<TypedEvent<Events, OutboxEvent>>,
 ): Statement;
+/** Throws a TypeError with the path of a mistake if the data does not fit its schema. */
+export function recordEventStatement<Events>(
+  event: NoInfer<TypedEvent<Events, OutboxEvent>>,
+  options: SchemaOptions<Events> | undefined,
+): Statement;
 /** Without `Events`, `type` and `data` are not checked. */
 export function recordEventStatement(event: OutboxEvent): Statement;
-export function recordEventStatement(event: OutboxEvent): Statement {
+export function recordEventStatement(event: OutboxEvent, options?: SchemaOptions): Statement {
   const { type, source, id, time, subject } = event;
   for (const [name, value] of Object.entries({ type, source }))
     if (typeof value !== "string" || value === "") throw new TypeError(`${name} is required`);
   // The message validates the values and gives each its CloudEvents string form.
-  const message = cloudEvent({ ...event, id: id ?? "", time: time ?? new Date(0) });
+  const message = cloudEvent({ ...event, id: id ?? "", time: time ?? new Date(0) }, options);
   // The outbox's functions check every other attribute.
   const key = attributeOf(message, IDEMPOTENCY_KEY_EXTENSION);
   if (key !== undefined && (key === "" || utf8Length(key) > MAX_IDEMPOTENCY_KEY_BYTES))

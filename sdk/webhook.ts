@@ -1,6 +1,7 @@
 import { checkKeys } from "./check-keys.ts";
 import type { PlainEvent } from "./cloudevents/plain-event.ts";
 import type { TypedEvent } from "./cloudevents/typed-event.ts";
+import { checkSchemas, type SchemaOptions } from "./schemas/schema.ts";
 import { readEvent, readTemplateOutput } from "./webhook/content.ts";
 import { type IncomingWebhook, readBody, readHeaders } from "./webhook/request.ts";
 import { checkSignature, importKey, readSigned } from "./webhook/signature.ts";
@@ -44,10 +45,11 @@ export interface TemplateWebhook<Data = unknown> extends Pick<WebhookEvent, "web
 
 /**
  * Verifies the signature and age of a webhook request, and returns its content as a plain object. `Events` is the interface
- * that `weir types generate` writes. With it, the event's `type` narrows its `data`.
+ * that `weir types generate` writes. With it or with `schemas`, the event's `type` narrows its `data`.
  *
  * Rejects with a WebhookError if the request is not to be trusted. Rejects with a TypeError if the receiver is at fault:
- * an option is invalid, the body has already been parsed, or `format` is not the subscription's.
+ * an option is invalid, the body has already been parsed, `format` is not the subscription's, or the data does not fit
+ * its schema.
  *
  * @example
  * ```ts
@@ -56,7 +58,7 @@ export interface TemplateWebhook<Data = unknown> extends Pick<WebhookEvent, "web
  */
 export function verifyWebhook<Events = unknown>(
   request: IncomingWebhook,
-  options: VerifyOptions,
+  options: VerifyOptions & SchemaOptions<Events>,
 ): Promise<TypedEvent<NoInfer<Events>, WebhookEvent>>;
 export function verifyWebhook<Data = unknown>(
   request: IncomingWebhook,
@@ -64,14 +66,18 @@ export function verifyWebhook<Data = unknown>(
 ): Promise<TemplateWebhook<Data>>;
 export async function verifyWebhook(
   request: IncomingWebhook,
-  options: VerifyOptions | VerifyTemplateOptions,
+  options: (VerifyOptions | VerifyTemplateOptions) & SchemaOptions,
 ): Promise<WebhookEvent | TemplateWebhook> {
   if (typeof options !== "object") throw new TypeError("Pass the secret as an option: { secret }.");
-  checkKeys(options, ["secret", "format", "toleranceMs", "maxBodyBytes"]);
+  checkKeys(options, ["secret", "format", "toleranceMs", "maxBodyBytes", "schemas"]);
   const { secret, format = "structured", toleranceMs = 300_000, maxBodyBytes = 32 * 1024 * 1024 } = options;
   if (!FORMATS.includes(format)) throw new TypeError(`format must be one of ${FORMATS.join(", ")}.`);
   if (!(toleranceMs > 0 && maxBodyBytes > 0))
     throw new TypeError("toleranceMs and maxBodyBytes must be positive numbers.");
+  const { schemas } = options;
+  checkSchemas(schemas);
+  if (schemas !== undefined && (format === "template" || format === "thin"))
+    throw new TypeError(`Leave out schemas, because the format "${format}" does not carry the event's data.`);
   const keys = await Promise.all([secret].flat().map(importKey));
   if (keys.length === 0) throw new TypeError("secret must not be an empty list.");
 
@@ -79,7 +85,10 @@ export async function verifyWebhook(
   const signed = readSigned(headers, toleranceMs);
   const body = await readBody(request, maxBodyBytes);
   await checkSignature(signed, body, keys);
-  return format === "template"
-    ? { webhookId: signed.id, data: readTemplateOutput(body) }
-    : { webhookId: signed.id, ...readEvent(headers, body, format === "binary") };
+  if (format === "template") return { webhookId: signed.id, data: readTemplateOutput(body) };
+  const event = { webhookId: signed.id, ...readEvent(headers, body, format === "binary") };
+  if (schemas === undefined) return event;
+  // Loaded here, so that a receiver without schemas loads no other package.
+  const { parseData, requireFit } = await import("./schemas/data.ts");
+  return requireFit(parseData(event, schemas));
 }

@@ -4,7 +4,11 @@ import { timestampFromDate, TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
 import { parseTimestamp, timestampFrom } from "../../core/encoding/timestamp.ts";
 import { IDEMPOTENCY_KEY_EXTENSION } from "../../core/idempotency-key.ts";
+import { checkKeys } from "../check-keys.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import { encodeData } from "../schemas/data.ts";
+import { lossOf, stringifyData, warnOfLosses } from "../schemas/json.ts";
+import { checkSchemas, type SchemaOptions } from "../schemas/schema.ts";
 import type { TypedEvent } from "./typed-event.ts";
 
 /** The value of an extension attribute: text, a 32-bit integer, a boolean, a time (to the millisecond) or bytes. */
@@ -60,7 +64,7 @@ const STANDARD_ATTRIBUTES = [
 type Attribute = CloudEvent["attributes"][string]["attr"];
 
 /**
- * Builds the event message to pass to `ingest.createEvent`. With `Events`, `type` and `data` must agree with it.
+ * Builds the event message to pass to `ingest.createEvent`. With `Events` or `schemas`, `type` and `data` must agree with it.
  *
  * Throws a TypeError that names the attribute if the message cannot carry a value: a time that is neither a valid Date
  * nor an RFC 3339 string, a number that is not a 32-bit integer, text with a lone surrogate, or an extension named
@@ -78,10 +82,19 @@ type Attribute = CloudEvent["attributes"][string]["attr"];
  * ```
  */
 export function cloudEvent<Events = unknown>(init: NoInfer<TypedEvent<Events, CloudEventInit>>): CloudEvent;
+/** Throws a TypeError with the path of a mistake if the data does not fit its schema. */
+export function cloudEvent<Events>(
+  init: NoInfer<TypedEvent<Events, CloudEventInit>>,
+  options: SchemaOptions<Events> | undefined,
+): CloudEvent;
 /** Without `Events`, `type` and `data` are not checked. */
 export function cloudEvent(init: CloudEventInit): CloudEvent;
-export function cloudEvent(init: CloudEventInit): CloudEvent {
-  const { data, datacontenttype } = encodePayload(init);
+export function cloudEvent(init: CloudEventInit, options?: SchemaOptions): CloudEvent {
+  // `inits.map(cloudEvent)` passes an index.
+  if (typeof options === "object") checkKeys(options, ["schemas"]);
+  const schemas = options?.schemas;
+  checkSchemas(schemas);
+  const { data, datacontenttype } = encodePayload(encodeData(init, schemas));
   const attributes: [name: string, value: { attr: Attribute }][] = [
     ["time", { attr: timeAttribute(init.time) }],
   ];
@@ -199,7 +212,7 @@ function extensionAttribute(name: string, value: ExtensionValue): Attribute {
   );
 }
 
-function encodePayload({ data, datacontenttype }: CloudEventInit): {
+function encodePayload({ type, data, datacontenttype }: CloudEventInit): {
   data: Uint8Array | string | undefined;
   datacontenttype: string | undefined;
 } {
@@ -213,9 +226,14 @@ function encodePayload({ data, datacontenttype }: CloudEventInit): {
       `data must be a string or bytes, because "${datacontenttype}" is not a JSON media type`,
     );
   // JSON.stringify would silently turn these into {} or nothing.
-  if (typeof data === "function" || [Map, Set, Promise, Blob].some((type) => data instanceof type))
-    throw new TypeError("data must be a string, bytes or a JSON value, such as a plain object or an array");
-  return { data: JSON.stringify(data), datacontenttype: datacontenttype ?? "application/json" };
+  if (typeof data === "function" || [Map, Set, Promise, Blob].some((kind) => data instanceof kind))
+    throw new TypeError(
+      `data must be a string, bytes or a JSON value, but it is ${lossOf(data) ?? "none of these"}`,
+    );
+  const losses: string[] = [];
+  const json = stringifyData(data, losses);
+  warnOfLosses(type, losses);
+  return { data: json, datacontenttype: datacontenttype ?? "application/json" };
 }
 
 function dataField(data: Uint8Array | string | undefined): CloudEvent["data"] {

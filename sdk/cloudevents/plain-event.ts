@@ -1,8 +1,11 @@
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { decodeUtf8 } from "../../core/encoding/utf8.ts";
 import { checkKeys } from "../check-keys.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Event, type Receipt } from "../gen/weir/v1/event_pb.ts";
+import { encodeData, parseData } from "../schemas/data.ts";
+import type { EventSchemas } from "../schemas/schema.ts";
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf, type ExtensionValue } from "./cloud-event.ts";
 import { type PlainPayload, textPayload } from "./plain-payload.ts";
 
@@ -15,7 +18,7 @@ export interface NewEvent<Data = unknown> extends Omit<
   readonly id?: string | undefined;
   /** A Date or an RFC 3339 string. Default: now. */
   readonly time?: Date | string | undefined;
-  /** A string or bytes are sent unchanged. Any other value is sent as JSON. */
+  /** A string or bytes are sent unchanged, unless the type has a schema. Any other value is sent as JSON. */
   readonly data?: Data | undefined;
   /** Extension attributes by name. One whose value is undefined is left out. */
   readonly extensions?: Readonly<Record<string, ExtensionValue | undefined>> | undefined;
@@ -57,7 +60,7 @@ const OPTIONAL_ATTRIBUTES = ["time", "subject", "datacontenttype", "dataschema"]
 const KEYS = ["id", "source", "type", ...OPTIONAL_ATTRIBUTES, "data", "idempotencyKey", "extensions"];
 
 /** Builds the message for a new event. Throws a TypeError for an unknown key, a missing attribute or an invalid value. */
-export function fromNewEvent(event: NewEvent): CloudEvent {
+export function fromNewEvent(event: NewEvent, schemas?: EventSchemas): CloudEvent {
   checkKeys(event, KEYS);
   const { id = randomUuid(), time = new Date(), data } = event;
   for (const [name, value] of Object.entries({ id, source: event.source, type: event.type })) {
@@ -70,7 +73,9 @@ export function fromNewEvent(event: NewEvent): CloudEvent {
       (entry): entry is [string, ExtensionValue] => entry[1] !== undefined,
     ),
   );
-  return cloudEvent({ ...event, id, time, extensions, data: data as CloudEventInit["data"] });
+  return cloudEvent(
+    encodeData({ ...event, id, time, extensions, data: data as CloudEventInit["data"] }, schemas),
+  );
 }
 
 /** Converts a receipt message to a plain object. */
@@ -100,6 +105,25 @@ export function toPlainEvent<Data = unknown>(event: Event): PlainEvent<Data> {
     receiveTime: timestampDate(receiveTime!).toISOString(),
     ...payloadOf<Data>(message!),
   };
+}
+
+/** Like `toPlainEvent`, with the data parsed by its type's schema, or with `dataError` if it does not fit. */
+export function toParsedEvent<Data>(event: Event, schemas: EventSchemas | undefined): PlainEvent<Data> {
+  return parseData(toPlainEvent<Data>(event), schemas, typeUrlOf(event.cloudEvent!));
+}
+
+/** The `dataError` that a reader would get for an event that is yet to be sent. */
+export function dataErrorOf(event: CloudEvent, schemas: EventSchemas | undefined): string | undefined {
+  if (schemas?.[event.type] === undefined) return undefined;
+  const datacontenttype = attributeOf(event, "datacontenttype");
+  const text = event.data.case === "binaryData" ? decodeUtf8(event.data.value) : undefined;
+  const payload = text === undefined ? payloadOf(event) : textPayload(text, datacontenttype);
+  return parseData({ type: event.type, datacontenttype, ...payload }, schemas, typeUrlOf(event)).dataError;
+}
+
+/** The type of the message in an event's `proto_data`, if it has one. */
+export function typeUrlOf({ data }: CloudEvent): string | undefined {
+  return data.case === "protoData" ? data.value.typeUrl : undefined;
 }
 
 function payloadOf<Data>(event: CloudEvent): PlainPayload<Data> {

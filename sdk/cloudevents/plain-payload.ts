@@ -10,6 +10,8 @@ export interface PlainPayload<Data> {
   readonly dataText?: string;
   /** The payload, if it is binary. */
   readonly dataBase64?: string;
+  /** Why the payload does not fit its type's schema in the option `schemas`. The event then has no `data`. */
+  readonly dataError?: string;
 }
 
 /** A payload that is valid UTF-8, as the fields of a plain event. It is parsed if it is JSON. */

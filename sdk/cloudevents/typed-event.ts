@@ -1,9 +1,11 @@
+import type { EventSchemas, InputOf, OutputOf } from "../schemas/schema.ts";
+
 /**
  * An event with the members of `Base`, whose `type` is one of the keys of `Events` and decides the type of `data`.
- * `Events` is the interface that `weir types generate` writes. If it is `unknown`, this is just `Base`.
+ * `Events` is `typeof schemas`, or the interface that `weir types generate` writes. If it is `unknown`, this is just `Base`.
  *
- * `data` is optional if `HasData` is not `true`, or nothing is known about the type's data. Nothing is checked at run
- * time.
+ * `data` is optional if `HasData` is not `true`, or nothing is known about the type's data. It is a schema's output
+ * if the event comes from Weir, which gives it a `name`, and otherwise the schema's input.
  *
  * @example
  * ```ts
@@ -16,10 +18,17 @@ export type TypedEvent<Events, Base, HasData extends boolean = true> = unknown e
   ? Base
   : {
       [Type in keyof Events & string]: Omit<Base, "type" | "data"> & { readonly type: Type } & DataMember<
-          Events[Type],
+          Base extends { readonly name: string } ? OutputOf<Events[Type]> : InputOf<Events[Type]>,
           HasData
         >;
     }[keyof Events & string];
+
+/** An event of `get`, `list` or `tail`. With schemas, `data` is always optional, because the event may not fit. */
+export type FoundEvent<Events, Base, HasData extends boolean = true> = TypedEvent<
+  Events,
+  Base,
+  Events extends EventSchemas ? false : HasData
+>;
 
 type DataMember<Data, HasData extends boolean> = unknown extends Data
   ? { readonly data?: unknown }

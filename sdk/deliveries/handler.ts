@@ -1,8 +1,10 @@
 import { type Context, context, createTraceState, trace } from "@opentelemetry/api";
-import { type PlainEvent, toPlainEvent } from "../cloudevents/plain-event.ts";
+import { type PlainEvent, toPlainEvent, typeUrlOf } from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
+import { parseData, requireFit } from "../schemas/data.ts";
+import type { EventSchemas } from "../schemas/schema.ts";
 
 /** The delivery that a handler is working on. */
 export interface ConsumedDelivery {
@@ -24,6 +26,17 @@ export type ConsumeHandler<Data = unknown, Events = unknown> = (
   event: TypedEvent<Events, PlainEvent<Data>>,
   delivery: ConsumedDelivery,
 ) => unknown;
+
+/** Gives a handler parsed data. An event that does not fit its schema fails the attempt, without reaching the handler. */
+export function withSchemas<Data>(
+  handler: ConsumeHandler<Data>,
+  schemas: EventSchemas | undefined,
+): ConsumeHandler<Data> {
+  // Wrapping anything but a function would hide it from the checks of `consume`.
+  if (schemas === undefined || typeof handler !== "function") return handler;
+  return (event, delivery) =>
+    handler(requireFit(parseData(event, schemas, typeUrlOf(delivery.message.cloudEvent!))), delivery);
+}
 
 /** The application's code for one delivery, bound to the event's trace context. */
 export interface HandlerCall {

@@ -11,6 +11,7 @@ import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
  * - `CLOSED`: the publisher was already closed.
  * - `CANCELLED`: a signal was aborted.
  * - `DEADLINE_EXCEEDED`: `timeoutMs` passed without any response.
+ * - `SCHEMA_MISMATCH`: the data does not fit its schema in the client's option `schemas`.
  * - `UNREACHABLE`: the last error did not come from Weir, and either `timeoutMs` passed or a retry would not help.
  */
 export type PublishReason = Reason | "BUFFER_FULL" | "CLOSED" | "UNREACHABLE" | (string & {});

@@ -9,7 +9,13 @@ import { type Violation } from "../../core/reason.ts";
 import { summarizeViolations } from "../../core/violations.ts";
 import { checkKeys } from "../check-keys.ts";
 import { createWeirClient, type WeirClient } from "../client.ts";
-import { fromNewEvent, type PlainEvent, toPlainReceipt } from "../cloudevents/plain-event.ts";
+import {
+  dataErrorOf,
+  fromNewEvent,
+  type PlainEvent,
+  toPlainReceipt,
+  typeUrlOf,
+} from "../cloudevents/plain-event.ts";
 import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { BadRequestSchema, ErrorInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
@@ -17,6 +23,8 @@ import { type Receipt, ReceiptSchema, Stage } from "../gen/weir/v1/event_pb.ts";
 import { CreateEventResponseSchema } from "../gen/weir/v1/ingest_pb.ts";
 import { weirErrorOf } from "../rpc/error.ts";
 import { checkWellFormed } from "../rpc/transport.ts";
+import { parseData } from "../schemas/data.ts";
+import { checkSchemas, type EventSchemas, type SchemaOptions } from "../schemas/schema.ts";
 import { plainEventOf } from "../webhook/content.ts";
 import { PublishError } from "./publish-error.ts";
 import type { Publisher, PublisherOptions } from "./publisher.ts";
@@ -44,11 +52,15 @@ export interface TestClientOptions {
  * expect(weir.published).toMatchObject([{ type: "com.acme.order.placed", data: { amount: 120 } }]);
  * ```
  */
-export function createTestClient<Events = unknown>(options?: TestClientOptions): TestClient<Events>;
+export function createTestClient<Events = unknown>(
+  options?: TestClientOptions & SchemaOptions<Events>,
+): TestClient<Events>;
 /** Without `Events`, `type` and `data` are not checked. */
 export function createTestClient(options?: TestClientOptions): TestClient;
-export function createTestClient(options: TestClientOptions = {}): TestClient {
-  checkKeys(options, ["limits"]);
+export function createTestClient(options: TestClientOptions & SchemaOptions = {}): TestClient {
+  checkKeys(options, ["limits", "schemas"]);
+  const { schemas } = options;
+  checkSchemas(schemas);
   const limits = { ...DEFAULT_LIMITS, ...options.limits };
   checkKeys(limits, Object.keys(DEFAULT_LIMITS));
   const published: PlainEvent[] = [];
@@ -60,7 +72,7 @@ export function createTestClient(options: TestClientOptions = {}): TestClient {
     const [violation, ...further] = checkDecoded(decoded, now, limits);
     if (violation !== undefined || !decoded.ok) throw rejection([violation!, ...further]);
     const event = { ...plainEventOf(decoded.value), receiveTime: new Date(now).toISOString() };
-    published.push(event);
+    published.push(parseData(event, schemas, typeUrlOf(message)));
     return create(ReceiptSchema, {
       name: event.name,
       partitionKey: partitionKey(decoded.value),
@@ -74,11 +86,11 @@ export function createTestClient(options: TestClientOptions = {}): TestClient {
   return {
     ...client,
     published,
-    publisher: (publisherOptions) => createImmediatePublisher(accept, publisherOptions),
+    publisher: (publisherOptions) => createImmediatePublisher(accept, publisherOptions, schemas),
     async publish(event, publishOptions = {}) {
       checkKeys(publishOptions, ["signal"]);
       return toPlainReceipt(
-        await createImmediatePublisher(accept).publish(fromNewEvent(event), publishOptions),
+        await createImmediatePublisher(accept).publish(fromNewEvent(event, schemas), publishOptions),
       );
     },
     ingest: {
@@ -95,6 +107,7 @@ export function createTestClient(options: TestClientOptions = {}): TestClient {
 function createImmediatePublisher(
   accept: (event: CloudEvent) => Receipt,
   { onRefused, signal: stop }: PublisherOptions = {},
+  schemas?: EventSchemas,
 ): Publisher {
   let isClosed = false;
   const close = async (): Promise<void> => void (isClosed = true);
@@ -104,6 +117,9 @@ function createImmediatePublisher(
       throw new PublishError(event, { reason: "CANCELLED", outcome, text: "the signal was already aborted" });
     if (isClosed)
       throw new PublishError(event, { reason: "CLOSED", outcome, text: "the publisher is closed" });
+    const dataError = dataErrorOf(event, schemas);
+    if (dataError !== undefined)
+      throw new PublishError(event, { reason: "SCHEMA_MISMATCH", outcome, text: dataError });
     try {
       return accept(event);
     } catch (error) {

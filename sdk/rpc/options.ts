@@ -27,7 +27,7 @@ export type ClientOptions =
   | WeirClientOptions
   | (Partial<WeirClientOptions> & { readonly transport: Transport });
 
-const KEYS: readonly string[] = ["baseUrl", "token", "timeoutMs", "fetch", "transport"];
+const KEYS: readonly string[] = ["baseUrl", "token", "timeoutMs", "fetch", "transport", "schemas"];
 const reportedKeys = new Set<string>();
 
 /**
