@@ -6,12 +6,14 @@ import { type PlanOptions, readPages, runPlan, type SubcommandContext } from "..
 import { UsageError } from "../command/usage-error.ts";
 import { invalidFile } from "../files/documents.ts";
 import { plural } from "../output/progress.ts";
-import { type Definition, listChanges } from "./definition.ts";
+import { changedFields, type Definition, listChanges } from "./definition.ts";
 import { type DefinitionFile, readAndReport, writeDefinitions } from "./folder.ts";
+import { describeImpacts, type TypesClient } from "./impact.ts";
+import { isModule } from "./module.ts";
 import { warnOfNonSchemas } from "./validate.ts";
 
 /** What a subcommand of `weir types` runs with. */
-export type Context<Options = object> = SubcommandContext<WeirEventTypeClient, Options>;
+export type Context<Options = object> = SubcommandContext<TypesClient, Options>;
 
 /** The option of `pull` and `push` that removes what only the other side has. */
 export interface PruneOptions {
@@ -45,11 +47,15 @@ export async function pull({ client, options, print }: Context<PruneOptions>, fo
   await print(described, toText(lines));
 }
 
-/** Makes the catalogue agree with a folder, after Weir has validated every file and the user has seen the changes. */
-export async function push(context: Context<PlanOptions & PruneOptions>, folder: string): Promise<number> {
+/** Makes the catalogue agree with a folder or module, after Weir has validated every file and the user has seen the changes. */
+export async function push(context: Context<PlanOptions & PruneOptions>, source: string): Promise<number> {
   const { client, options, print } = context;
-  const { files, skipped } = await readAndReport([folder]);
+  const { files: read, skipped } = await readAndReport([source]);
   const current = new Map((await listDescribed(client)).map((each) => [each.type, each]));
+  // A module has only schemas, so each of its types keeps the rest of what the catalogue says.
+  const files = isModule(source)
+    ? read.map((file) => ({ ...file, ...current.get(file.type), schema: file.schema }))
+    : read;
   const changed = files.filter((file) => {
     const before = current.get(file.type);
     return before === undefined || listChanges(before, file).length > 0;
@@ -70,14 +76,24 @@ export async function push(context: Context<PlanOptions & PruneOptions>, folder:
     const { type } = definition;
     const eventType = { ...definition, name: formatEventTypeName(type), etag: current.get(type)?.etag ?? "" };
     const request = { eventType, updateMask: { paths: ["*"] }, validateOnly };
-    return (await inFile(path, client.eventTypes.updateEventType(request))).eventType!;
+    return (
+      await inFile(isModule(path) ? `${type} in ${path}` : path, client.eventTypes.updateEventType(request))
+    ).eventType!;
   };
   const planned: EventType[] = [];
   for (const file of changed) planned.push(await update(file, true));
 
+  const impacts = await describeImpacts(
+    client,
+    changed.filter((file) => hasNewSchema(current.get(file.type), file)),
+  );
+
   const isEmpty = changed.length + removed.length === 0;
   const text = toText([
-    ...changed.flatMap((file) => describeChange(current.get(file.type), file)),
+    ...changed.flatMap((file) => [
+      ...describeChange(current.get(file.type), file),
+      ...(impacts.get(file.type) ?? []).map((line) => `  ${line}`),
+    ]),
     ...removed.map(({ type }) => `Remove the description of ${type}`),
     ...(isEmpty ? ["Nothing to change."] : []),
     ...(others.length > removed.length
@@ -110,6 +126,10 @@ export async function inFile<T>(path: string, call: Promise<T>): Promise<T> {
     );
     throw invalidFile(path, lines);
   }
+}
+
+function hasNewSchema(before: Definition | undefined, after: Definition): boolean {
+  return after.schema !== "" && (before === undefined || changedFields(before, after).includes("schema"));
 }
 
 function describeChange(before: Definition | undefined, after: Definition): readonly string[] {

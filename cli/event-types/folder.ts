@@ -26,6 +26,7 @@ import {
   toDefinition,
   toMembers,
 } from "./definition.ts";
+import { isModule, readModule } from "./module.ts";
 
 /** A definition and the path of its file. Its schema is converted and bundled. */
 export interface DefinitionFile extends Definition {
@@ -48,12 +49,12 @@ const SCHEMA_MEMBERS = new Set(["$schema", "$id", "$defs", "definitions", "compo
 
 /**
  * Reads the given files, and the JSON and YAML files in and below the given folders that are not hidden. A file that a
- * $ref points to is a part of that schema, and not a type.
+ * $ref points to is a part of that schema, and not a type. A module is run only if it is given by name.
  *
  * @throws UsageError if one cannot be read, or two have the same type.
  */
 export async function readDefinitions(paths: readonly string[]): Promise<Definitions> {
-  const given = new Set(paths.filter((path) => !isFolder(path)).map((path) => join(path)));
+  const given = new Set(paths.filter((path) => !isFolder(path) && !isModule(path)).map((path) => join(path)));
   const found = paths.filter(isFolder).flatMap((folder) => [...filesBelow(folder)]);
   const others = found.filter((path) => !given.has(path) && !isDocument(path));
   const documents = new Map(
@@ -74,19 +75,24 @@ export async function readDefinitions(paths: readonly string[]): Promise<Definit
     ? rest.filter(([path, document]) => !given.has(path) && isPlainSchema(document))
     : [];
 
-  const byType = new Map<string, DefinitionFile>();
-  for (const [path, document] of rest.filter((each) => !unused.includes(each))) {
-    const definition = reading(path, () => toDefinition(document));
-    const other = byType.get(definition.type);
-    if (other !== undefined)
-      throw new UsageError(
-        withoutControls(`${other.path} and ${path} have the same type. Remove one of them.`),
-      );
-    byType.set(definition.type, {
-      ...definition,
+  const files = rest
+    .filter((each) => !unused.includes(each))
+    .map(([path, document]) => ({
+      ...reading(path, () => toDefinition(document)),
       ...(schemas.has(path) && { schema: textOf(schemas.get(path)) }),
       path,
-    });
+    }));
+  for (const path of paths.filter(isModule))
+    for (const definition of await readModule(path)) files.push({ ...definition, path });
+
+  const byType = new Map<string, DefinitionFile>();
+  for (const file of files) {
+    const other = byType.get(file.type);
+    if (other !== undefined)
+      throw new UsageError(
+        withoutControls(`${other.path} and ${file.path} have the same type. Remove one of them.`),
+      );
+    byType.set(file.type, file);
   }
   return {
     files: [...byType.values()].toSorted((a, b) => Buffer.compare(Buffer.from(a.type), Buffer.from(b.type))),
@@ -116,6 +122,7 @@ export async function writeDefinitions(
   definitions: readonly Definition[],
   prune: boolean,
 ): Promise<{ readonly written: readonly string[]; readonly others: readonly string[] }> {
+  if (isModule(folder)) throw new UsageError("Types cannot be written to a module. Name a folder.");
   const present = existsSync(folder) ? (await readAndReport([folder])).files : [];
   const files = new Map(present.map((file) => [file.type, file]));
   // In lower case, because some file systems ignore case.

@@ -1,3 +1,4 @@
+import { createWeirDeliveryClient } from "../../sdk/deliveries.ts";
 import {
   createWeirEventTypeClient,
   type EventType,
@@ -37,7 +38,13 @@ const FOLDER = "event-types";
 const FOLDER_HELP = "the folder with a JSON or YAML file for each type";
 const READ_SCOPE = "the scope events.read";
 
-const handle = createHandle(createWeirEventTypeClient, toApiJson);
+const handle = createHandle(
+  (options): Context["client"] => ({
+    ...createWeirEventTypeClient(options),
+    ...createWeirDeliveryClient(options),
+  }),
+  toApiJson,
+);
 
 /** Defines `weir types` and its subcommands. */
 export function define(command: WeirCommand): void {
@@ -71,8 +78,8 @@ export function define(command: WeirCommand): void {
   );
   handle(
     withPlanOptions(
-      add("push", "Save a folder's types in the catalogue, after showing the changes")
-        .argument("[folder]", FOLDER_HELP, FOLDER)
+      add("push", "Save types in the catalogue, after showing the changes and what they affect")
+        .argument("[path]", `${FOLDER_HELP}, or a module that exports the SDK's schemas`, FOLDER)
         .option("--prune", "remove the descriptions of types that have no file, unless a file is skipped"),
     ),
     "the scopes events.read and types.write",
@@ -81,7 +88,10 @@ export function define(command: WeirCommand): void {
   );
   handle(
     add("check", "Check stored events against the schemas in files")
-      .argument("[paths...]", `files of types, or folders of them (default: ${FOLDER})`)
+      .argument(
+        "[paths...]",
+        `files of types, folders of them, or modules that export schemas (default: ${FOLDER})`,
+      )
       .option("--type <type>", "the event type, if the file is a plain JSON Schema")
       .option("--filter <filter>", "only events that match, such as 'time > now-7d'")
       .option("--limit <n>", "stop once at least this many events of a type are checked", integer(1), 10_000),
@@ -137,7 +147,7 @@ async function infer({ client, print }: Context, type: string): Promise<void> {
 
 function withDocumentOptions(command: WeirCommand): WeirCommand {
   return command
-    .option("--from <folder>", "read the types from this folder, without contacting Weir")
+    .option("--from <folder>", "read the types from this folder or module, without contacting Weir")
     .option("--out <file>", "write to this file (default: standard output)")
     .option("--public", "only the public types")
     .connectionOptions(READ_SCOPE)

@@ -34,7 +34,8 @@ export function typesNamedIn(filter: string): readonly NamedType[] {
   return [...new Map(all.map((each) => [each.text, each])).values()].filter(({ part }) => part !== "");
 }
 
-function namedIn(filter: Filter): NamedType[] {
+/** The types in a parsed filter, with repeats. */
+export function namedIn(filter: Filter): NamedType[] {
   if (filter.kind === "and" || filter.kind === "or") return filter.of.flatMap(namedIn);
   if (filter.kind === "not") return namedIn(filter.of);
   if (!("field" in filter) || filter.field.kind !== "string" || filter.field.name !== "type") return [];

@@ -1,6 +1,7 @@
-import { type DescEnum, type DescField, type DescMessage, getOption, ScalarType } from "@bufbuild/protobuf";
+import { type DescEnum, type DescField, type DescMessage, getOption } from "@bufbuild/protobuf";
 import { type Schema } from "#core/openapi.ts";
 import { field_behavior, FieldBehavior } from "#gen/weir/v1/options_pb.ts";
+import { fieldSchema, oneofKeywords, WELL_KNOWN } from "#json-schema/protobuf.ts";
 import { DETAIL_TYPES } from "../rpc/errors.ts";
 import { commentOn, paragraphs } from "./comments.ts";
 
@@ -29,56 +30,8 @@ export function anyDetail(
   return { anyOf: variants.map(([, schema]) => schema), discriminator: { propertyName, mapping } };
 }
 
-const INT32: Schema = { type: "integer", format: "int32" };
-const UINT32: Schema = { type: "integer", minimum: 0, maximum: 2 ** 32 - 1 };
-const INT64: Schema = { type: "string", format: "int64", pattern: "^-?[0-9]+$" };
-const UINT64: Schema = { type: "string", format: "uint64", pattern: "^[0-9]+$" };
-const FLOAT: Schema = {
-  anyOf: [{ type: "number" }, { type: "string", enum: ["NaN", "Infinity", "-Infinity"] }],
-};
-
-const SCALARS: Readonly<Record<ScalarType, Schema>> = {
-  [ScalarType.STRING]: { type: "string" },
-  [ScalarType.BOOL]: { type: "boolean" },
-  [ScalarType.BYTES]: { type: "string", format: "byte", contentEncoding: "base64" },
-  [ScalarType.INT32]: INT32,
-  [ScalarType.SINT32]: INT32,
-  [ScalarType.SFIXED32]: INT32,
-  [ScalarType.UINT32]: UINT32,
-  [ScalarType.FIXED32]: UINT32,
-  [ScalarType.INT64]: INT64,
-  [ScalarType.SINT64]: INT64,
-  [ScalarType.SFIXED64]: INT64,
-  [ScalarType.UINT64]: UINT64,
-  [ScalarType.FIXED64]: UINT64,
-  [ScalarType.FLOAT]: FLOAT,
-  [ScalarType.DOUBLE]: FLOAT,
-};
-
-/** The types whose JSON is not an object of their fields. */
-const WELL_KNOWN: Readonly<Record<string, (schemas: Schemas) => Schema>> = {
-  "google.protobuf.Timestamp": () => ({
-    type: "string",
-    format: "date-time",
-    description: 'An RFC 3339 time, such as "2026-01-31T09:30:00Z". Responses use UTC.',
-  }),
-  // The format "duration" would mean ISO 8601.
-  "google.protobuf.Duration": () => ({
-    type: "string",
-    pattern: String.raw`^-?[0-9]+(\.[0-9]{1,9})?s$`,
-    description: 'Seconds with the suffix "s", such as "3600s" or "0.5s". There are no other units.',
-  }),
-  "google.protobuf.FieldMask": () => ({
-    type: "string",
-    pattern: "^[^_]*$",
-    description: 'Paths in lowerCamelCase, separated by commas, such as "filter,webhook.maxInFlight".',
-  }),
-  "google.protobuf.Struct": () => ({
-    type: "object",
-    additionalProperties: true,
-    description: "Any JSON object.",
-  }),
-  "google.protobuf.Any": (schemas) => ({
+function anySchema(schemas: Schemas): Schema {
+  return {
     description:
       "A message with its type. JSON can carry only these types, so send any other protobuf payload as `binaryData`.",
     ...anyDetail("@type", (type) => {
@@ -90,8 +43,8 @@ const WELL_KNOWN: Readonly<Record<string, (schemas: Schemas) => Schema>> = {
       };
       return [url, schemas.named(`Any${type.name}`, () => ({ allOf: [typed, schemas.of(type)] }))];
     }),
-  }),
-};
+  };
+}
 
 /**
  * Creates an empty set of schemas.
@@ -116,19 +69,19 @@ export function createSchemas(overrides: ReadonlyMap<DescField, Schema> = new Ma
 
   /** No field is required, because defaults are omitted. Other members are not forbidden, because releases add fields. */
   function messageSchema(message: DescMessage): Schema {
+    if (message.typeName === "google.protobuf.Any") return anySchema(schemas);
     const wellKnown = WELL_KNOWN[message.typeName];
-    if (wellKnown !== undefined) return wellKnown(schemas);
+    if (wellKnown !== undefined) return wellKnown;
     if (message.typeName.startsWith("google.protobuf."))
-      throw new Error(`Add the JSON form of ${message.typeName} to WELL_KNOWN in server/openapi/schemas.ts.`);
+      throw new Error(`Add the JSON form of ${message.typeName} to WELL_KNOWN in json-schema/protobuf.ts.`);
     const oneofs = message.oneofs.map(
       (oneof) =>
         `At most one of ${oneof.fields.map(({ jsonName }) => `\`${jsonName}\``).join(", ")}: ${commentOn(message, oneof)}`,
     );
-    const exclusions = message.oneofs.flatMap(exclusionsOf);
     return {
       description: paragraphs(commentOn(message), ...oneofs),
       ...fieldsSchema(message),
-      ...(exclusions.length > 0 && { dependentSchemas: Object.fromEntries(exclusions) }),
+      ...oneofKeywords(message),
     };
   }
 
@@ -151,17 +104,10 @@ export function createSchemas(overrides: ReadonlyMap<DescField, Schema> = new Ma
       properties: Object.fromEntries(
         fields.map((field) => [
           field.jsonName,
-          { ...typeOf(field), ...annotationsOf(field), ...overrides.get(field) },
+          { ...fieldSchema(field, schemas.of, "string"), ...annotationsOf(field), ...overrides.get(field) },
         ]),
       ),
     };
-  }
-
-  function typeOf(field: DescField): Schema {
-    const value =
-      field.scalar === undefined ? schemas.of(field.message ?? field.enum) : SCALARS[field.scalar];
-    if (field.fieldKind === "list") return { type: "array", items: value };
-    return field.fieldKind === "map" ? { type: "object", additionalProperties: value } : value;
   }
 
   return schemas;
@@ -170,14 +116,6 @@ export function createSchemas(overrides: ReadonlyMap<DescField, Schema> = new Ma
 /** For a field `x`, openapi-generator writes the methods HasX, GetX, SetX and GetXOk. The last is also the getter of `x_ok`. */
 function collidesInGo(field: DescField, { name }: DescField): boolean {
   return [`has_${name}`, `get_${name}`, `set_${name}`, `get_${name}_ok`, `${name}_ok`].includes(field.name);
-}
-
-/** Each member of a oneof forbids the later ones. With `oneOf` instead, generators would lose the message's other fields. */
-function exclusionsOf({ fields }: { readonly fields: readonly DescField[] }): [string, Schema][] {
-  const names = fields.map(({ jsonName }) => jsonName);
-  return names
-    .slice(0, -1)
-    .map((name, index) => [name, { propertyNames: { not: { enum: names.slice(index + 1) } } }]);
 }
 
 function annotationsOf(field: DescField): Schema {

@@ -1,0 +1,50 @@
+import { resolve } from "node:path";
+
+import { messageToJsonSchema } from "../../json-schema/protobuf.ts";
+import { checkSchemas, type EventSchema, type EventSchemas } from "../../sdk/schemas/schema.ts";
+import { invalidFile, isFolder } from "../files/documents.ts";
+import { type Definition, toDefinition } from "./definition.ts";
+
+/** The part of https://standardschema.dev/json-schema that is used here. */
+interface StandardJsonSchema {
+  readonly jsonSchema?: { input(options: { readonly target: string }): unknown };
+}
+
+/** Whether a path names a JavaScript or TypeScript module. */
+export function isModule(path: string): boolean {
+  return /\.[cm]?[jt]s$/.test(path) && !isFolder(path);
+}
+
+/** Runs a module, and converts the SDK's `schemas` that it exports. Throws a UsageError that says what is wrong with it. */
+export async function readModule(path: string): Promise<readonly Definition[]> {
+  const schemas = await importSchemas(path).catch((error: Error) => {
+    throw invalidFile(path, error.message.split("\n", 1));
+  });
+  return Object.entries(schemas).map(([type, schema]) => {
+    try {
+      return toDefinition({ type, schema: toJsonSchema(schema) });
+    } catch (error) {
+      throw invalidFile(path, [`${type}: ${(error as Error).message}`]);
+    }
+  });
+}
+
+async function importSchemas(path: string): Promise<EventSchemas> {
+  // Node.js itself cannot run what protoc-gen-es writes by default: enums, and imports without an extension.
+  const { createJiti } = await import("jiti");
+  const jiti = createJiti(resolve(path), { fsCache: false, moduleCache: false, tsconfigPaths: true });
+  const { schemas } = await jiti.import<{ readonly schemas?: unknown }>(resolve(path));
+  checkSchemas(schemas);
+  if (schemas === undefined) throw new Error("Export the map of event types: export const schemas = { … }");
+  return schemas;
+}
+
+function toJsonSchema(schema: EventSchema): unknown {
+  if (!("~standard" in schema)) return messageToJsonSchema(schema);
+  const { jsonSchema } = schema["~standard"] as StandardJsonSchema;
+  // An event carries the schema's input, before defaults and transforms.
+  if (jsonSchema !== undefined) return jsonSchema.input({ target: "draft-2020-12" });
+  throw new Error(
+    "The schema lacks Standard JSON Schema. Upgrade zod (not zod/mini) or ArkType, or wrap a Valibot schema in toStandardJsonSchema from @valibot/to-json-schema.",
+  );
+}

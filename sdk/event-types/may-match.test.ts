@@ -1,0 +1,14 @@
+import { expect, test } from "vitest";
+import { mayMatchType } from "./may-match.ts";
+
+test.each([
+  ["", true],
+  ['type = "order.*" data.total > 1', true],
+  ['type = "mail" data.total > 1', false],
+  ['type = "mail" OR source = "/shop"', true],
+  ['type != "order.placed"', false],
+  ['NOT (type = "order.*" AND source = "/shop")', true],
+  ['NOT (type = "order.*" OR source = "/shop")', false],
+])("whether %j can match order.placed is %s", (filter, expected) => {
+  expect(mayMatchType(filter, "order.placed")).toBe(expected);
+});
