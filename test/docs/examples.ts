@@ -80,6 +80,15 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...runBy("test/event-types/typed-sdk.unit.test.ts", "createWeirClient<Events>"),
     { has: "types export", after: "cat asyncapi.json", prints: /"asyncapi": "3\.0\.0"/ },
   ],
+  "docs/guides/schemas.md": [
+    ...runBy(
+      "test/schemas/types.unit.test.ts",
+      "message OrderPlaced",
+      "export const schemas",
+      "createWeirClient",
+    ),
+    ...runBy("test/schemas/schemas.test.ts", "types push"),
+  ],
   "docs/guides/tail.md": [
     {
       has: "weir tail",

@@ -43,8 +43,8 @@ test("two services exchange a typed event, which is published twice and handled 
   const { next, run, save, start } = await open("two-services");
   await start("Weir is running");
   await run(); // installs the SDK
-  save("yaml");
-  await run(); // generates the types
+  save("ts");
+  await run(); // pushes the schema
   await run(); // creates the subscription and the keys
   save("ts");
   save("ts");

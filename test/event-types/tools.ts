@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
@@ -38,6 +38,7 @@ export async function compileErrors(files: Readonly<Record<string, string>>): Pr
     "package.json": { type: "module" },
     "tsconfig.json": { compilerOptions },
   });
+  symlinkSync(join(ROOT, "node_modules"), join(folder, "node_modules"));
   return promisify(execFile)(join(ROOT, "node_modules/.bin/tsc"), ["-p", folder]).then(
     () => "",
     (error: Error & { readonly stdout: string }) => error.stdout || error.message,

@@ -1,10 +1,11 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
+import { runInProcess } from "../cli/command.ts";
 import { blocksOf } from "../docs/markdown.ts";
 import { INSTALL_MS } from "../support/install-limit.ts";
 import { startWeir } from "../support/weir.ts";
-import { checkOutReleased } from "../upgrade/released.ts";
+import { checkOutReleased, RELEASES } from "../upgrade/released.ts";
 import { createProject, nodePackage, packSdk, type ScratchProject } from "./installed.ts";
 import { untilConsuming } from "./running-consumer.ts";
 
@@ -49,9 +50,42 @@ describe("the SDK installs and works", { timeout: INSTALL_MS }, () => {
     await expectToWork(project);
   });
 
+  test("with the schemas of Valibot and ArkType, whose types it infers and which the CLI converts", async () => {
+    using project = createProject();
+    await project.install([tarball, "valibot@1.6.0", "@valibot/to-json-schema@1.8.1", "arktype@3.0.7"]);
+    project.write(
+      "schemas.ts",
+      `import { toStandardJsonSchema } from "@valibot/to-json-schema";
+import { type } from "arktype";
+import * as v from "valibot";
+export const schemas = { a: type({ to: "string[]" }), v: toStandardJsonSchema(v.object({ to: v.array(v.string()) })) };`,
+    );
+    project.write(
+      "publish.ts",
+      `import { createTestClient } from "@weir/sdk/testing";
+import { schemas } from "./schemas.js";
+const weir = createTestClient({ schemas });
+for (const type of ["a", "v"] as const) {
+  await weir.publish({ source: "/", type, data: { to: [type] } });
+  // @ts-expect-error
+  await weir.publish({ source: "/", type, data: { to: [1] } }).catch(({ message }) => console.log(message));
+}
+console.log(weir.published.flatMap(({ data }) => data.to).join());`,
+    );
+    await project.run("tsc", ["publish.ts", "--strict", "--skipLibCheck", "--module", "nodenext"]);
+    expect(await project.run("node", ["publish.js"])).toMatch(/^(.* data\.to\[0\]: .*\n){2}a,v\n$/);
+    const { stdout } = await runInProcess([
+      "types",
+      "generate",
+      "--from",
+      join(project.folder, "schemas.ts"),
+    ]);
+    expect(stdout.match(/to: string\[\]/g)).toHaveLength(2);
+  });
+
   test.each(["@connectrpc/connect@2.3.0", "@connectrpc/connect"])("over 0.6.0 with %s", async (connect) => {
     using project = createProject();
-    using released = await checkOutReleased("06c70618");
+    using released = await checkOutReleased(RELEASES["0.6.0"]);
     await project.install([(await packSdk(project, released.root)).tarball, "@bufbuild/protobuf", connect]);
     await project.install([tarball, ...README_PEERS]);
     await expectToWork(project);

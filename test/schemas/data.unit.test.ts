@@ -1,0 +1,242 @@
+import { create, toBinary } from "@bufbuild/protobuf";
+import { anyPack, DurationSchema } from "@bufbuild/protobuf/wkt";
+import { createRouterTransport } from "@connectrpc/connect";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { z } from "zod";
+
+import { compileSchema } from "#json-schema/compile.ts";
+import { messageToJsonSchema } from "#json-schema/protobuf.ts";
+
+import { cloudEvent, type CloudEventInit, createWeirClient, type EventSchemas } from "../../sdk/index.ts";
+import { recordEvent } from "../../sdk/outbox.ts";
+import { createTestClient, signWebhook } from "../../sdk/testing.ts";
+import { verifyWebhook } from "../../sdk/webhook.ts";
+import { compileOrder } from "./order.ts";
+
+const Order = compileOrder();
+const Item = Order.field["items"]!.message!;
+const schemas: EventSchemas = {
+  order: Order,
+  mail: z.object({ to: z.array(z.string()).transform((all) => all.join()), retries: z.number().default(3) }),
+  text: z.string(),
+  ping: z.undefined(),
+  dated: z.object({ at: z.date() }),
+  slow: z.string().refine(async () => true),
+  big: z.string().transform(BigInt),
+};
+const BASE = { id: "1", source: "/shop", time: new Date() };
+
+async function publish(type: string, data: unknown) {
+  const weir = createTestClient({ schemas });
+  await weir.publish({ ...BASE, type, data });
+  return weir.published[0]!;
+}
+
+/** Reads the event of a producer without schemas. */
+async function receive(type: string, data: CloudEventInit["data"], datacontenttype?: string) {
+  const weir = createTestClient({ schemas });
+  await weir.ingest.createEvent({ event: cloudEvent({ ...BASE, type, data, datacontenttype }) });
+  return weir.published[0]!;
+}
+
+function captureWarnings(): string[] {
+  const warnings: string[] = [];
+  const spy = vi.spyOn(console, "warn").mockImplementation((text: string) => void warnings.push(text));
+  onTestFinished(() => spy.mockRestore());
+  return warnings;
+}
+
+describe("publishing", () => {
+  test.each([
+    ["mail", { to: ["a", "b"], more: 1 }, '{"to":["a","b"],"more":1}', { to: "a,b", retries: 3 }],
+    ["text", "17", '"17"', "17"],
+    ["ping", undefined, undefined, undefined],
+    ["constructor", { oops: 1 }, '{"oops":1}', { oops: 1 }],
+  ])("sends the input of the type %s, and a reader gets the output", async (type, input, sent, output) => {
+    const { dataJson, data } = await publish(type, input);
+    expect([dataJson, data]).toEqual([sent, output]);
+  });
+
+  test("writes a message with its defaults and safe integers as numbers, which its JSON Schema allows", async () => {
+    const init = {
+      weightGrams: 2n ** 53n - 1n,
+      items: [{ sku: "17", cents: 2n ** 53n }],
+      stock: { a: -1n },
+      due: { seconds: 1n },
+      limit: 5n,
+      notes: { weightGrams: "1" },
+      extra: anyPack(Item, create(Item, { cents: 7n })),
+      payment: { case: "voucher", value: {} },
+    };
+    const { data, dataJson } = await publish("order", init);
+    const json: unknown = JSON.parse(dataJson!);
+    expect(json).toEqual({
+      count: 0,
+      weightGrams: 9007199254740991,
+      kind: "KIND_UNSPECIFIED",
+      items: [{ sku: "17", cents: "9007199254740992" }],
+      stock: { a: -1 },
+      due: "1970-01-01T00:00:01Z",
+      limit: 5,
+      notes: { weightGrams: "1" },
+      extra: { "@type": "type.googleapis.com/shop.Item", sku: "", cents: 7 },
+      voucher: { sku: "", cents: 0 },
+    });
+    expect(data).toEqual(create(Order, init));
+    expect((await publish("order", data)).dataJson).toBe(dataJson);
+
+    const validate = compileSchema(JSON.stringify(messageToJsonSchema(Order)));
+    expect(validate(json)).toEqual([]);
+    expect(validate({ replaces: { items: [{ cents: -1 }], limit: "x" } }).map(({ field }) => field)).toEqual([
+      "data.replaces.items[0].cents",
+      "data.replaces.limit",
+    ]);
+  });
+
+  test.each<[problem: string, type: string, data: unknown]>([
+    ["data.to[1]: ", "mail", { to: ["a", 1] }],
+    ["data.at: ", "dated", { at: new Date() }],
+    ["The schema is asynchronous", "slow", "a"],
+    ["data: missing", "order", undefined],
+    ["data: expected Object, got String", "order", "{}"],
+    ["data: expected shop.OrderPlaced, got shop.Item", "order", create(Item)],
+    ["data.count: ", "order", { count: 1.5 }],
+    ["data.count: ", "order", { count: { a: 1 } }],
+    ["data.kind: ", "order", { kind: "GIFT" }],
+    ["data.items[1].cents: ", "order", { items: [{}, { cents: -1n }] }],
+    ["data.items[1].sku: ", "order", create(Order, { items: [{}, { sku: 1 }] })],
+    ["data.items: expected Array, got Set", "order", { items: new Set([{}]) }],
+    ["data.stock: expected Object, got Map", "order", { stock: new Map() }],
+    ["data.replaces.due: expected a Timestamp", "order", { replaces: { due: new Date() } }],
+    ["data.notes.a[0]: expected Object, got Date", "order", { notes: { a: [new Date()] } }],
+    ["data.payment: expected { case, value }", "order", { payment: { card: "1" } }],
+    ["data.payment.value.sku: ", "order", { payment: { case: "voucher", value: { sku: 1 } } }],
+  ])("rejects with %j", async (problem, type, data) => {
+    await expect(publish(type, data)).rejects.toMatchObject({
+      name: "TypeError",
+      message: expect.stringContaining(`schema. ${problem}`),
+    });
+  });
+
+  test("warns of a member that a message leaves out", async () => {
+    const warnings = captureWarnings();
+    await publish("order", { weight_grams: 1n });
+    expect(warnings).toEqual([expect.stringContaining("data.weight_grams is left out")]);
+  });
+
+  test.each([
+    ["a client", createWeirClient({ transport: createRouterTransport(() => {}), schemas })],
+    ["the test client", createTestClient({ schemas })],
+  ])("a publisher of %s refuses data that does not fit", async (_, weir) => {
+    await using publisher = weir.publisher();
+    const event = cloudEvent({ ...BASE, type: "mail", data: Buffer.from("{}") });
+    await expect(publisher.publish(event)).rejects.toMatchObject({
+      reason: "SCHEMA_MISMATCH",
+      message: expect.stringContaining("data.to: "),
+    });
+  });
+
+  test("recordEvent rejects a mistake before it uses the transaction", async () => {
+    const event = { ...BASE, type: "mail", data: {} };
+    await expect(recordEvent({} as never, event, { schemas })).rejects.toThrow("data.to: ");
+    await expect(recordEvent({} as never, event, schemas as never)).rejects.toThrow('Unknown key "order"');
+  });
+});
+
+describe("reading", () => {
+  test.each([
+    ['{"weight_grams": "12", "kind": 1, "count": "3", "due": null}', { weightGrams: 12n, kind: 1, count: 3 }],
+    [
+      '{"card": "\\" 1", "stock": {"a": -9007199254740993}}',
+      { payment: { case: "card", value: '" 1' }, stock: { a: -9007199254740993n } },
+    ],
+    ['{"items": [{"cents": 18446744073709551615}]}', { items: [{ cents: 2n ** 64n - 1n }] }],
+    ['{"weight_grams": "1e3", "limit": 1.2e1}', { weightGrams: 1000n, limit: 12n }],
+    ['{"added": 1, "kind": "KIND_ADDED"}', {}],
+  ])("takes the ProtoJSON %s", async (text, init) => {
+    expect((await receive("order", text)).data).toEqual(create(Order, init));
+  });
+
+  test.each(["application/protobuf", "application/x-protobuf; messageType=a", undefined])(
+    "takes a binary message as %s, even if it is valid UTF-8",
+    async (mediaType) => {
+      for (const count of [1, 200]) {
+        const message = create(Order, { count });
+        expect((await receive("order", toBinary(Order, message), mediaType)).data).toEqual(message);
+      }
+    },
+  );
+
+  test("takes proto_data only of the schema's message", async () => {
+    const weir = createTestClient({ schemas });
+    for (const schema of [Order, Item]) {
+      const data = { case: "protoData", value: anyPack(schema, create(schema)) } as const;
+      await weir.ingest.createEvent({ event: { ...cloudEvent({ ...BASE, type: "order" }), data } });
+    }
+    expect(weir.published).toMatchObject([
+      { data: { count: 0 } },
+      { dataError: expect.stringContaining("shop.Item") },
+    ]);
+  });
+
+  test.each([
+    ["data.to: ", "mail", '{"oops":1}'],
+    ["data: expected JSON", "ping", "hi"],
+    ["data: expected JSON or", "order", "hi"],
+    ["data: ", "order", "[]"],
+    ["data: ", "order", Buffer.of(0xff)],
+    ['data.stock."a b": ', "order", '{"stock": {"a": 1, "a b": 1.5}}'],
+    ["The schema is asynchronous, or one of its functions threw", "big", '"x"'],
+  ])("gives no data, and says %j", async (problem, type, data) => {
+    const event = await receive(type, data);
+    expect(event).not.toHaveProperty("data");
+    expect(event.dataError).toContain(`schema. ${problem}`);
+  });
+
+  test("verifyWebhook parses the data, and a mismatch is the receiver's error, so that it is retried", async () => {
+    const secret = `whsec_${btoa("s".repeat(32))}`;
+    const options = { secret, schemas };
+    const valid = await signWebhook({ ...BASE, type: "order", data: { weightGrams: 1n } }, options);
+    expect((await verifyWebhook(valid, options)).data).toMatchObject({ weightGrams: 1n });
+    const invalid = await signWebhook({ ...BASE, type: "mail", data: {} }, { secret });
+    await expect(verifyWebhook(invalid, options)).rejects.toThrow(TypeError);
+    await expect(verifyWebhook(valid, { ...options, format: "thin" })).rejects.toThrow("Leave out schemas");
+  });
+});
+
+test.each([[new Map()], [Order], [{ a: undefined }], [{ a: { type: "object" } }]])(
+  "rejects what is no map of schemas (%#)",
+  (invalid) => {
+    expect(() => createTestClient({ schemas: invalid as never })).toThrow(/^schemas.* must be/);
+  },
+);
+
+describe("without a schema", () => {
+  const circular: object[] = [];
+  circular.push({ back: circular });
+
+  test.each([
+    [create(DurationSchema), "data is a Protobuf message: add the type's schema to the option schemas"],
+    [{ ids: [1n] }, "data.ids[0] is a BigInt: convert it"],
+    [circular, "data[0].back is a circular reference"],
+    [new Set(), "a Set: convert it with Array.from"],
+  ])("what cannot be sent is named, with a remedy (%#)", async (data, message) => {
+    await expect(publish("plain", data)).rejects.toThrow(message);
+  });
+
+  test("what JSON misrepresents is still sent, with one warning", async () => {
+    const warnings = captureWarnings();
+    const shared = { at: new Date(), url: new URL("http://localhost"), none: undefined };
+    await publish("lossy", [shared, shared]);
+    const data = {
+      tags: new Set(["a"]),
+      ratio: NaN,
+      all: [new Map(), Promise.resolve(), new Error("a"), /a/, { $typeName: "a.B" }],
+    };
+    await publish("lossy", data);
+    expect((await publish("lossy", data)).dataJson).toBe(JSON.stringify(data));
+    expect(warnings.map((text) => text.match(/data\S+(?= is)/g))).toEqual([
+      ["data.tags", "data.ratio", ...data.all.map((_, index) => `data.all[${index}]`)],
+    ]);
+  });
+});

@@ -1,0 +1,114 @@
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { z } from "zod";
+
+import { createWeirClient, type EventSchemas, Stage } from "../../sdk/index.ts";
+import { runInProcess } from "../cli/command.ts";
+import { blocksOf } from "../docs/markdown.ts";
+import { store, useFixture } from "../event-types/fixture.ts";
+import { compileOrder, generateOrder, projectWith } from "./order.ts";
+
+const suite = useFixture();
+
+async function connect(schemas: EventSchemas) {
+  return createWeirClient({ baseUrl: suite.weir.baseUrl, token: await suite.weir.token(), schemas });
+}
+
+async function subscribe(subscriptionId: string, filter: string): Promise<void> {
+  await suite.client.subscriptions.createSubscription({
+    subscriptionId,
+    subscription: { filter, destination: { case: "pull", value: {} }, retry: { delays: [{ seconds: 1n }] } },
+  });
+}
+
+test("filters find a message, and reading goes on past an event that does not fit", async () => {
+  const weir = await connect({ order: compileOrder() });
+  const [invalid] = await store(suite.client, "order", [{ count: "many" }]);
+  const { name } = await weir.publish({ source: "/types", type: "order", data: { weightGrams: 1200n } });
+  await weir.search.waitForEvent({ name, stage: Stage.STORED });
+
+  const found = await Array.fromAsync(weir.list({ filter: "data.count = 0 data.weightGrams > 1000" }));
+  expect(found.map((event) => [event.name, event.dataError])).toEqual([[name, undefined]]);
+
+  const expected = [
+    { dataError: expect.stringContaining("data.count: "), dataJson: '{"count":"many"}' },
+    { data: { weightGrams: 1200n } },
+  ];
+  const query = { filter: 'type = "order"', withData: true };
+  expect([await weir.get(invalid!), await weir.get(name)]).toMatchObject(expected);
+  expect(await Array.fromAsync(weir.list({ ...query, orderBy: "time" }))).toMatchObject(expected);
+  const followed = [];
+  for await (const event of weir.tail({ ...query, last: 2 })) if (followed.push(event) === 2) break;
+  expect(followed).toMatchObject(expected);
+});
+
+test("an event that does not fit fails its attempt with the path, and a corrected schema gets the retry", async () => {
+  await subscribe("sizes", 'type = "size"');
+  await store(suite.client, "size", [{ size: "17" }]);
+  const handled: unknown[] = [];
+  let name = "";
+  for (const size of [z.number(), z.coerce.number()]) {
+    const stop = new AbortController();
+    const weir = await connect({ size: z.object({ size }) });
+    await weir.consume(
+      "sizes",
+      ({ data }, delivery) => {
+        handled.push([data, delivery.attempt]);
+        ({ name } = delivery);
+        stop.abort();
+      },
+      { signal: stop.signal, onError: () => stop.abort() },
+    );
+  }
+  expect(handled).toEqual([[{ size: 17 }, 2]]);
+  const { delivery } = await suite.client.deliveries.getDelivery({ name });
+  expect(delivery!.attempts.map(({ error }) => error).join()).toContain("data.size: ");
+});
+
+test("the guide's module is pushed, after a plan that says what it affects", async () => {
+  const [order, mail] = ["com.acme.order.placed", "com.acme.mail.sent"];
+  const project = projectWith({
+    "schemas.ts": blocksOf("docs/guides/schemas.md").find(({ language }) => language === "ts")!.text,
+  });
+  generateOrder(project);
+  const path = join(project, "schemas.ts");
+  await suite.update(order, { description: "Kept", public: true });
+  await subscribe("orders", 'type = "com.acme.order.*" data.count > 0');
+  await store(suite.client, order, [{ weightGrams: 1 }, { weightGrams: "1" }, { weightGrams: true }]);
+  await store(suite.client, mail, [{ to: "a@example.com", more: 1 }]);
+
+  const token = await suite.weir.token({ scope: "events.read types.write" });
+  expect(
+    await runInProcess(["types", "push", path, "--dry-run", "--url", suite.weir.baseUrl, "--token", token]),
+  ).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/Could not list the subscriptions: .*subscriptions\.read/),
+  });
+
+  const { stdout, stderr } = await suite.types("push", path, "--yes");
+  expect(stderr).toContain("  0 of 1 recent event would not match.\n  No subscription gets this type.\n");
+  expect(stderr).toMatch(
+    /Warning: 1 of 3 recent events would not match.* data\.weightGrams: .*\n.* type: orders\n/,
+  );
+  expect(stdout).toBe(`Saved ${mail}\nSaved ${order}\n`);
+  const { eventType } = await suite.client.eventTypes.getEventType({ name: `eventTypes/${order}` });
+  expect(eventType).toMatchObject({ description: "Kept", public: true });
+  expect((await suite.types("push", path)).stdout).toBe("Nothing to change.\n");
+  expect((await suite.types("generate", "--from", path)).stdout).toContain("weightGrams?: number | string");
+});
+
+test.each([
+  ["export const other = {};", "export const schemas"],
+  ['import "./absent.js";', "absent.js"],
+  ['import { z } from "zod"; export const schemas = { a: z.date() };', "a: Date cannot be represented"],
+  [
+    'import { z } from "zod/v3"; export const schemas = { a: z.string() };',
+    "a: The schema lacks Standard JSON Schema",
+  ],
+])("pushing the module %j says what is wrong", async (text, message) => {
+  const path = join(projectWith({ "schemas.ts": text }), "schemas.ts");
+  expect(await suite.types("push", path)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining(message),
+  });
+});
